@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// finalAttemptTimeout limits the single attempt that follows a wait.
-const finalAttemptTimeout = 900 * time.Millisecond
+// finalAttemptTimeout limits the single attempt that follows a wait. Tests raise it.
+var finalAttemptTimeout = 900 * time.Millisecond
 
 func (c *cli) acquireCommand() *cobra.Command {
 	var owner string

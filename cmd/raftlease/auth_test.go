@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/raftlease/raftlease/test/loopback"
 )
@@ -65,10 +64,10 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: derived}
 	}
 	billing, reports, operator := as("--client", "billing"), as("--client", "reports"), as("--operator")
-	token := runCLI(t, billing, "--timeout", "30s", "acquire", "billing/eu", "--owner", "x", "-o", "json").want(t, exitOK).json(t)["token"]
+	token := runCLI(t, billing, "acquire", "billing/eu", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)["token"]
 	runCLI(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
 		`not allowed: caller is client "billing", want a client that the access rules allow to hold "reports"`, "auth check")
-	runCLI(t, operator, "acquire", "reports", "--owner", "x").want(t, exitOK)
+	runCLI(t, operator, "acquire", "reports", "--owner", "x", "--ttl", "1h").want(t, exitOK)
 	runCLI(t, reports, "release", "billing/eu", "--owner", "x", "--token", fmt.Sprintf("%.0f", token)).want(t, exitDenied)
 	if out := runCLI(t, reports, "ls").want(t, exitOK).out; !strings.Contains(out, "billing/eu") || strings.Contains(out, "reports") {
 		t.Errorf("client reports sees\n%s", out)
@@ -76,12 +75,9 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 
 	status := func(wantText string) {
 		t.Helper()
-		for began := time.Now(); !strings.Contains(runCLI(t, operator, "cluster", "status").out, wantText); {
-			if time.Since(began) > hangTimeout {
-				t.Fatalf("the status lacks %q", wantText)
-			}
-			<-time.After(50 * time.Millisecond)
-		}
+		waitUntil(t, "the status contains "+wantText, func() bool {
+			return strings.Contains(runCLI(t, operator, "cluster", "status").out, wantText)
+		})
 	}
 	if err := os.WriteFile(rules, []byte("reports holds reports"), 0o600); err != nil {
 		t.Fatal(err)
@@ -91,12 +87,7 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 	if err := os.WriteFile(rules, []byte("reports hold reports"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for began := time.Now(); runCLI(t, billing, "get", "billing/eu").code != exitDenied; {
-		if time.Since(began) > hangTimeout {
-			t.Fatal("the new rules did not take effect")
-		}
-		<-time.After(50 * time.Millisecond)
-	}
+	waitUntil(t, "the new rules take effect", func() bool { return runCLI(t, billing, "get", "billing/eu").code == exitDenied })
 	if res, err := http.Get("http://" + page + "/"); err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
 		t.Errorf("GET the status page from localhost: %v, %v", res, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestCommand_Bench(t *testing.T) {
@@ -15,7 +14,7 @@ func TestCommand_Bench(t *testing.T) {
 	onCluster := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
 	for name, env := range map[string]map[string]string{"on a table": onTable, "on a cluster": onCluster} {
 		t.Run(name, func(t *testing.T) {
-			once := []string{"bench", "--workers", "2", "--duration", "1ns"} // one name for each worker
+			once := []string{"bench", "--workers", "2", "--duration", "1ns", "--ttl", "1h"} // one name for each worker
 			if r := runCLI(t, env, once...).want(t, exitOK); !strings.Contains(r.out, "\nrenew    6 ") || r.err != "" {
 				t.Errorf("stdout:\n%s\nstderr: %q\nwant 6 renewals, and nothing on stderr", r.out, r.err)
 			}
@@ -40,14 +39,12 @@ func TestCommand_Bench(t *testing.T) {
 			return strings.Contains(runCLI(t, onCluster, "ls").want(t, exitOK).out, "raftlease-bench/")
 		}
 		var out strings.Builder
-		cmd := newProcess(t, "bench", "--addr", onCluster["RAFTLEASE_ADDR"], "--duration", "1m", "--ttl", "1h")
+		cmd := newProcess(t, "bench", "--addr", onCluster["RAFTLEASE_ADDR"], "--duration", "1h", "--timeout", "1h", "--ttl", "1h")
 		cmd.Stdout = &out
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); !holds() && time.Since(began) < hangTimeout; {
-			runtime.Gosched()
-		}
+		waitUntil(t, "the benchmark holds a lease", holds)
 		if err := cmd.Process.Signal(os.Interrupt); err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// completionTimeout is how long a shell completion may wait for the store.
-const completionTimeout = time.Second
+// completionTimeout is how long a shell completion may wait for the store. Tests raise it.
+var completionTimeout = time.Second
 
 // registerCompletions lets a shell complete the names of leases, owners and members, and the values of flags.
 func (c *cli) registerCompletions(root *cobra.Command) {

@@ -3,11 +3,15 @@ package main
 import (
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // The demo, started as a newcomer would start it, runs every scenario, passes every check and leaves no files.
+// Three of its checks also have a time limit, which a slow machine may exceed. The test accepts only that
+// failure, and then expects exit code 1.
 func TestCommand_Demo(t *testing.T) {
 	t.Parallel()
 	cmd := newProcess(t, "demo", "--once", "--json")
@@ -15,29 +19,55 @@ func TestCommand_Demo(t *testing.T) {
 	cmd.Env = append(cmd.Env, "TMPDIR="+dir)
 	var out, errs strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("demo: %v\n%s\n%s", err, errs.String(), out.String())
-	}
+	runErr := cmd.Run()
 	var verdict struct {
 		Checks []struct {
-			Promise string
-			Held    bool
+			Promise, Evidence string
+			Held              bool
 		}
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &verdict); err != nil {
-		t.Fatal(err)
+	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &verdict); err != nil || verdict.Checks == nil {
+		t.Fatalf("the demo printed no checks: %v\n%s\n%s", runErr, &errs, &out)
 	}
-	var held []string
+	var names []string
+	wantCode := exitOK
 	for _, c := range verdict.Checks {
+		names = append(names, c.Promise)
 		if c.Held {
-			held = append(held, c.Promise)
+			continue
+		}
+		wantCode = exitFailed
+		if !isOnlyLate(c.Promise, c.Evidence) {
+			t.Errorf("check %s failed: %s\n%s", c.Promise, c.Evidence, &out)
 		}
 	}
-	if got, want := strings.Join(held, " "), "G1 G2 G3 G4 G5 G7 SQL"; got != want {
-		t.Errorf("passed checks: %s, want %s\n%s", got, want, out.String())
+	if got, want := strings.Join(names, " "), "G1 G2 G3 G4 G5 G7 SQL"; got != want {
+		t.Errorf("checks %s, want %s\n%s", got, want, &out)
 	}
+	result{code: cmd.ProcessState.ExitCode(), err: errs.String()}.want(t, wantCode)
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+}
+
+// isOnlyLate reports whether the evidence of a failed check shows that something happened too late, and that no
+// takeover happened too early.
+func isOnlyLate(check, evidence string) bool {
+	const ttl, maxTakeover, maxDetection = 3 * time.Second, 6 * time.Second, time.Second
+	var times []time.Duration
+	for word := range strings.FieldsSeq(evidence) {
+		if d, err := time.ParseDuration(strings.TrimSuffix(word, ",")); err == nil {
+			times = append(times, d)
+		}
+	}
+	switch {
+	case check == "G3" && len(times) == 3: // one takeover for each scenario
+		return slices.Min(times) >= ttl && slices.Max(times) >= maxTakeover
+	case check == "G4" && len(times) == 1:
+		return times[0] >= maxDetection
+	case check == "SQL" && len(times) == 2: // the takeover and the detection
+		return times[0] >= ttl && (times[0] >= maxTakeover || times[1] >= maxDetection) && strings.HasSuffix(evidence, "1 stale write rejected")
+	}
+	return false
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestHandover_ExplainsAFreeLease(t *testing.T) {
@@ -28,5 +29,8 @@ func TestCommand_HandoverThatTimesOut(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
 	mustAcquire(t, env, "job", "x")
 	addWaiter(t, env, "job", "y")
-	runCLI(t, env, "handover", "job", "--to", "y", "--wait", "2s").want(t, exitUnknown, "no release was reported within 2s")
+	withGrowingLimit(t, 200*time.Millisecond, func(wait time.Duration) error { // --wait also covers the lookup of the waiter
+		got := runCLI(t, env, "handover", "job", "--to", "y", "--wait", wait.String())
+		return got.match(exitUnknown, "no release was reported within "+wait.String())
+	})
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -45,22 +46,26 @@ func jobsCommand(t testing.TB, storeFlags []string, args ...string) result {
 // awaitJobs repeats a jobs command until its output, with single spaces between words, contains want.
 func awaitJobs(t testing.TB, storeFlags []string, want string, args ...string) string {
 	t.Helper()
-	for began := time.Now(); ; <-time.After(20 * time.Millisecond) {
-		got := jobsCommand(t, storeFlags, args...)
-		if strings.Contains(strings.Join(strings.Fields(got.out), " "), want) && !strings.HasPrefix(got.out, "No jobs") {
-			return got.out
+	var got result
+	found := false
+	defer func() {
+		if !found {
+			t.Logf("the last output was:\n%s%s", got.out, got.err)
 		}
-		if time.Since(began) > hangTimeout {
-			t.Fatalf("jobs %v lacks %q:\n%s%s", args, want, got.out, got.err)
-		}
-	}
+	}()
+	waitUntil(t, fmt.Sprintf("jobs %v prints %q", args, want), func() bool {
+		got = jobsCommand(t, storeFlags, args...)
+		found = strings.Contains(strings.Join(strings.Fields(got.out), " "), want) && !strings.HasPrefix(got.out, "No jobs")
+		return found
+	})
+	return got.out
 }
 
 // openStore opens the store that storeFlags select.
 func openStore(t testing.TB, storeFlags []string) store {
 	t.Helper()
 	c := &cli{streams: streams{err: io.Discard}, env: func(string) (string, bool) { return "", false }}
-	if err := c.rootCommand().ParseFlags(storeFlags); err != nil {
+	if err := c.rootCommand().ParseFlags(append([]string{"--timeout", "1h"}, storeFlags...)); err != nil {
 		t.Fatal(err)
 	}
 	backend, err := c.open()
@@ -74,7 +79,7 @@ func openStore(t testing.TB, storeFlags []string) store {
 // startBilling runs a job of each kind. The first run of billing/report fails. stop returns the log.
 func startBilling(t *testing.T, backend store) (stop func() string) {
 	var log strings.Builder
-	runner := jobs.New(backend, jobs.Config{Replica: "web-1", Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	runner := jobs.New(backend, jobs.Config{Replica: "web-1", TTL: time.Hour, Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	idle := func(ctx context.Context, _ *jobs.Run) error {
 		<-ctx.Done()
 		return nil

@@ -44,8 +44,8 @@ func interruptedBy(s os.Signal) error {
 }
 
 // duplicateSignalWindow is the time within which two signals count as one. timeout(1) sends its signal both to
-// the process and to its group.
-const duplicateSignalWindow = 500 * time.Millisecond
+// the process and to its group. Tests raise it.
+var duplicateSignalWindow = 500 * time.Millisecond
 
 // cancelOnSignal returns a context that the first SIGINT, SIGTERM or SIGHUP cancels. Until stop is called, a
 // second signal exits the process.

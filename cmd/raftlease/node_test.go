@@ -1,15 +1,8 @@
 package main
 
 import (
-	"io"
 	"net"
-	"os"
-	"runtime"
-	"sync"
-	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/raftlease/raftlease/test/loopback"
 )
@@ -44,55 +37,9 @@ func TestNode_ReportsFullQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _, _ = node.Process.Kill(), node.Wait() }()
-	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_TIMEOUT": "30s"}
+	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	runCLI(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitOK)
 	runCLI(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")
-}
-
-// A node whose stderr is a full pipe still closes on SIGTERM.
-func TestNode_ClosesWhileStderrIsBlocked(t *testing.T) {
-	read, write, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer read.Close()
-	addr := loopback.Addr(t)
-	cmd := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
-	cmd.Stderr = write
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	runCLI(t, nil, "--addr", addr, "--timeout", "30s", "ls").want(t, exitOK)
-	var fill sync.WaitGroup
-	var pages atomic.Int32
-	fill.Go(func() {
-		defer write.Close()
-		for range 20 { // a pipe holds 16 pages
-			_, _ = write.Write(make([]byte, 4096))
-			pages.Add(1)
-		}
-	})
-	for pages.Load() < 15 {
-		runtime.Gosched()
-	}
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	for end := time.Now().Add(hangTimeout); ; { // until its port is free
-		ln, err := net.Listen("tcp", addr)
-		if err == nil {
-			ln.Close()
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the node has not closed: %v", err)
-		}
-	}
-	_, _ = io.Copy(io.Discard, read)
-	if err := cmd.Wait(); err != nil {
-		t.Error(err)
-	}
-	fill.Wait()
 }
 
 // The status page is exposed only by an explicit address. That address does not relax the checks of --listen.

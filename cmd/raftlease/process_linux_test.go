@@ -16,14 +16,15 @@ import (
 type cliProcess struct {
 	t      testing.TB
 	cmd    *exec.Cmd
-	lines  chan string // the lines of stdout
+	lines  chan string   // the lines of stdout
+	closed chan struct{} // closed after the last line
 	stderr strings.Builder
 }
 
 // startCLI starts a raftlease command line as a process.
 func startCLI(t testing.TB, args ...string) *cliProcess {
 	t.Helper()
-	r := &cliProcess{t: t, cmd: newProcess(t, args...), lines: make(chan string, 100)}
+	r := &cliProcess{t: t, cmd: newProcess(t, args...), lines: make(chan string, 100), closed: make(chan struct{})}
 	out, err := r.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -33,12 +34,19 @@ func startCLI(t testing.TB, args ...string) *cliProcess {
 		t.Fatal(err)
 	}
 	go func() { // runs until every process has closed stdout
+		defer close(r.closed)
 		defer close(r.lines)
 		for s := bufio.NewScanner(out); s.Scan(); {
 			r.lines <- s.Text()
 		}
 	}()
 	return r
+}
+
+// startRun starts "raftlease run" with args. The TTL and the grace period are an hour, unless args sets them.
+func startRun(t testing.TB, args ...string) *cliProcess {
+	t.Helper()
+	return startCLI(t, append([]string{"run", "--ttl", "1h", "--grace", "1h"}, args...)...)
 }
 
 // readLine waits for the next line of stdout. It returns "" when stdout is closed.
@@ -83,19 +91,37 @@ func (r *cliProcess) signal(s syscall.Signal) {
 	}
 }
 
-// wantExit waits for the process to exit, and checks its exit code and stderr. A negative code stands for the
-// signal that terminated it.
+// hasExited reports whether the process and all others that share its stdout have exited.
+func (r *cliProcess) hasExited() bool {
+	select {
+	case <-r.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+// wait waits for the process to exit. The result has the lines of stdout that have not been read. A negative
+// code stands for the signal that terminated the process.
+func (r *cliProcess) wait() result {
+	r.t.Helper()
+	waitUntil(r.t, fmt.Sprintf("%q exits", r.cmd.Args[1:]), r.hasExited)
+	var out strings.Builder
+	for l := range r.lines {
+		fmt.Fprintln(&out, l)
+	}
+	_ = r.cmd.Wait() // ProcessState has the result
+	code := r.cmd.ProcessState.ExitCode()
+	if s := r.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
+		code = -int(s.Signal())
+	}
+	return result{code: code, out: out.String(), err: r.stderr.String()}
+}
+
+// wantExit waits for the process to exit, and checks its exit code and stderr.
 func (r *cliProcess) wantExit(code int, stderr ...string) {
 	r.t.Helper()
-	for l := range r.lines {
-		r.t.Logf("stdout: %s", l)
-	}
-	_ = r.cmd.Wait() // the exit code is checked below
-	got := r.cmd.ProcessState.ExitCode()
-	if s := r.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
-		got = -int(s.Signal())
-	}
-	result{code: got, err: r.stderr.String()}.want(r.t, code, stderr...)
+	r.wait().want(r.t, code, stderr...)
 }
 
 // isAlive reports whether a process is running. A zombie is not.
@@ -111,14 +137,11 @@ func isAlive(pid int) bool {
 // waitForDeath waits until the process has exited.
 func waitForDeath(t testing.TB, what string, pid int) {
 	t.Helper()
-	for end := time.Now().Add(hangTimeout); isAlive(pid); <-time.After(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s still runs", what)
-		}
-	}
+	waitUntil(t, what+" has exited", func() bool { return !isAlive(pid) })
 }
 
-// childOf returns the PID of a child of the process parent. The child of a run command is its keeper.
+// childOf returns the PID of a child of the process parent, or 0 if it has none. The child of a run command is
+// its keeper.
 func childOf(t testing.TB, parent int) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
@@ -137,6 +160,19 @@ func childOf(t testing.TB, parent int) int {
 			return pid
 		}
 	}
-	t.Fatalf("process %d has no child", parent)
 	return 0
 }
+
+// signalPID sends s to one process. It rejects the PID 0, which would signal the test's own process group.
+func signalPID(pid int, s syscall.Signal) error {
+	if pid <= 0 {
+		return fmt.Errorf("send %v: the process has already exited", s)
+	}
+	return syscall.Kill(pid, s)
+}
+
+// frontPID is a shell expression for the PID of the front process, from within its program.
+const frontPID = `$(cut -d" " -f4 /proc/$PPID/stat)`
+
+// keeperKilled is part of the message that the front process prints when its keeper was killed.
+const keeperKilled = "the lease-keeper process"

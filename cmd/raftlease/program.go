@@ -25,6 +25,12 @@ func (e exitStatus) Error() string { return fmt.Sprintf("the program exited with
 // grantCheckInterval is the time between two checks of the grant while a program is being stopped.
 const grantCheckInterval = 50 * time.Millisecond
 
+// jobControl is the part of *supervise.Job that stops a program. Tests replace it to run in virtual time.
+type jobControl interface {
+	Signal(os.Signal) error
+	KillIn(time.Duration)
+}
+
 // program runs one program under a grant.
 type program struct {
 	argv       []string
@@ -145,7 +151,7 @@ func (p *program) command(argv []string) *exec.Cmd {
 }
 
 // waitForExit returns the program's exit code. It stops the program when ctx ends or --max is exceeded.
-func (p *program) waitForExit(ctx context.Context, g lease.Grant, job *supervise.Job, exited <-chan int) (int, error) {
+func (p *program) waitForExit(ctx context.Context, g lease.Grant, job jobControl, exited <-chan int) (int, error) {
 	var timeout <-chan time.Time
 	if p.maxRunTime > 0 {
 		timeout = time.After(p.maxRunTime)
@@ -168,7 +174,7 @@ func (p *program) waitForExit(ctx context.Context, g lease.Grant, job *supervise
 
 // armKillTimer makes the kernel kill this process shortly before the deadline of g, in case it is frozen and
 // cannot stop the program. The front process then kills the program.
-func (p *program) armKillTimer(g lease.Grant, job *supervise.Job) {
+func (p *program) armKillTimer(g lease.Grant, job jobControl) {
 	if left := g.Remaining(); left > 0 {
 		job.KillIn(left + p.margin*3/4) // leaves a quarter of the margin for the front, which may be slow
 	}
@@ -176,7 +182,7 @@ func (p *program) armKillTimer(g lease.Grant, job *supervise.Job) {
 
 // stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
 // deadline even if the grace period has not passed.
-func (p *program) stop(g lease.Grant, job *supervise.Job, exited <-chan int) int {
+func (p *program) stop(g lease.Grant, job jobControl, exited <-chan int) int {
 	p.signalJob(job, syscall.SIGTERM)
 	kill := time.NewTimer(p.grace)
 	defer kill.Stop()
@@ -241,7 +247,7 @@ func (p *program) kill() {
 	}
 }
 
-func (p *program) signalJob(job *supervise.Job, s os.Signal) {
+func (p *program) signalJob(job jobControl, s os.Signal) {
 	if err := job.Signal(s); err != nil {
 		p.reportError(err)
 	}

@@ -266,7 +266,7 @@ func metricsReference(t *testing.T, page *markdown) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := node.Acquire(t.Context(), "job"+jobrecord.Suffix, "reference", time.Minute)
+	g, err := node.Acquire(t.Context(), "job"+jobrecord.Suffix, "reference", time.Hour)
 	if err == nil {
 		err = node.Put(t.Context(), g, data)
 	}

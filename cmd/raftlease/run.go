@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -106,14 +105,7 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 			if err != nil {
 				return err
 			}
-			if cmd.Flags().Changed("timeout") {
-				o.responseTimeout = min(c.timeout, cmp.Or(o.job.MaxWait, c.timeout))
-				if o.job.NoWait {
-					o.job.MaxWait = c.timeout
-				}
-			} else if o.job.NoWait {
-				o.responseTimeout = noWaitTimeout
-			}
+			o.applyTimeout(c.timeout, cmd.Flags().Changed("timeout"))
 			if err := o.validate(args); err != nil {
 				return err
 			}
@@ -194,13 +186,13 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 		argv: argv, streams: c.streams, grace: o.grace, maxRunTime: o.maxRunTime, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
 	}
 	go p.forwardSignals(keeper.Signals()) // ends with the process
-	defer context.AfterFunc(ctx, func() { p.abandonWait(ctx) })()
+	defer context.AfterFunc(ctx, func() { p.abandonWait(ctx, os.Exit) })()
 	requestStart := time.Now()
 	if err = c.checkReachable(ctx, backend, o); err == nil {
 		if o.job.MaxWait > 0 && o.responseTimeout > 0 {
 			o.job.MaxWait = max(o.job.MaxWait-time.Since(requestStart).Truncate(time.Millisecond), time.Millisecond)
 		}
-		err = c.runUnderLease(ctx, backend, o, p)
+		err = c.runUnderLease(ctx, backend, o, p.run)
 	}
 	switch {
 	case err == nil:
@@ -228,13 +220,13 @@ func (c *cli) onKeeperKilled(onLost []string, note []byte) {
 // abandonWait exits the process soon after a signal has ended the wait for the lease. lease.Run first tries to
 // release a grant that may have been in flight, which is slow if no member responds. Such a grant is rare, and
 // expires with its TTL.
-func (p *program) abandonWait(ctx context.Context) {
+func (p *program) abandonWait(ctx context.Context, exit func(code int)) {
 	time.Sleep(abandonDelay)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.started {
 		p.reportError(context.Cause(ctx))
-		os.Exit(exitFailed)
+		exit(exitFailed)
 	}
 }
 
@@ -251,15 +243,15 @@ func (c *cli) checkReachable(ctx context.Context, backend store, o runOptions) e
 	return nil
 }
 
-// runUnderLease runs p while it holds the lease.
-func (c *cli) runUnderLease(ctx context.Context, backend store, o runOptions, p *program) error {
+// runUnderLease calls f while it holds the lease.
+func (c *cli) runUnderLease(ctx context.Context, backend store, o runOptions, f func(context.Context, lease.Grant) error) error {
 	if !o.once.given() {
-		return lease.Run(ctx, backend, o.job, p.run)
+		return lease.Run(ctx, backend, o.job, f)
 	}
 	began := time.Now().Round(0) // use the wall clock, which also advances during a suspend
 	at := o.once.at(began)
 	o.job.Latest = func(own time.Time) time.Time { return o.once.after(own, time.Since(began)) }
-	ran, err := lease.Once(ctx, backend, o.job, at, p.run)
+	ran, err := lease.Once(ctx, backend, o.job, at, f)
 	if !ran && err == nil && isTerminal(c.err) { // cron would mail the message
 		fmt.Fprintf(c.err, "raftlease: skipping %s: it has already run for the slot %s\n", o.job.Name, at.Format(time.RFC3339))
 	}

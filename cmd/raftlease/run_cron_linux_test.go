@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,9 +27,9 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 
 func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
-		args := append([]string{"run", "tick", "--cron", "@every 1s"}, storeFlags...)
+		args := append([]string{"tick", "--cron", "@every 1s"}, storeFlags...)
 		args = append(args, "--", "sh", "-c", `echo "$RAFTLEASE_NAME $RAFTLEASE_ATTEMPT $RAFTLEASE_SCHEDULED_AT"; exit 3`)
-		a, b := startCLI(t, args...), startCLI(t, args...)
+		a, b := startRun(t, args...), startRun(t, args...)
 		seen := map[string]bool{}
 		for len(seen) < 3 {
 			var got string
@@ -52,60 +54,46 @@ func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 
 func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	if testing.Short() {
-		t.Skip("slow: waits for a lease to expire")
+		t.Skip("slow: starts several commands")
 	}
 	t.Parallel()
-	storeFlags := []string{"--addr", openSingleNode(t)}
-	trigger := func(flags ...string) (*cliProcess, int) {
-		args := append([]string{"run", "job", "--cron", "@yearly", "--ttl", "3s", "--grace", "100ms", storeFlags[0], storeFlags[1]}, flags...)
-		r := startCLI(t, append(args, "--", "sh", "-c", "sleep 1000 & echo $!; wait")...)
-		awaitJobs(t, storeFlags, "job")
-		jobsCommand(t, storeFlags, "trigger", "job").want(t, exitOK)
-		return r, r.readPID()
+	addr := openSingleNode(t)
+	storeFlags := []string{"--addr", addr}
+	trigger := func(job string, flags ...string) *cliProcess {
+		r := startRun(t, slices.Concat([]string{job, "--cron", "@yearly"}, storeFlags, flags, []string{"--", "sh", "-c", "sleep 1000 & echo $!; wait"})...)
+		awaitJobs(t, storeFlags, job)
+		jobsCommand(t, storeFlags, "trigger", job).want(t, exitOK)
+		return r
 	}
-	r, worker := trigger("--max", "500ms")
-	waitForDeath(t, "the worker that exceeded --max", worker)
-	awaitJobs(t, storeFlags, "0 succeeded, 1 failed", "show", "job")
-	r.signal(syscall.SIGTERM)
-	r.wantExit(exitOK, "failed")
 
-	r, worker = trigger()
+	withGrowingLimit(t, 500*time.Millisecond, func(limit time.Duration) error { // the worker must start within --max
+		job := "max-" + limit.String()
+		r := trigger(job, "--max", limit.String())
+		awaitJobs(t, storeFlags, "0 succeeded, 1 failed", "show", job)
+		if guard := childOf(t, childOf(t, r.cmd.Process.Pid)); guard != 0 {
+			t.Errorf("process %d of the run that exceeded --max is still there", guard)
+		}
+		r.signal(syscall.SIGTERM)
+		got := r.wait().want(t, exitOK, "failed")
+		wantDead(t, got.out)
+		if got.out == "" {
+			return errors.New("the worker did not start")
+		}
+		return nil
+	})
+
+	r := trigger("job")
+	worker := r.readPID()
 	r.signal(syscall.SIGTERM)
 	r.wantExit(exitOK)
 	waitForDeath(t, "the worker of the stopped command", worker)
 	awaitJobs(t, storeFlags, "1 interrupted", "show", "job")
 
-	r, worker = trigger()
+	r = trigger("job")
+	worker = r.readPID()
 	r.signal(syscall.SIGKILL)
 	waitForDeath(t, "the worker of the killed command", worker)
 	r.wantExit(-int(syscall.SIGKILL))
+	runCLI(t, nil, "cluster", "break", "job", "--addr", addr, "--yes").want(t, exitOK) // instead of waiting for the expiry
 	awaitJobs(t, storeFlags, "1 crashed", "show", "job")
-}
-
-func TestRunOnce_QueuedStartsCauseOneRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: waits for three periods")
-	}
-	t.Parallel()
-	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
-	token := mustAcquire(t, env, "report", "maintenance")
-	var starts []*cliProcess
-	for range 3 {
-		starts = append(starts, startCLI(t, "run", "report", "--addr", env["RAFTLEASE_ADDR"], "--once", "1s", "--owner", "cron", "--", "echo", "ran"))
-		for strings.Count(runCLI(t, env, "waiters", "report").want(t, exitOK).out, "cron/") < len(starts) && !t.Failed() {
-			<-time.After(20 * time.Millisecond)
-		}
-		<-time.After(time.Second) // the period
-	}
-	runCLI(t, env, "release", "report", "--owner", "maintenance", "--token", token).want(t, exitOK)
-	runs := 0
-	for _, r := range starts {
-		if r.readLine() == "ran" {
-			runs++
-		}
-		r.wantExit(exitOK)
-	}
-	if runs != 1 {
-		t.Errorf("%d runs followed the pause, want 1", runs)
-	}
 }

@@ -46,13 +46,14 @@ func startDelayProxy(t *testing.T, addr string, delay time.Duration) string {
 	return ln.Addr().String()
 }
 
+// TestRun_NoWaitAllowsForADistantCluster checks the default timeout, in virtual time.
 func TestRun_NoWaitOnADistantCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: every round trip takes 600 ms")
 	}
 	t.Parallel()
 	addr := startDelayProxy(t, openSingleNode(t), 300*time.Millisecond)
-	r := startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--", "echo", "ran")
+	r := startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--", "echo", "ran")
 	r.wantLine("ran")
 	r.wantExit(exitOK)
 }

@@ -45,6 +45,19 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) (argv []string
 	return args[1:], cmp.Or(checkExclusiveFlags(cmd, "wait", "no-wait"), checkExclusiveFlags(cmd, "slots", "once"))
 }
 
+// applyTimeout sets the limit for the store's first response. The default of --timeout does not apply to run,
+// which waits for an unavailable store unless a flag says otherwise.
+func (o *runOptions) applyTimeout(timeout time.Duration, given bool) {
+	if given {
+		o.responseTimeout = min(timeout, cmp.Or(o.job.MaxWait, timeout))
+		if o.job.NoWait {
+			o.job.MaxWait = timeout
+		}
+	} else if o.job.NoWait {
+		o.responseTimeout = noWaitTimeout
+	}
+}
+
 // validate checks the options and looks up the programs, before any lease is acquired. It also sets the margin.
 func (o *runOptions) validate(argv []string) error {
 	var f lease.Faults

@@ -18,7 +18,7 @@ func TestRun_Once(t *testing.T) {
 		t.Helper()
 		var all []*cliProcess
 		for range 3 {
-			all = append(all, startCLI(t, "run", "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran"))
+			all = append(all, startRun(t, "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran"))
 		}
 		for _, r := range all {
 			if r.readLine() == "ran" {
@@ -36,7 +36,7 @@ func TestRun_Once(t *testing.T) {
 			t.Errorf("slot %s: %d hosts ran the job, want 1", slot, n)
 		}
 	}
-	late := startCLI(t, "run", "nightly", "--addr", addr, "--once", "2025-12-24T12:00:00+02:00", "--", "echo", "ran")
+	late := startRun(t, "nightly", "--addr", addr, "--once", "2025-12-24T12:00:00+02:00", "--", "echo", "ran")
 	late.wantLine("")
 	late.wantExit(exitOK, "2025-12-24T10:00:00Z never ran")
 	runCLI(t, nil, "run", "nightly", "--once", "today", "--", "true").want(t, exitUsage, "--once", "2026-12-24", "24h")
@@ -46,40 +46,39 @@ func TestRun_Limits(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	began := time.Now()
-	startCLI(t, "run", "job", "--addr", addr, "--at-least", "1s", "--", "true").wantExit(exitOK)
+	startRun(t, "job", "--addr", addr, "--at-least", "1s", "--", "true").wantExit(exitOK)
 	if d := time.Since(began); d < time.Second {
 		t.Errorf("the lease was released after %v, want at least 1s", d)
 	}
-	startCLI(t, "run", "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").wantExit(exitTooLong, "--max")
-	startCLI(t, "run", "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", stubbornScript).wantExit(exitTooLong)
+	startRun(t, "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").wantExit(exitTooLong, "--max")
+	startRun(t, "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", stubbornScript).wantExit(exitTooLong)
 
 	runCLI(t, nil, "acquire", "job", "--addr", addr, "--owner", "another", "--ttl", "1h").want(t, exitOK)
-	r := startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "0", "--", "true")
+	r := startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--conflict-exit-code", "0", "--", "true")
 	r.wantExit(exitOK)
 	if s := r.stderr.String(); s != "" {
 		t.Errorf("stderr %q, want nothing", s)
 	}
-	startCLI(t, "run", "job", "--addr", addr, "--no-wait", "--conflict-exit-code", "9", "--", "true").wantExit(9, `held by "another"`)
+	startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--conflict-exit-code", "9", "--", "true").wantExit(9, `held by "another"`)
 }
 
 // --timeout ends the wait when no member responds.
 func TestRun_TimeoutWithUnreachableCluster(t *testing.T) {
 	unreachable := loopback.Addr(t)
 	for _, limit := range [][]string{{"--no-wait", "--timeout", "300ms"}, {"--timeout", "300ms"}} {
-		began := time.Now()
-		startCLI(t, append(append([]string{"run", "job", "--addr", unreachable}, limit...), "--", "true")...).wantExit(exitUnavailable, unreachable)
-		if d := time.Since(began); d > 5*time.Second { // the machine may be busy
-			t.Errorf("%v: gave up after %v", limit, d)
-		}
+		r := startRun(t, slices.Concat([]string{"job", "--addr", unreachable}, limit, []string{"--", "true"})...)
+		r.wantExit(exitUnavailable, unreachable, "timed out after 300ms")
 	}
 }
 
 func TestRun_ReportsHolderWhileWaiting(t *testing.T) {
 	store := "sqlite:" + filepath.Join(t.TempDir(), "leases")
 	runCLI(t, nil, "sql", "create", "--store", store).want(t, exitOK)
-	runCLI(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "1h").want(t, exitOK)
-	startCLI(t, "run", "job", "--store", store, "--wait", "300ms", "--", "true").
-		wantExit(exitHeld, "waiting for job, held by host-2 (expires in 1h")
+	runCLI(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "119m").want(t, exitOK)
+	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error { // the first response must arrive within --wait
+		got := startRun(t, "job", "--store", store, "--wait", wait.String(), "--", "true").wait()
+		return got.match(exitHeld, "waiting for job, held by host-2 (expires in 1h")
+	})
 }
 
 func TestRun_LimitsConcurrencyWithPermits(t *testing.T) { // G1
@@ -89,7 +88,7 @@ func TestRun_LimitsConcurrencyWithPermits(t *testing.T) { // G1
 	for name, storeFlags := range map[string][]string{"cluster": {"--addr", openSingleNode(t)}, "table": {"--store", table}} {
 		t.Run(name, func(t *testing.T) {
 			run := func(args ...string) *cliProcess {
-				return startCLI(t, slices.Concat([]string{"run", "job", "--slots", "2", "--ttl", "4s"}, storeFlags, args)...)
+				return startRun(t, slices.Concat([]string{"job", "--slots", "2", "--timeout", "1h"}, storeFlags, args)...)
 			}
 			program := []string{"--", "sh", "-c", "echo $RAFTLEASE_NAME; exec sleep 1000"}
 			first, second := run(program...).readLine(), run(program...)

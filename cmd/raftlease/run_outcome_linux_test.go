@@ -25,7 +25,7 @@ func TestRun_RecordsTheOutcome(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	job := func(args ...string) *cliProcess {
-		return startCLI(t, append([]string{"run", "job", "--addr", addr}, args...)...)
+		return startRun(t, append([]string{"job", "--addr", addr}, args...)...)
 	}
 	job("--", "true").wantExit(0)
 	job("--", "false").wantExit(1)
@@ -54,14 +54,13 @@ func TestRun_UntilSuccess(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	host := func(script string) *cliProcess {
-		return startCLI(t, "run", "nightly", "--addr", addr, "--once", "2025-12-24", "--until-success", "--", "sh", "-c", script)
+		return startRun(t, "nightly", "--addr", addr, "--once", "2025-12-24", "--until-success", "--", "sh", "-c", script)
 	}
 	host("exit 3").wantExit(3)
 	deployed := host(cleanStopScript)
 	deployed.wantLine("ready")
 	standby := host("echo finished")
-	for !strings.Contains(runCLI(t, nil, "waiters", "nightly", "--addr", addr).want(t, exitOK).out, "/") {
-	}
+	waitForWaiter(t, addr, "nightly", "")
 	deployed.signal(syscall.SIGTERM)
 	deployed.wantExit(0)
 	standby.wantLine("finished")
@@ -78,7 +77,7 @@ func TestRun_OnceAfterAFutureSlot(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	host := func(slot string) *cliProcess {
-		return startCLI(t, "run", "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran")
+		return startRun(t, "nightly", "--addr", addr, "--once", slot, "--", "echo", "ran")
 	}
 	for _, slot := range []string{"2999-01-01", "24h"} {
 		r := host(slot)

@@ -1,67 +1,85 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// scatteredScript starts three processes that ignore SIGTERM, and prints their PIDs. One is in the program's
-// process group, one is in its own session, and one is an orphan.
+// scatteredScript is for bash. It starts three processes that ignore SIGTERM, and prints their PIDs. One is in
+// the program's process group, one is in its own session, and one is an orphan.
 const scatteredScript = `trap '' TERM
-sh -c 'exec sleep 1000' & echo $!
-setsid sh -c 'echo $$; exec sleep 1000' & 
-sleep 0.1
-(setsid sh -c '(echo $(exec sh -c "echo \$PPID"); exec sleep 1000) &' &)
-exec sleep 1000`
+sleep 1000 & echo $!
+read pid < <(exec setsid sh -c 'echo $$; exec sleep 1000'); echo $pid
+echo $(setsid sh -c 'echo $$; exec sleep 1000 >/dev/null' &)
+`
 
 // Whatever happens to the command's processes, all of the program has exited when another owner gets the lease.
+// The TTL is an hour, so the program cannot have been stopped by an expiry.
 func TestRun_NothingOutlivesTheLease(t *testing.T) {
 	addr := openSingleNode(t)
-	const ttl = 3 * time.Second
+	signalKeeper := func(t *testing.T, r *cliProcess, s syscall.Signal) {
+		if err := signalPID(childOf(t, r.cmd.Process.Pid), s); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for name, c := range map[string]struct {
-		signal syscall.Signal
-		keeper bool
-		code   int
+		disturb  func(*testing.T, *cliProcess)
+		code     int
+		released bool
 	}{
-		"the command is killed":        {syscall.SIGKILL, false, -int(syscall.SIGKILL)},
-		"the keeper is killed":         {syscall.SIGKILL, true, exitLost},
-		"the keeper is stopped":        {syscall.SIGSTOP, true, exitLost},
-		"the command gets SIGTERM":     {syscall.SIGTERM, false, 128 + 9},
-		"only the keeper gets SIGTERM": {syscall.SIGTERM, true, 0},
+		"the command is killed":    {func(_ *testing.T, r *cliProcess) { r.signal(syscall.SIGKILL) }, -int(syscall.SIGKILL), true},
+		"the command gets SIGTERM": {func(_ *testing.T, r *cliProcess) { r.signal(syscall.SIGTERM) }, 128 + 9, true},
+		"the keeper is killed":     {func(t *testing.T, r *cliProcess) { signalKeeper(t, r, syscall.SIGKILL) }, exitLost, false},
+		"the keeper ignores its own SIGTERM": {func(t *testing.T, r *cliProcess) {
+			signalKeeper(t, r, syscall.SIGTERM)
+			r.signal(syscall.SIGUSR1)
+			r.wantLine("usr1") // the keeper still forwards signals, and has not forwarded SIGTERM
+			r.signal(syscall.SIGTERM)
+		}, 128 + 9, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			const loop = `trap 'echo term' TERM; trap 'echo usr1' USR1; echo ready; while :; do sleep 0.02; done`
 			job := strings.ReplaceAll(name, " ", "-")
-			r := startCLI(t, "run", job, "--addr", addr, "--ttl", ttl.String(), "--grace", "500ms", "--", "bash", "-c", scatteredScript)
-			var all []int
-			for range 3 {
-				pid := r.readPID()
-				all = append(all, pid)
-				if !isAlive(pid) {
-					t.Fatalf("process %d exited prematurely", pid)
-				}
+			r := startRun(t, job, "--addr", addr, "--grace", "100ms", "--", "bash", "-c", scatteredScript+loop)
+			pids := []int{r.readPID(), r.readPID(), r.readPID()}
+			r.wantLine("ready")
+			if slices.ContainsFunc(pids, func(pid int) bool { return !isAlive(pid) }) {
+				t.Fatalf("one of the processes %v exited prematurely", pids)
 			}
-			victim := r.cmd.Process.Pid
-			if c.keeper {
-				victim = childOf(t, victim)
+			c.disturb(t, r)
+			next := []string{"acquire", job, "--addr", addr, "--owner", "next"}
+			if c.released {
+				runCLI(t, nil, append(next, "--wait", "1h")...).want(t, exitOK)
+			} else {
+				waitForDeath(t, "the command", r.cmd.Process.Pid)
+				runCLI(t, nil, next...).want(t, exitHeld)
 			}
-			if err := syscall.Kill(victim, c.signal); err != nil {
-				t.Fatal(err)
-			}
-			if c.code == 0 { // the keeper ignores the signal
-				runCLI(t, nil, "acquire", job, "--addr", addr, "--owner", "next", "--wait", (2*ttl).String()).want(t, exitHeld)
-				r.signal(syscall.SIGTERM)
-				c.code = 128 + 9
-			}
-			runCLI(t, nil, "acquire", job, "--addr", addr, "--owner", "next", "--wait", "30s").want(t, exitOK)
-			for i, pid := range all {
-				if isAlive(pid) {
-					t.Errorf("process %d of the program is still running after the next holder acquired the lease", i)
-				}
+			if slices.ContainsFunc(pids, isAlive) {
+				t.Fatalf("one of the processes %v is still running", pids)
 			}
 			r.wantExit(c.code)
 		})
 	}
+}
+
+// The kernel kills a frozen keeper, and the front then kills all of the program.
+// TestProgram_StopsBeforeTheDeadline checks that the kill timer is set to a time before the deadline.
+func TestRun_NothingOutlivesAFrozenKeeper(t *testing.T) {
+	t.Parallel()
+	addr := openSingleNode(t)
+	withGrowingLimit(t, time.Second, func(ttl time.Duration) error {
+		const freeze = `kill -STOP $PPID; echo frozen; exec sleep 1000`
+		got := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "bash", "-c", scatteredScript+freeze).wait()
+		wantDead(t, got.out)
+		if !strings.HasSuffix(got.out, "frozen\n") {
+			return fmt.Errorf("the program did not freeze the keeper; stderr: %s", got.err)
+		}
+		got.want(t, exitLost, keeperKilled)
+		return nil
+	})
 }

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/test/loopback"
 )
 
 // These cases arise when run is used in shell scripts, or runs one.
@@ -15,31 +19,35 @@ func TestRun_InScripts(t *testing.T) {
 	const wrapped = `(trap 'while kill -0 $$; do sleep 0.02; done; sleep 0.1; echo cleaned; exit' TERM
 		echo ready; while :; do sleep 0.02; done); echo after`
 	t.Run("the worker gets the grace period when its script exits at once", func(t *testing.T) {
-		r := startCLI(t, "run", "job", "--addr", addr, "--grace", "1m", "--", "sh", "-c", wrapped)
+		r := startRun(t, "job", "--addr", addr, "--", "sh", "-c", wrapped)
 		r.wantLine("ready")
 		r.signal(syscall.SIGTERM)
 		r.wantLine("cleaned")
 		r.wantExit(-int(syscall.SIGTERM))
 	})
 	for name, wrapper := range map[string]string{
-		"waits for it":     `trap 'echo stopping' TERM INT; sh -c "$0"`,
-		"exits at the end": `trap 'sleep 0.8; exit' TERM INT; sh -c "$0" & wait`,
+		"waits for it":     `trap 'echo stopping' TERM INT; sh -c "$0" $1`,
+		"exits at the end": `trap 'sleep $(($1 * 8))e-1; exit' TERM INT; sh -c "$0" $1 & wait`,
 	} {
 		for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 			t.Run("the worker gets its own grace period when its script "+name+"/"+s.String(), func(t *testing.T) {
 				t.Parallel()
-				const worker = `trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.02; done`
-				r := startCLI(t, "run", t.Name(), "--addr", addr, "--grace", "1s", "--", "sh", "-c", wrapper, worker)
-				r.wantLine("ready")
-				r.signal(s)
-				r.wantLine("cleaned")
-				r.wantLine("")
-				_ = r.cmd.Wait() // the script may have been killed
+				// $1 is the grace period in seconds. The script and the worker together need more than that.
+				const worker = `trap 'sleep $(($0 * 3))e-1; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.02; done`
+				withGrowingLimit(t, time.Second, func(grace time.Duration) error {
+					r := startRun(t, t.Name(), "--addr", addr, "--grace", grace.String(), "--", "sh", "-c", wrapper, worker, fmt.Sprint(grace.Seconds()))
+					r.wantLine("ready")
+					r.signal(s)
+					if got := r.wait(); got.out != "cleaned\n" {
+						return fmt.Errorf("stdout %q, want the worker to clean up", got.out)
+					}
+					return nil
+				})
 			})
 		}
 	}
 	t.Run("the worker is killed after the grace period", func(t *testing.T) {
-		r := startCLI(t, "run", "job", "--addr", addr, "--grace", "100ms", "--",
+		r := startRun(t, "job", "--addr", addr, "--grace", "100ms", "--",
 			"sh", "-c", `sh -c 'trap "" TERM; echo $$; exec sleep 1000'; echo after`)
 		worker := r.readPID()
 		r.signal(syscall.SIGTERM)
@@ -47,7 +55,7 @@ func TestRun_InScripts(t *testing.T) {
 		r.wantExit(-int(syscall.SIGTERM))
 	})
 	t.Run("an inherited reader of the output is not killed", func(t *testing.T) {
-		cmd := newProcess(t, "run", "job", "--addr", addr, "--", "echo", "logged")
+		cmd := newProcess(t, "run", "job", "--addr", addr, "--ttl", "1h", "--", "echo", "logged")
 		cmd.Args = append([]string{"bash", "-c", `exec > >(sort); exec "$0" "$@"`, cmd.Path}, cmd.Args[1:]...)
 		cmd.Path, cmd.Err = exec.LookPath("bash")
 		if out, err := cmd.Output(); err != nil || string(out) != "logged\n" {
@@ -59,25 +67,25 @@ func TestRun_InScripts(t *testing.T) {
 		// If this process wrote the file, its other children could inherit the descriptor, and exec would fail
 		// with ETXTBSY.
 		commandOutput(t, "sh", "-c", `echo 'echo "got $1"; exit 7' >"$0"; chmod +x "$0"`, script)
-		r := startCLI(t, "run", "job", "--addr", addr, "--", script, "a  b")
+		r := startRun(t, "job", "--addr", addr, "--", script, "a  b")
 		r.wantLine("got a  b")
 		r.wantExit(7)
-		r = startCLI(t, "run", "--shards", "parts", "--count", "1", "--ttl", "5s", "--addr", addr, "--", script, "{shard}")
+		r = startRun(t, "--shards", "parts", "--count", "1", "--addr", addr, "--", script, "{shard}")
 		r.wantLine("got 0")
 		r.signal(syscall.SIGTERM)
 		r.wantExit(exitOK)
 	})
 	t.Run("SIGTERM ends the wait of --at-least too, and the lease stays held", func(t *testing.T) {
-		r := startCLI(t, "run", "long", "--addr", addr, "--at-least", "1h", "--", "sh", "-c", "echo ready; exec sleep 1000")
+		r := startRun(t, "long", "--addr", addr, "--at-least", "1h", "--", "sh", "-c", "echo ready; exec sleep 1000")
 		r.wantLine("ready")
 		r.signal(syscall.SIGTERM)
 		r.wantExit(-int(syscall.SIGTERM))
 		runCLI(t, nil, "acquire", "long", "--addr", addr, "--owner", "another").want(t, exitHeld)
 	})
 	t.Run("exit code 75 of the program is not a conflict", func(t *testing.T) {
-		startCLI(t, "run", "job", "--addr", addr, "--conflict-exit-code", "0", "--", "sh", "-c", "exit 75").wantExit(75)
+		startRun(t, "job", "--addr", addr, "--conflict-exit-code", "0", "--", "sh", "-c", "exit 75").wantExit(75)
 	})
 	t.Run("a longer --timeout does not lengthen --wait", func(t *testing.T) {
-		startCLI(t, "run", "job", "--addr", "127.0.0.1:1", "--wait", "100ms", "--timeout", "3s", "--", "true").wantExit(exitUnavailable, "timed out after 100ms")
+		startRun(t, "job", "--addr", loopback.Addr(t), "--wait", "100ms", "--timeout", "1h", "--", "true").wantExit(exitUnavailable, "timed out after 100ms")
 	})
 }

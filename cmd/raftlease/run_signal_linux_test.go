@@ -1,9 +1,8 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
+	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -17,7 +16,7 @@ echo ready; while :; do sleep 0.02; done`
 func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
-	r := startCLI(t, "run", "job", "--addr", addr, "--grace", "1m", "--", "sh", "-c", masterScript)
+	r := startRun(t, "job", "--addr", addr, "--", "sh", "-c", masterScript)
 	r.wantLine("ready")
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGTERM} {
 		r.signal(s)
@@ -26,7 +25,7 @@ func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	r.signal(syscall.SIGKILL)
 	r.wantExit(-int(syscall.SIGKILL))
 
-	r = startCLI(t, "run", "--shards", "parts", "--count", "1", "--ttl", "5s", "--grace", "100ms", "--addr", addr, "--", "sh", "-c", masterScript)
+	r = startRun(t, "--shards", "parts", "--count", "1", "--grace", "100ms", "--addr", addr, "--", "sh", "-c", masterScript)
 	r.wantLine("ready")
 	r.signal(syscall.SIGHUP)
 	r.wantLine("worker lives")
@@ -34,45 +33,41 @@ func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	r.wantExit(exitOK)
 }
 
+// The front and the keeper are both frozen, as in a paused container.
 func TestRun_OnLostAfterAFreeze(t *testing.T) {
 	t.Parallel()
-	addr, dir := openSingleNode(t), t.TempDir()
-	script, report := filepath.Join(dir, "on-lost"), filepath.Join(dir, "report")
-	if err := os.WriteFile(script, []byte(`echo "$RAFTLEASE_NAME $RAFTLEASE_TOKEN" >>`+report), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r := startCLI(t, "run", "jöb", "--addr", addr, "--ttl", "3s", "--on-lost", "sh "+script, "--", "sh", "-c", "echo $RAFTLEASE_TOKEN; exec sleep 1000")
-	token := r.readLine()
-	keeper := childOf(t, r.cmd.Process.Pid)
-	r.signal(syscall.SIGSTOP)
-	if err := syscall.Kill(keeper, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	waitForDeath(t, "the frozen keeper", keeper)
-	r.signal(syscall.SIGCONT)
-	r.wantExit(exitLost)
-	if got, err := os.ReadFile(report); string(got) != "jöb "+token+"\n" {
-		t.Errorf("--on-lost wrote %q, %v; want the name and token once", got, err)
-	}
+	addr := openSingleNode(t)
+	onLost := writeTempFile(t, "on-lost", `echo "$RAFTLEASE_NAME $RAFTLEASE_TOKEN"`, 0o600)
+	withGrowingLimit(t, time.Second, func(ttl time.Duration) error {
+		const script = `echo $RAFTLEASE_TOKEN $PPID; kill -STOP ` + frontPID + ` $PPID; exec sleep 1000`
+		r := startRun(t, "jöb", "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", script)
+		var token, keeper int
+		_, err := fmt.Sscan(r.readLine(), &token, &keeper)
+		if err == nil {
+			waitForDeath(t, "the frozen keeper", keeper)
+		}
+		r.signal(syscall.SIGCONT)
+		got := r.wait()
+		if err := errors.Join(err, got.match(exitLost, keeperKilled)); err != nil {
+			return err
+		}
+		if want := fmt.Sprintln("jöb", token); got.out != want {
+			t.Errorf("--on-lost wrote %q, want %q", got.out, want)
+		}
+		return nil
+	})
 }
 
+// TestProgram_AbandonsTheWait checks that the command does not wait for the release to time out.
 func TestRun_SignalEndsTheWaitWhileMembersAreFrozen(t *testing.T) {
+	t.Parallel()
 	addr, node, _ := startNode(t)
-	defer func() {
-		_ = node.Process.Kill()
-		_ = node.Wait()
-	}()
-	runCLI(t, nil, "acquire", "job", "--addr", addr, "--owner", "another", "--ttl", "1h").want(t, exitOK)
-	r := startCLI(t, "run", "job", "--addr", addr, "--owner", "me", "--", "true")
-	for !strings.Contains(runCLI(t, nil, "waiters", "job", "--addr", addr).want(t, exitOK).out, "me/") {
-	}
+	mustAcquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "job", "another")
+	r := startRun(t, "job", "--addr", addr, "--owner", "me", "--", "true")
+	waitForWaiter(t, addr, "job", "me/")
 	if err := node.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
 	r.signal(syscall.SIGTERM)
 	r.wantExit(-int(syscall.SIGTERM), "interrupted")
-	if d := time.Since(began); d >= 5*time.Second {
-		t.Errorf("ended after %v, want less than the release timeout", d)
-	}
 }

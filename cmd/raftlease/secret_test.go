@@ -49,7 +49,7 @@ func TestCommand_Secret(t *testing.T) {
 	env := func(secret string) map[string]string {
 		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: secret}
 	}
-	runCLI(t, env(client), "acquire", "job", "--owner", "x").want(t, exitOK)
+	runCLI(t, env(client), "acquire", "job", "--owner", "x", "--ttl", "1h").want(t, exitOK)
 	runCLI(t, env(client), "cluster", "break", "job", "--yes").want(t, exitDenied, "caller is a client, want an operator")
 	runCLI(t, env(operator), "cluster", "break", "job", "--yes").want(t, exitOK)
 	runCLI(t, env(nodeSecret), "cluster", "status").want(t, exitOK)

@@ -31,7 +31,7 @@ func startThreeNodes(t *testing.T) string {
 			_ = node.Wait()
 		})
 	}
-	runCLI(t, nil, "--addr", all, "--timeout", "1m", "ls").want(t, exitOK)
+	runCLI(t, nil, "--addr", all, "ls").want(t, exitOK)
 	return all
 }
 
@@ -64,60 +64,111 @@ func shardCounts(t testing.TB, dir string, shards int) (counts []int) {
 }
 
 // G1, G4: the shards are spread over the live replicas, and all of a shard's program has exited before the next
-// one starts. This holds when a replica joins, is killed, is frozen, loses a guard or gets SIGTERM.
+// one starts. This holds when a replica joins, gets SIGTERM, is killed, is frozen or loses a guard.
 func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
 	t.Parallel()
-	const shards = 6
-	addr, dir := startThreeNodes(t), t.TempDir()
-	replica := func() *cliProcess {
-		return startCLI(t, "run", "--shards", "orders", "--count", fmt.Sprint(shards), "--addr", addr, "--ttl", "4s", "--grace", "500ms",
-			"--", "bash", "-c", lockingScript, "program", dir, "{shard}")
-	}
-	waitForCounts := func(want ...int) {
-		t.Helper()
-		for end := time.Now().Add(hangTimeout); ; <-time.After(20 * time.Millisecond) {
-			got := shardCounts(t, dir, shards)
-			if slices.Equal(got, want) {
-				return
-			}
-			if time.Now().After(end) {
-				t.Fatalf("%v shards each, want %v", got, want)
+	addr := startThreeNodes(t)
+	withGrowingLimit(t, 4*time.Second, func(ttl time.Duration) error {
+		s := &shardScenario{t: t, addr: addr, name: "orders-" + ttl.String(), dir: t.TempDir(), ttl: ttl}
+		defer s.killAll()
+		for _, step := range []func() error{
+			func() error { return s.join(3).expect(2, 2, 2) },
+			func() error { return s.remove(frontDepth, syscall.SIGTERM, exitOK, 3, 3) },
+			func() error { return s.join(1).expect(2, 2, 2) },
+			func() error { return s.remove(frontDepth, syscall.SIGKILL, -int(syscall.SIGKILL), 3, 3) },
+			func() error { return s.remove(keeperDepth, syscall.SIGSTOP, exitLost, 6) },
+			func() error { return s.join(1).expect(3, 3) },
+			func() error { return s.remove(guardDepth, syscall.SIGKILL, exitLost, 6) },
+			func() error { return s.remove(frontDepth, syscall.SIGTERM, exitOK) },
+		} {
+			if err := step(); err != nil {
+				return err
 			}
 		}
+		return nil
+	})
+}
+
+// The processes of a replica, by their depth below the one that the test started.
+const (
+	frontDepth = iota
+	keeperDepth
+	guardDepth
+)
+
+// shardScenario runs replicas that share six shards. Its methods return an error for a result that an untimely
+// expiry can explain.
+type shardScenario struct {
+	t               *testing.T
+	addr, name, dir string
+	ttl             time.Duration
+	replicas        []*cliProcess
+}
+
+const scenarioShards = 6
+
+// join starts n replicas.
+func (s *shardScenario) join(n int) *shardScenario {
+	for range n {
+		s.replicas = append(s.replicas, startRun(s.t, "--shards", s.name, "--count", fmt.Sprint(scenarioShards), "--addr", s.addr,
+			"--ttl", s.ttl.String(), "--grace", (s.ttl/8).String(), "--", "bash", "-c", lockingScript, "program", s.dir, "{shard}"))
 	}
-	a, b, c := replica(), replica(), replica()
-	waitForCounts(2, 2, 2)
-	c.signal(syscall.SIGKILL)
-	c.wantExit(-int(syscall.SIGKILL))
-	waitForCounts(3, 3)
-	if err := syscall.Kill(childOf(t, b.cmd.Process.Pid), syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
+	return s
+}
+
+// expect waits until the replicas work on the given numbers of shards, and checks that no programs overlapped.
+func (s *shardScenario) expect(counts ...int) error {
+	exited := -1
+	waitUntil(s.t, fmt.Sprint("the replicas have ", counts, " shards"), func() bool {
+		exited = slices.IndexFunc(s.replicas, (*cliProcess).hasExited)
+		return exited >= 0 || slices.Equal(shardCounts(s.t, s.dir, scenarioShards), counts)
+	})
+	if exited >= 0 {
+		return fmt.Errorf("a replica exited: %s", s.replicas[exited].wait().want(s.t, exitLost, keeperKilled).err)
 	}
-	b.wantExit(exitLost, "killed")
-	waitForCounts(6)
-	d, e := replica(), replica()
-	waitForCounts(2, 2, 2)
-	if err := syscall.Kill(childOf(t, childOf(t, d.cmd.Process.Pid)), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
+	overlaps, err := os.ReadFile(filepath.Join(s.dir, "overlaps"))
+	if err != nil {
+		return nil
 	}
-	d.wantExit(exitLost, "killed")
-	waitForCounts(3, 3)
-	a.signal(syscall.SIGTERM)
-	a.wantExit(exitOK)
-	waitForCounts(6)
-	e.signal(syscall.SIGTERM)
-	e.wantExit(exitOK, "started with token", "interrupted")
-	if got := shardCounts(t, dir, shards); got != nil {
-		t.Errorf("shard programs are still running after all replicas exited: %v", got)
+	err = fmt.Errorf("two programs ran at once for the shards %q", strings.Fields(string(overlaps)))
+	// After an expiry, only the margin separates two programs. Without one, speed is no excuse.
+	if !strings.Contains(runCLI(s.t, nil, "history", "--addr", s.addr).want(s.t, exitOK).out, "expired") {
+		s.t.Error(err)
 	}
-	if both, err := os.ReadFile(filepath.Join(dir, "overlaps")); err == nil {
-		t.Errorf("two programs ran at once for the shards: %q", both)
+	return err
+}
+
+// remove sends sig to one process of the oldest replica, checks the replica's exit code, and expects counts.
+func (s *shardScenario) remove(depth int, sig syscall.Signal, code int, counts ...int) error {
+	r := s.replicas[0]
+	pid := r.cmd.Process.Pid
+	for i := 0; i < depth && pid != 0; i++ {
+		pid = childOf(s.t, pid)
+	}
+	if err := signalPID(pid, sig); err != nil {
+		return err
+	}
+	s.replicas = s.replicas[1:]
+	stderr := map[int][]string{exitOK: {"started with token", "interrupted"}, exitLost: {keeperKilled}}[code]
+	if err := r.wait().match(code, stderr...); err != nil {
+		return err
+	}
+	if len(s.replicas) == 0 && shardCounts(s.t, s.dir, scenarioShards) != nil {
+		s.t.Error("shard programs are still running after all replicas exited")
+	}
+	return s.expect(counts...)
+}
+
+func (s *shardScenario) killAll() {
+	for _, r := range s.replicas {
+		_ = r.cmd.Process.Kill() // fails only if it has exited
+		r.wait()
 	}
 }
 
 // A program that exits is restarted on the same replica. If it keeps exiting, the replica gives up the shard.
 func TestRunShards_RestartsExitedProgram(t *testing.T) {
-	r := startCLI(t, "run", "--shards", "x", "--count", "1", "--addr", openSingleNode(t), "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
+	r := startRun(t, "--shards", "x", "--count", "1", "--addr", openSingleNode(t), "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
 	r.wantLine("shard=0")
 	r.wantLine("shard=0")
 	r.signal(syscall.SIGTERM)

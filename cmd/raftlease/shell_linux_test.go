@@ -158,11 +158,13 @@ func (s *shell) send(line string) {
 // waitFor waits until the output contains want after the byte offset before.
 func (s *shell) waitFor(before int, want string) {
 	s.t.Helper()
-	for end := time.Now().Add(hangTimeout); !strings.Contains(s.output()[before:], want); <-time.After(5 * time.Millisecond) {
-		if time.Now().After(end) || !isAlive(s.cmd.Process.Pid) {
+	printed := func() bool { return strings.Contains(s.output()[before:], want) }
+	defer func() {
+		if !printed() {
 			s.t.Fatalf("the output lacks %q:\n%s", want, s.output())
 		}
-	}
+	}()
+	waitUntil(s.t, "the shell prints "+want, func() bool { return printed() || !isAlive(s.cmd.Process.Pid) })
 }
 
 // finish waits for the last command, and stops the background jobs.

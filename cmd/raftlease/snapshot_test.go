@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/test/loopback"
@@ -22,7 +23,7 @@ func TestCommand_Snapshot(t *testing.T) {
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
-	g, err := node.Acquire(ctx, "job", "x", defaultTimeout)
+	g, err := node.Acquire(ctx, "job", "x", time.Hour)
 	if err == nil {
 		err = node.Put(ctx, g, []byte("row 7"))
 	}
@@ -32,7 +33,7 @@ func TestCommand_Snapshot(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": node.Addr(), "RAFTLEASE_OUTPUT": "json"}
 	runCLI(t, env, "snapshot", "save", at("file")).want(t, exitOK)
 	got := runCLI(t, env, "snapshot", "inspect", at("file")).want(t, exitOK).json(t)
-	if got["withData"] != 1.0 || got["leases"] != 1.0 || got["longest"] != 10000.0 || got["node"] != "a" {
+	if got["withData"] != 1.0 || got["leases"] != 1.0 || got["longest"] != 3600000.0 || got["node"] != "a" {
 		t.Errorf("inspected %v", got)
 	}
 	whole, err := os.ReadFile(at("file"))
@@ -44,7 +45,7 @@ func TestCommand_Snapshot(t *testing.T) {
 	}
 	runCLI(t, env, "snapshot", "inspect", at("cut")).want(t, exitFailed, "truncated")
 	runCLI(t, env, "snapshot", "restore", at("cut"), "--dir", at("b"), "--wait", "1s").want(t, exitFailed, "truncated")
-	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 10s")
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b")).want(t, exitUsage, "--wait is 0s", "longest known is 1h0m0s")
 	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "in use by another process")
 	if err := node.Close(); err != nil {
 		t.Fatal(err)
@@ -56,10 +57,10 @@ func TestCommand_Snapshot(t *testing.T) {
 		t.Errorf("a failed backup changed the previous file: %v", err)
 	}
 	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s").want(t, exitFailed, "the data stored under 1 name", "nothing was changed")
-	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "longest known is 10s")
-	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "10s", "--yes").want(t, exitOK)
-	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "10s").want(t, exitFailed, "belongs to a node")
-	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "10s").want(t, exitOK)
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1s", "--yes").want(t, exitUsage, "longest known is 1h0m0s")
+	runCLI(t, env, "cluster", "recover", at("a"), "--wait", "1h", "--yes").want(t, exitOK)
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("a"), "--wait", "1h").want(t, exitFailed, "belongs to a node")
+	runCLI(t, env, "snapshot", "restore", at("file"), "--dir", at("b"), "--wait", "1h").want(t, exitOK)
 	if left, err := filepath.Glob(at("*.new-*")); len(left) > 0 || err != nil {
 		t.Errorf("temporary files remain: %v, %v", left, err)
 	}

@@ -36,7 +36,7 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	counted := &countingStore{tableStore: backend}
 	done := make(chan error, 1)
 	go func() {
-		job := lease.Job{Name: "job", TTL: time.Minute, Poll: time.Hour}
+		job := lease.Job{Name: "job", TTL: time.Hour, Poll: time.Hour}
 		done <- lease.Run(ctx, counted, job, func(context.Context, lease.Grant) error { return nil })
 	}()
 	db, err := sql.Open(s.Driver, s.DSN)
@@ -46,7 +46,7 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	defer db.Close()
 	waitForListeners := func(want int) {
 		t.Helper()
-		waitUntil(t, func() bool {
+		waitUntil(t, fmt.Sprint(want, " connections listen"), func() bool {
 			var got int
 			if err := db.QueryRowContext(ctx, "SELECT count(*) FROM pg_stat_activity WHERE query = 'LISTEN \"raftlease\"'").Scan(&got); err != nil {
 				t.Fatal(err)
@@ -55,7 +55,7 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 		})
 	}
 	waitForListeners(1)
-	waitUntil(t, func() bool { return counted.acquires.Load() == 2 }) // the waiter retries once after it starts to listen
+	waitUntil(t, "the waiter has retried", func() bool { return counted.acquires.Load() == 2 }) // once, after it started to listen
 	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
 	if err := <-done; err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func TestCommand_StoreBehindPgBouncer(t *testing.T) {
 	runCLI(t, at(pooler), "sql", "create").want(t, exitOK)
 	testLeaseCommands(t, at(pooler))
 	runCLI(t, at(pooler), "acquire", "waited", "--owner", "a", "--ttl", "2s").want(t, exitOK)
-	runCLI(t, at(pooler), "acquire", "waited", "--owner", "b", "--wait", "1m").want(t, exitOK)
+	runCLI(t, at(pooler), "acquire", "waited", "--owner", "b", "--wait", "1h").want(t, exitOK)
 	var left int
 	err := execAsAdmin(t, pooler).QueryRow("SELECT (SELECT count(*) FROM pg_listening_channels()) + (SELECT count(*) FROM pg_prepared_statements)").Scan(&left)
 	if left != 0 || err != nil {
@@ -129,7 +129,7 @@ func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
 		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("ca.pem") + "&ssl-cert=" + file("client-cert.pem") + "&ssl-key=" + file("client-key.pem"): exitOK,
 		"&ssl-mode=VERIFY_CA&ssl-ca=" + file("client-cert.pem"):                                                                        exitUnavailable,
 	} {
-		runCLI(t, nil, "ls", "--store", at("root", more), "--timeout", "1m").want(t, code)
+		runCLI(t, nil, "ls", "--store", at("root", more)).want(t, code)
 	}
 	execAsAdmin(t, s, "CREATE TABLE copied AS SELECT * FROM raftlease")
 	for _, args := range [][]string{{"sql", "check"}, {"sql", "create"}, {"acquire", "job", "--owner", "a"}} {

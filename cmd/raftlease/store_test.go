@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -135,7 +136,7 @@ func startServer(t testing.TB, start func() (*servers.Server, error)) *servers.S
 func TestCommand_StoreRejectsBadInput(t *testing.T) {
 	on := func(store string, args ...string) result {
 		t.Helper()
-		r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store, "RAFTLEASE_TIMEOUT": "1s"}, args...)
+		r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, args...)
 		if strings.Contains(r.err+r.out, "secret") {
 			t.Errorf("the password is shown: %s%s", r.err, r.out)
 		}
@@ -154,13 +155,14 @@ func TestCommand_StoreRejectsBadInput(t *testing.T) {
 	} {
 		on(store, "ls").want(t, exitUsage, "--store", wantText)
 	}
-	for _, store := range []string{
-		"postgres://x:secret@127.0.0.1:1/z", "mysql://x:secret@127.0.0.1:1/z", "mariadb://x:secret@127.0.0.1:1/z?tls=skip-verify",
-		"sqlserver://x:secret@127.0.0.1:1?database=z",
+	unreachable := loopback.Addr(t)
+	for _, form := range []string{
+		"postgres://x:secret@%s/z", "mysql://x:secret@%s/z", "mariadb://x:secret@%s/z?tls=skip-verify",
+		"sqlserver://x:secret@%s?database=z",
 	} {
-		on(store, "acquire", "job", "--owner", "x").want(t, exitUnavailable, "127.0.0.1")
+		on(fmt.Sprintf(form, unreachable), "acquire", "job", "--owner", "x").want(t, exitUnavailable, "127.0.0.1")
 	}
-	runCLI(t, nil, "ls", "--store", "sqlite:x", "--addr", "127.0.0.1:1").want(t, exitUsage, "cannot be used together")
+	runCLI(t, nil, "ls", "--store", "sqlite:x", "--addr", unreachable).want(t, exitUsage, "cannot be used together")
 	runCLI(t, nil, "ls", "--store", "sqlite:x", "--table", "a b").want(t, exitUsage, "--table")
 	runCLI(t, nil, "sql", "create").want(t, exitUsage, "--store")
 }
@@ -169,8 +171,8 @@ func TestCommand_StoreRejectsBadInput(t *testing.T) {
 func TestStore_FlagsOverrideVariables(t *testing.T) {
 	addr, table := openSingleNode(t), "sqlite:"+filepath.Join(t.TempDir(), "leases.db")
 	runCLI(t, nil, "sql", "create", "--store", table).want(t, exitOK)
-	runCLI(t, nil, "acquire", "x", "--owner", "of the table", "--store", table).want(t, exitOK)
-	runCLI(t, nil, "acquire", "x", "--owner", "of the cluster", "--addr", addr).want(t, exitOK)
+	runCLI(t, nil, "acquire", "x", "--owner", "of the table", "--ttl", "1h", "--store", table).want(t, exitOK)
+	runCLI(t, nil, "acquire", "x", "--owner", "of the cluster", "--ttl", "1h", "--addr", addr).want(t, exitOK)
 	env := map[string]string{"RAFTLEASE_ADDR": addr, "RAFTLEASE_STORE": table}
 	for _, c := range []struct{ flag, value, owner string }{{"--addr", addr, "of the cluster"}, {"--store", table, "of the table"}} {
 		if out := runCLI(t, env, "get", "x", c.flag, c.value).want(t, exitOK).out; !strings.Contains(out, c.owner) {

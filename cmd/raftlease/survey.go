@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// statusTimeout is how long one member may take to report its status.
-const statusTimeout = 3 * time.Second
+// statusTimeout is how long one member may take to report its status. Tests raise it.
+var statusTimeout = 3 * time.Second
 
 // survey holds the members' responses to a status request, by address.
 type survey struct {

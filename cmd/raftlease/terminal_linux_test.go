@@ -9,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -90,20 +89,16 @@ func (tty *terminal) send(keys string) {
 // expect waits for text in the output that follows the previous match. It returns the output between the two.
 func (tty *terminal) expect(text string) (before string) {
 	tty.t.Helper()
-	for end := time.Now().Add(hangTimeout); ; <-time.After(5 * time.Millisecond) {
+	waitUntil(tty.t, fmt.Sprintf("the terminal shows %q", text), func() bool {
 		tty.mu.Lock()
-		before, after, found := strings.Cut(tty.unread, text)
+		defer tty.mu.Unlock()
+		head, tail, found := strings.Cut(tty.unread, text)
 		if found {
-			tty.unread = after
+			before, tty.unread = head, tail
 		}
-		tty.mu.Unlock()
-		if found {
-			return before
-		}
-		if time.Now().After(end) {
-			tty.t.Fatalf("the terminal does not show %q", text)
-		}
-	}
+		return found
+	})
+	return before
 }
 
 const ctrlC, ctrlZ = "\x03", "\x1a"
@@ -111,11 +106,11 @@ const ctrlC, ctrlZ = "\x03", "\x1a"
 func TestTerminal_ProgramReadsInput(t *testing.T) {
 	t.Parallel()
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send("raftlease run x -- sh -c 'echo ready; read a; echo got $a'\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'echo ready; read a; echo got $a'\n")
 	tty.expect("ready")
 	tty.send("this\n")
 	tty.expect("got this")
-	tty.send("raftlease run x -- sh -c 'echo ready; stty size; read a; echo got $a' | cat; echo code ${PIPESTATUS[0]}\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'echo ready; stty size; read a; echo got $a' | cat; echo code ${PIPESTATUS[0]}\n")
 	tty.expect("ready")
 	tty.send("that\n")
 	tty.expect("got that")
@@ -125,7 +120,7 @@ func TestTerminal_ProgramReadsInput(t *testing.T) {
 func TestTerminal_AnInteractiveShell(t *testing.T) {
 	t.Parallel()
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send("PS1='inner ' raftlease run x -- bash --norc --noprofile -i; echo code $?\n")
+	tty.send("PS1='inner ' raftlease run x --ttl 1h --grace 1h -- bash --norc --noprofile -i; echo code $?\n")
 	tty.expect("inner ")
 	tty.send("sh -c 'echo begins; read a; echo read $a'\n")
 	tty.expect("begins")
@@ -142,14 +137,16 @@ func TestTerminal_AnInteractiveShell(t *testing.T) {
 
 func TestTerminal_CtrlC(t *testing.T) {
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send("raftlease run x -- sh -c 'echo ready; exec sleep 1000'\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'echo ready; exec sleep 1000'\n")
 	tty.expect("ready")
 	tty.send(ctrlC)
 	tty.expect("$ ")
 	tty.send("echo code $?\n")
 	tty.expect("code 130")
-	// A program gets the signal once, and may keep running.
-	tty.send(`raftlease run x -- bash -c 'trap "echo caught" INT; echo ready; for i in {1..50}; do sleep 0.02; done; echo end'; echo code $?` + "\n")
+	// A program gets the signal once, and may keep running. Its SIGUSR1 passes through the front and the keeper,
+	// so it arrives after any SIGINT that they have forwarded.
+	const script = `trap "echo caught; kill -USR1 ` + frontPID + `" INT; trap "echo end; exit 0" USR1; echo ready; while :; do sleep 0.02; done`
+	tty.send("raftlease run x --ttl 1h --grace 1h -- bash -c '" + script + "'; echo code $?\n")
 	tty.expect("ready")
 	tty.send(ctrlC)
 	if n := strings.Count(tty.expect("end"), "caught"); n != 1 {
@@ -157,31 +154,44 @@ func TestTerminal_CtrlC(t *testing.T) {
 	}
 	tty.expect("code 0")
 	// Ctrl-C ends the wait of --at-least, whether or not the program has exited by then.
-	tty.send("raftlease run x --at-least 1h -- echo ready\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h --at-least 1h -- echo ready\n")
 	tty.expect("ready")
 	tty.send(ctrlC)
 	tty.expect("$ ")
 }
 
 func TestTerminal_CtrlZ(t *testing.T) {
-	const ttl = 1500 * time.Millisecond
 	addr := openSingleNode(t)
 	tty := openTerminal(t, addr)
-	tty.send("raftlease run x --ttl " + ttl.String() + " -- sh -c 'echo pid $$.; read a; echo got $a'\n")
+	tty.send("raftlease run x --ttl 1h -- sh -c 'echo pid $$.; read a; echo got $a'\n")
 	tty.expect("pid ")
 	tty.send(ctrlZ)
 	tty.expect("Stopped")
 	// The lease is kept.
-	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", (2*ttl).String()).want(t, exitHeld)
+	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y").want(t, exitHeld)
 	tty.send("fg\non\n")
 	tty.expect("got on")
-	tty.send("raftlease run x -- sh -c 'read a; echo got $a' &\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'read a; echo got $a' &\n")
 	tty.send("until jobs | grep Stopped; do sleep 0.05; done\n")
 	tty.expect("Stopped")
 	tty.send("fg\nagain\n")
 	tty.expect("got again")
 	tty.send("echo code $?\n") // the command exits, and does not suspend itself again
 	tty.expect("code 0")
+
+	// The keeper, which renews the lease, is not suspended: it releases the lease when the program dies.
+	tty.send("raftlease run y --ttl 1h -- sh -c 'echo pid $$.; exec sleep 1000'\n")
+	tty.expect("pid ")
+	pid, err := strconv.Atoi(tty.expect("."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tty.send(ctrlZ)
+	tty.expect("Stopped")
+	if err := signalPID(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	runCLI(t, nil, "acquire", "y", "--addr", addr, "--owner", "next", "--wait", "1h").want(t, exitOK)
 }
 
 // A command that is suspended while it waits does not start its program.
@@ -190,34 +200,35 @@ func TestTerminal_CtrlZWhileItWaits(t *testing.T) {
 	addr := openSingleNode(t)
 	tty := openTerminal(t, addr)
 	token := mustAcquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "x", "y")
-	tty.send("raftlease run x --owner z -- echo begins\n")
-	for runCLI(t, nil, "handover", "x", "--to", "z", "--wait", "1s", "--addr", addr).code == exitUsage { // until it waits
-	}
+	tty.send("raftlease run x --ttl 1h --grace 1h --owner z -- echo begins\n")
+	waitForWaiter(t, addr, "x", "z/")
 	tty.send(ctrlZ)
 	tty.expect("Stopped")
 	runCLI(t, nil, "release", "x", "--addr", addr, "--owner", "y", "--token", token).want(t, exitOK)
-	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1s").want(t, exitHeld, `held by "z/`)
+	waitUntil(t, "the suspended command holds the lease", func() bool {
+		return strings.Contains(runCLI(t, nil, "get", "x", "--addr", addr).out, "z/")
+	})
 	tty.send("echo not yet\n")
 	if strings.Contains(tty.expect("not yet"), "begins") {
 		t.Error("the program began while the command was stopped")
 	}
 	tty.send("fg\n")
 	tty.expect("begins")
-	tty.send("raftlease run x -- sleep 1000\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sleep 1000\n")
 }
 
 func TestTerminal_HangupStopsProgram(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	tty := openTerminal(t, addr)
-	tty.send("raftlease run x -- sh -c 'sleep 1000 & echo pid $!.; wait'\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'sleep 1000 & echo pid $!.; wait'\n")
 	tty.expect("pid ")
 	pid, err := strconv.Atoi(tty.expect("."))
 	if err != nil {
 		t.Fatal(err)
 	}
 	tty.pty.Close()
-	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "10s").want(t, exitOK)
+	runCLI(t, nil, "acquire", "x", "--addr", addr, "--owner", "y", "--wait", "1h").want(t, exitOK)
 	if isAlive(pid) {
 		t.Error("the program is still running after the next holder acquired the lease")
 	}
@@ -227,7 +238,7 @@ func TestTerminal_HangupStopsProgram(t *testing.T) {
 func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
 	t.Parallel()
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send("exec " + os.Args[0] + " run x -- sh -c 'echo ready; read a; echo got $a; read a'\n")
+	tty.send("exec " + os.Args[0] + " run x --ttl 1h --grace 1h -- sh -c 'echo ready; read a; echo got $a; read a'\n")
 	tty.expect("ready")
 	tty.send(ctrlZ)
 	tty.send("this\n")
@@ -237,7 +248,7 @@ func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
 func TestTerminal_RestoresModesAfterKill(t *testing.T) {
 	t.Parallel()
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send("raftlease run x -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
+	tty.send("raftlease run x --ttl 1h --grace 1h -- sh -c 'stty -icanon; kill -9 $$'; stty -a\n")
 	if got := tty.expect("echoprt"); strings.Contains(got, "-icanon") {
 		t.Errorf("the terminal modes were not restored: %s", got)
 	}
@@ -252,7 +263,7 @@ func TestTerminal_CtrlCInAContainer(t *testing.T) {
 		t.Skip("cannot create a PID namespace: ", err)
 	}
 	tty := openTerminal(t, openSingleNode(t))
-	tty.send(inside + os.Args[0] + " run x -- sh -c 'echo ready; exec sleep 1000'; echo code $?\n")
+	tty.send(inside + os.Args[0] + " run x --ttl 1h --grace 1h -- sh -c 'echo ready; exec sleep 1000'; echo code $?\n")
 	tty.expect("ready")
 	tty.send(ctrlC)
 	tty.expect("code 130")
@@ -263,7 +274,7 @@ func TestTerminal_Top(t *testing.T) {
 	addr := openSingleNode(t)
 	tty := openTerminal(t, addr)
 	for _, end := range []string{"q", ctrlC} {
-		tty.send("raftlease top; echo code $?\n")
+		tty.send("raftlease top --timeout 1h; echo code $?\n")
 		tty.expect("1 of 1 voters is up")
 		runCLI(t, map[string]string{"RAFTLEASE_ADDR": addr}, "acquire", fmt.Sprintf("job-%d", end[0]), "--owner", "x", "--ttl", "1h").want(t, exitOK)
 		tty.expect(fmt.Sprintf("job-%d", end[0])) // the screen refreshes without a key press

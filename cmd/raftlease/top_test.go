@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/loopback"
 )
 
 func TestCommand_TopOnce(t *testing.T) {
@@ -30,7 +31,7 @@ func TestCommand_TopOnce(t *testing.T) {
 	if out := runCLI(t, env, "top", "nothing").want(t, exitOK).out; !strings.Contains(out, "No leases are held") || strings.Contains(out, "gone") {
 		t.Errorf("top of another prefix:\n%s", out)
 	}
-	runCLI(t, map[string]string{"RAFTLEASE_ADDR": "127.0.0.1:1"}, "top", "--timeout", "1s").want(t, exitUnavailable, "no member responded")
+	runCLI(t, map[string]string{"RAFTLEASE_ADDR": loopback.Addr(t)}, "top", "--timeout", "1s").want(t, exitUnavailable, "no member responded")
 }
 
 // A frame fits the screen, and counts the leases that it omits.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,22 +16,37 @@ func addWaiter(t testing.TB, env map[string]string, name, owner string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
+	ctx, cancel := context.WithCancel(context.Background())
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
-		_, _ = c.AcquireWait(ctx, name, owner, time.Minute)
+		_, _ = c.AcquireWait(ctx, name, owner, time.Hour)
 	}()
 	t.Cleanup(func() {
 		cancel()
 		<-left
 		c.Close()
 	})
-	for !slices.Contains(strings.Fields(runCLI(t, env, "waiters", name).want(t, exitOK).out), owner) {
-		if ctx.Err() != nil {
-			t.Fatalf("%s does not wait for %s", owner, name)
+	waitForWaiter(t, env["RAFTLEASE_ADDR"], name, owner)
+}
+
+// waitForWaiter waits until an owner with the given prefix is in the wait queue of the lease name. That owner
+// has then waited for at least a millisecond, the resolution of the reported times.
+func waitForWaiter(t testing.TB, addr, name, prefix string) {
+	t.Helper()
+	waitUntil(t, prefix+" waits for "+name, func() bool { return countWaiters(t, addr, name, prefix) > 0 })
+}
+
+func countWaiters(t testing.TB, addr, name, prefix string) (n int) {
+	t.Helper()
+	waiters, _ := runCLI(t, nil, "waiters", name, "--addr", addr, "-o", "json").want(t, exitOK).json(t)["waiting"].([]any)
+	for _, w := range waiters {
+		fields := w.(map[string]any)
+		if waited, _ := fields["waited"].(float64); waited > 0 && strings.HasPrefix(fields["owner"].(string), prefix) {
+			n++
 		}
 	}
+	return n
 }
 
 func TestCommand_Waiters(t *testing.T) {

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+// fakeJob is a program that ignores SIGTERM. It records when it gets each signal.
+type fakeJob struct {
+	signaled map[os.Signal]time.Time
+	killAt   time.Time // the latest time to which the kill timer was set
+	exited   chan int
+}
+
+func (j *fakeJob) Signal(s os.Signal) error {
+	j.signaled[s] = time.Now()
+	if s == syscall.SIGKILL {
+		j.exited <- 128 + 9
+	}
+	return nil
+}
+
+func (j *fakeJob) KillIn(d time.Duration) {
+	if d > 0 {
+		j.killAt = time.Now().Add(d)
+	}
+}
+
+// failingRenewals is a store that records the deadline of a grant, and stops responding at a given time.
+type failingRenewals struct {
+	lease.Store
+	failFrom time.Time // zero for never
+	deadline time.Time
+}
+
+func (s *failingRenewals) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	if !s.failFrom.IsZero() && time.Now().After(s.failFrom) {
+		<-ctx.Done()
+		return lease.Grant{}, lease.ErrUnknownOutcome
+	}
+	g, err := s.Store.Renew(ctx, g, ttl)
+	if err == nil {
+		s.deadline = time.Now().Add(ttl)
+	}
+	return g, err
+}
+
+// G4: after a loss, the program has time to stop, and gets SIGKILL before the deadline of its grant. The kill
+// timer, which covers a frozen keeper, fires after that SIGKILL and also before the deadline.
+func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
+	const ttl, lossAfter = 6 * time.Second, 7 * time.Second
+	for _, reason := range []lease.Reason{lease.ReasonBroken, lease.ReasonExpired} {
+		for _, grace := range []time.Duration{time.Second, time.Hour} {
+			for _, guarded := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s, grace %v, guarded %t", reason, grace, guarded), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						memory := memstore.New()
+						defer memory.Close()
+						backend := &failingRenewals{Store: memory}
+						if reason == lease.ReasonExpired {
+							backend.failFrom = time.Now().Add(lossAfter)
+						} else {
+							time.AfterFunc(lossAfter, func() { _, _ = memory.Break(t.Context(), "job") })
+						}
+						o := runOptions{job: lease.Job{Name: "job", TTL: ttl, Logger: slog.New(slog.DiscardHandler)}, grace: grace}
+						if err := o.validate([]string{os.Args[0]}); err != nil {
+							t.Fatal(err)
+						}
+						p := &program{grace: grace, margin: o.job.Margin, guarded: guarded}
+						job := &fakeJob{signaled: map[os.Signal]time.Time{}, exited: make(chan int, 1)}
+						err := lease.Run(t.Context(), backend, o.job, func(ctx context.Context, g lease.Grant) error {
+							_, err := p.waitForExit(ctx, g, job, job.exited)
+							return err
+						})
+						if lost, ok := errors.AsType[*lease.LostError](err); !ok || lost.Reason != reason {
+							t.Fatalf("got %v, want a lease that was lost because it was %s", err, reason)
+						}
+						term, kill := job.signaled[syscall.SIGTERM], job.signaled[syscall.SIGKILL]
+						if d := kill.Sub(term); term.IsZero() || d < 500*time.Millisecond {
+							t.Errorf("SIGKILL came %v after SIGTERM, want time to stop", d)
+						}
+						if !kill.Before(job.killAt) || !job.killAt.Before(backend.deadline) {
+							t.Errorf("SIGKILL at %v, kill timer at %v, deadline at %v; want them in this order", kill, job.killAt, backend.deadline)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+// After a signal, a command that is still waiting exits before the release, which may take 5 s, has timed out.
+// A command whose program has started does not.
+func TestProgram_AbandonsTheWait(t *testing.T) {
+	for _, started := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &program{started: started, streams: streams{err: io.Discard}}
+			began, exited := time.Now(), false
+			p.abandonWait(t.Context(), func(int) { exited = true })
+			if d := time.Since(began); exited == started || d >= 5*time.Second {
+				t.Errorf("with a started program: %t, exited: %t, after %v", started, exited, d)
+			}
+		})
+	}
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A holder learns of a break or a handover only when it renews, so these tests need a short TTL. The grace
+// period stays at an hour where they show that the deadline, and not the grace period, causes the SIGKILL.
+// TestProgram_StopsBeforeTheDeadline checks the exact times.
+
+// checkTerminated returns an error unless stubbornScript has reported a SIGTERM.
+func checkTerminated(got result) error {
+	if !strings.Contains(got.out, "term\n") {
+		return fmt.Errorf("the program did not report SIGTERM; stdout %q, stderr %q", got.out, got.err)
+	}
+	return nil
+}
+
+// wantDead fails the test if a process whose PID is among the words of text is running.
+func wantDead(t *testing.T, text string) {
+	t.Helper()
+	for word := range strings.FieldsSeq(text) {
+		if pid, err := strconv.Atoi(word); err == nil && isAlive(pid) {
+			t.Errorf("process %d of the program has outlived the command", pid)
+		}
+	}
+}
+
+// Case 30 (G4): an operator breaks the lease. The program gets SIGTERM and then SIGKILL, and no process of its
+// group survives. The --on-lost command runs after that.
+func TestRun_StopsProgramWhenLeaseIsBroken(t *testing.T) {
+	t.Parallel()
+	addr := openSingleNode(t)
+	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
+		job, onLost := "job-"+ttl.String(), filepath.Join(t.TempDir(), "on-lost")
+		r := startRun(t, job, "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", stubbornScript)
+		child := r.readLine()
+		if err := os.WriteFile(onLost, []byte("kill -0 "+child+" 2>/dev/null && echo too early || echo on-lost"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		breakErr := runCLI(t, nil, "--addr", addr, "cluster", "break", job, "--yes").match(exitOK)
+		got := r.wait()
+		wantDead(t, child)
+		if err := errors.Join(breakErr, got.match(exitLost, "broken"), checkTerminated(got)); err != nil {
+			return err
+		}
+		if !strings.HasSuffix(got.out, "term\non-lost\n") {
+			t.Errorf("stdout %q, want --on-lost to run once, after the program has exited", got.out)
+		}
+		return nil
+	})
+}
+
+// Case 30 (G4): the cluster stops responding. The local clock stops the program.
+func TestRun_StopsProgramWhenClusterIsUnreachable(t *testing.T) {
+	t.Parallel()
+	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
+		addr, node, _ := startNode(t)
+		r := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "sh", "-c", stubbornScript)
+		child := r.readLine()
+		if err := node.Process.Signal(syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+		got := r.wait().want(t, exitLost)
+		wantDead(t, child)
+		return errors.Join(got.match(exitLost, "expired", "jeopardy"), checkTerminated(got))
+	})
+}
+
+func TestRun_HandsOver(t *testing.T) {
+	t.Parallel()
+	addr := openSingleNode(t)
+	env := map[string]string{"RAFTLEASE_ADDR": addr}
+	mustAcquire(t, env, "job", "a")
+	runCLI(t, env, "handover", "job", "--to", "b").want(t, exitUsage, "waiting for this lease")
+
+	for name, c := range map[string]struct {
+		script string
+		code   int
+	}{
+		"the program exits":       {`trap 'echo term; exit 4' TERM; echo ready; while :; do sleep 0.02; done`, 4},
+		"the program gets killed": {stubbornScript, 128 + 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
+				job := fmt.Sprint("job-", c.code, "-", ttl)
+				a := startRun(t, job, "--addr", addr, "--ttl", ttl.String(), "--grace", (ttl / 3).String(), "--", "sh", "-c", c.script)
+				a.readLine()
+				b := startRun(t, job, "--addr", addr, "--owner", "b", "--", "sh", "-c", "echo $RAFTLEASE_TOKEN; exec sleep 1000")
+				waitUntil(t, "b waits", func() bool { return countWaiters(t, addr, job, "b/") > 0 || a.hasExited() })
+				handover := runCLI(t, env, "handover", job, "--to", "b", "--wait", "1h", "-o", "json")
+				got, token := a.wait(), b.readLine()
+				b.signal(syscall.SIGTERM)
+				b.wantExit(-int(syscall.SIGTERM))
+				if err := errors.Join(got.match(c.code, `handed over to "b/`), checkTerminated(got)); err != nil {
+					return err
+				}
+				if v := handover.want(t, exitOK).json(t); !strings.HasPrefix(fmt.Sprint(v["owner"]), "b/") || fmt.Sprintf("%.0f", v["token"]) != token {
+					t.Errorf("handover: %v, want the token of b", v)
+				}
+				return nil
+			})
+		})
+	}
+}

@@ -1,0 +1,46 @@
+package main
+
+// No test in this package may depend on the speed of the machine. In order of preference, a test:
+//
+//   - waits for a condition, with waitUntil;
+//   - sets each TTL, timeout and grace period that must not expire to an hour;
+//   - checks durations in virtual time, with testing/synctest;
+//   - uses withGrowingLimit if a real limit must expire, but only after some work is done.
+
+import (
+	"testing"
+	"time"
+)
+
+// hangTimeout turns a hang into a failure with a message. It is far longer than any step takes on a loaded
+// machine.
+const hangTimeout = 5 * time.Minute
+
+// waitUntil polls done until it returns true. what describes the condition.
+func waitUntil(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(hangTimeout); !done(); <-tick.C {
+		if time.Now().After(end) {
+			t.Fatalf("still waiting until %s after %v", what, hangTimeout)
+		}
+	}
+}
+
+// withGrowingLimit calls try with a limit, such as a TTL, that doubles until try returns nil. try returns an
+// error only for a result that a limit which expired too early can explain. It reports all other failures to t,
+// and those are final.
+func withGrowingLimit(t testing.TB, limit time.Duration, try func(limit time.Duration) error) {
+	t.Helper()
+	for end := time.Now().Add(hangTimeout); ; limit *= 2 {
+		err := try(limit)
+		if err == nil || t.Failed() {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("even with a limit of %v: %v", limit, err)
+		}
+		t.Logf("a limit of %v was too short: %v", limit, err)
+	}
+}
