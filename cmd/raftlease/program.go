@@ -132,10 +132,17 @@ func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, err
 	if p.guarded {
 		start, cmd.Stdin = p.keeper.StartApart, nil
 	}
+	// This process may be frozen as soon as the program runs, so a kill timer must be armed before that.
+	cancelTimer, err := p.keeper.KillIn(p.killTimerDelay(g))
+	if err != nil {
+		return nil, startError(err)
+	}
+	defer cancelTimer()
 	job, err := start(cmd)
 	if err != nil {
 		return nil, startError(err)
 	}
+	job.KillIn(p.killTimerDelay(g))
 	p.started, p.job = true, job
 	return job, nil
 }
@@ -175,10 +182,13 @@ func (p *program) waitForExit(ctx context.Context, g lease.Grant, job jobControl
 // armKillTimer makes the kernel kill this process shortly before the deadline of g, in case it is frozen and
 // cannot stop the program. The front process then kills the program.
 func (p *program) armKillTimer(g lease.Grant, job jobControl) {
-	if left := g.Remaining(); left > 0 {
-		job.KillIn(left + p.margin*3/4) // leaves a quarter of the margin for the front, which may be slow
+	if g.Remaining() > 0 {
+		job.KillIn(p.killTimerDelay(g))
 	}
 }
+
+// killTimerDelay leaves the last quarter of the margin to the front process, which may be slow.
+func (p *program) killTimerDelay(g lease.Grant) time.Duration { return g.Remaining() + p.margin*3/4 }
 
 // stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
 // deadline even if the grace period has not passed.

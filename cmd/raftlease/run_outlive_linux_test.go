@@ -83,3 +83,17 @@ func TestRun_NothingOutlivesAFrozenKeeper(t *testing.T) {
 		return nil
 	})
 }
+
+// The kill timer is armed before the program starts. Otherwise a keeper that is frozen at that moment would never
+// be killed, and its program would run forever. Concurrent commands make that moment likely to be hit.
+func TestRun_KeeperFrozenAsTheProgramStarts(t *testing.T) {
+	t.Parallel()
+	addr := openSingleNode(t)
+	var commands []*cliProcess
+	for i := range 10 {
+		commands = append(commands, startRun(t, fmt.Sprint("job-", i), "--addr", addr, "--ttl", "2s", "--", "sh", "-c", "kill -STOP $PPID; exec sleep 1000"))
+	}
+	for _, r := range commands {
+		r.wantExit(exitLost)
+	}
+}

@@ -87,6 +87,17 @@ func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
 // Ctrl-C or SIGTERM, that signal is delivered now, even if it was delivered before.
 func (k *Keeper) End() { _, _ = k.conn.Write([]byte{msgExited}) } // fails only if the front has exited
 
+// KillIn is like [Job.KillIn], for the time before a job exists. A program runs before [Keeper.Start] has
+// returned, so call KillIn first, and call cancel once after the job's own timer is set.
+func (k *Keeper) KillIn(d time.Duration) (cancel func(), err error) {
+	timer, err := newKillTimer()
+	if err != nil {
+		return nil, err
+	}
+	timer.set(d)
+	return timer.remove, nil
+}
+
 // Job is a running program and all its descendants.
 type Job struct {
 	keeper *Keeper

@@ -30,6 +30,9 @@ func (k *Keeper) BeginWithNote(context.Context, []byte) error { return nil }
 // End does nothing: on this system [Keeper.Signals] delivers every signal once.
 func (k *Keeper) End() {}
 
+// KillIn does nothing: the kernel timer exists only on Linux.
+func (k *Keeper) KillIn(time.Duration) (cancel func(), err error) { return func() {}, nil }
+
 // Job is a running program with its process group.
 type Job struct {
 	cmd   *exec.Cmd
