@@ -2,6 +2,7 @@ package sim
 
 import (
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -9,18 +10,23 @@ import (
 // A short delay must not overwrite a concurrent long one, or the availability check would apply its bound to a
 // path that is still slow.
 func TestBusyPeriod_KeepsTheLongestConcurrentExtension(t *testing.T) {
-	for range 200 {
-		var period busyPeriod
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			for range 1000 {
-				period.extend(time.Millisecond)
-			}
-		})
-		wg.Go(func() { period.extend(24 * time.Hour) })
-		wg.Wait()
-		if left := time.Until(time.Unix(0, period.until.Load())); left < time.Hour {
-			t.Fatalf("the period ends in %v, want about 24h", left)
+	var period busyPeriod
+	var done atomic.Bool
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer done.Store(true)
+	wg.Go(func() {
+		for !done.Load() {
+			period.extend(time.Millisecond)
 		}
+	})
+	var want int64 // at most the end of the longest extension so far
+	for i := range time.Duration(1_000_000) {
+		if got := period.until.Load(); got < want {
+			t.Fatalf("the period was shortened by at least %v", time.Duration(want-got))
+		}
+		delay := (i + 1) * time.Minute
+		want = time.Now().Add(delay - time.Second).UnixNano()
+		period.extend(delay)
 	}
 }
