@@ -104,10 +104,10 @@ func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, er
 	return m.record.relay(ctx, swap)
 }
 
-// Founding returns the parameters with which the first leader starts this server's cluster.
-func (m *Membership) Founding() replica.Founding { return m.record.founding() }
+// Predecessor returns what the first leader of this server's cluster must know about any earlier cluster.
+func (m *Membership) Founding() replica.Founding { return m.record.predecessor() }
 
-// Covering returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
+// TTLBound returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
 func (m *Membership) Covering() replica.Covering {
 	if !m.cfg.hasRegistry() {
 		return replica.Covering{}

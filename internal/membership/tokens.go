@@ -88,8 +88,8 @@ func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry b
 	return firstTokenAfter(generationOf(next)), nil
 }
 
-// founding implements Membership.Founding.
-func (k *recordKeeper) founding() replica.Founding {
+// predecessor implements Membership.Predecessor.
+func (k *recordKeeper) predecessor() replica.Founding {
 	id := k.ids.identity()
 	firstToken := func(ctx context.Context, term, next uint64) (uint64, error) {
 		first, err := k.reserveFirstToken(ctx, term, next)

@@ -48,7 +48,7 @@ func TestReserveTokens(t *testing.T) {
 	}
 }
 
-func TestFounding_ReservesFirstToken(t *testing.T) {
+func TestPredecessor_ReservesFirstToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, memory := newRecordWriter(t)
 		m.cfg.FirstToken = 5000
