@@ -31,7 +31,8 @@ func (v normalizedValue) Set(text string) error {
 	if err == nil {
 		err = v.Value.Set(text)
 	}
-	if errors.Is(err, strconv.ErrRange) || errors.Is(err, strconv.ErrSyntax) { // a whole number that the type cannot hold
+	// After normalization, these errors mean a whole number that the type cannot hold.
+	if errors.Is(err, strconv.ErrRange) || errors.Is(err, strconv.ErrSyntax) {
 		err = input.ErrRange
 	}
 	if err != nil {

@@ -29,7 +29,8 @@ func TestCommand_HandoverThatTimesOut(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
 	mustAcquire(t, env, "job", "x")
 	addWaiter(t, env, "job", "y")
-	withGrowingLimit(t, 200*time.Millisecond, func(wait time.Duration) error { // --wait also covers the lookup of the waiter
+	// --wait also covers the lookup of the waiter.
+	withGrowingLimit(t, 200*time.Millisecond, func(wait time.Duration) error {
 		got := runCLI(t, env, "handover", "job", "--to", "y", "--wait", wait.String())
 		return got.match(exitUnknown, "no release was reported within "+wait.String())
 	})

@@ -27,7 +27,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv(runMainVariable) != "" {
 		main() // does not return
 	}
-	_ = flag.Set("test.parallel", "3")                             // most tests wait for processes; package test/bubble sets it to 1
+	// Most tests wait for processes; package test/bubble sets it to 1.
+	_ = flag.Set("test.parallel", "3")
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	// A shell starts background jobs with these signals ignored, and child processes inherit that. The tests'
 	// shell scripts could then not trap them.

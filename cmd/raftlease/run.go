@@ -27,7 +27,8 @@ const (
 )
 
 func (c *cli) runCommand() *cobra.Command {
-	o := runOptions{job: lease.Job{Require: lease.Exclusive, Logger: slog.New(slog.DiscardHandler)}} // see showHoldEvent
+	// The log is discarded, because showHoldEvent prints the events.
+	o := runOptions{job: lease.Job{Require: lease.Exclusive, Logger: slog.New(slog.DiscardHandler)}}
 	cmd := &cobra.Command{
 		Use:   "run NAME -- CMD [ARG…]",
 		Short: "Run a program while holding a lease",

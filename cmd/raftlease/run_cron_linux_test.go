@@ -94,6 +94,7 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	r.signal(syscall.SIGKILL)
 	waitForDeath(t, "the worker of the killed command", worker)
 	r.wantExit(-int(syscall.SIGKILL))
-	runCLI(t, nil, "cluster", "break", "job", "--addr", addr, "--yes").want(t, exitOK) // instead of waiting for the expiry
+	// The break stands in for the expiry of the lease.
+	runCLI(t, nil, "cluster", "break", "job", "--addr", addr, "--yes").want(t, exitOK)
 	awaitJobs(t, storeFlags, "1 crashed", "show", "job")
 }

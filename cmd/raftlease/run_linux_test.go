@@ -31,7 +31,8 @@ func TestRun_PassesExitCodeThrough(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	runCLI(t, env, "acquire", "job", "--owner", "another", "--ttl", "1h").want(t, exitOK) // it was released
 	startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--", "true").wantExit(exitHeld, `held by "another"`)
-	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error { // the first response must arrive within --wait
+	// The first response must arrive within --wait.
+	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error {
 		return startRun(t, "job", "--addr", addr, "--wait", wait.String(), "--", "true").wait().match(exitHeld, `held by "another"`)
 	})
 	startRun(t, "free", "--addr", loopback.Addr(t), "--no-wait", "--", "true").wantExit(exitUnavailable)

@@ -75,7 +75,8 @@ func TestRun_ReportsHolderWhileWaiting(t *testing.T) {
 	store := "sqlite:" + filepath.Join(t.TempDir(), "leases")
 	runCLI(t, nil, "sql", "create", "--store", store).want(t, exitOK)
 	runCLI(t, nil, "acquire", "job", "--store", store, "--owner", "host-2", "--ttl", "119m").want(t, exitOK)
-	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error { // the first response must arrive within --wait
+	// The first response must arrive within --wait.
+	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error {
 		got := startRun(t, "job", "--store", store, "--wait", wait.String(), "--", "true").wait()
 		return got.match(exitHeld, "waiting for job, held by host-2 (expires in 1h")
 	})

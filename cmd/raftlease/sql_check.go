@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// diagnosis is the output of "sql check". Durations are in milliseconds. What could not be
-// determined is left out.
+// diagnosis is the output of "sql check". Durations are in milliseconds. Fields that could not be
+// determined are omitted.
 type diagnosis struct {
 	Dialect    string   `json:"dialect"`
 	Version    string   `json:"version"`

@@ -59,7 +59,8 @@ func databaseAdvice(err error) string {
 // databaseCode returns the dialect and the code of the database's own error in err, or "".
 func databaseCode(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		if e.Code == "08P01" && strings.Contains(e.Message, "authentication failed") { // PgBouncer has one code for everything
+		// PgBouncer has one code for everything.
+		if e.Code == "08P01" && strings.Contains(e.Message, "authentication failed") {
 			return "postgres 28P01"
 		}
 		return "postgres " + e.Code

@@ -55,7 +55,8 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 		})
 	}
 	waitForListeners(1)
-	waitUntil(t, "the waiter has retried", func() bool { return counted.acquires.Load() == 2 }) // once, after it started to listen
+	// The waiter retries once after it starts to listen.
+	waitUntil(t, "the waiter has retried", func() bool { return counted.acquires.Load() == 2 })
 	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
 	if err := <-done; err != nil {
 		t.Fatal(err)

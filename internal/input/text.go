@@ -28,7 +28,8 @@ func Decode(file []byte) string {
 		file = fromUTF16(file, binary.BigEndian)
 	}
 	text := strings.ReplaceAll(strings.ReplaceAll(string(file), "\r\n", "\n"), "\r", "\n")
-	return strings.ReplaceAll(strings.TrimPrefix(text, byteOrderMark), "\n"+byteOrderMark, "\n") // concatenated files have several
+	// Concatenated files have several byte order marks.
+	return strings.ReplaceAll(strings.TrimPrefix(text, byteOrderMark), "\n"+byteOrderMark, "\n")
 }
 
 func fromUTF16(file []byte, order binary.ByteOrder) []byte {

@@ -75,7 +75,8 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 			os.Exit(128 + int(f.stopSignal))
 		}
 		signal.Reset(f.stopSignal)
-		_ = unix.Kill(os.Getpid(), f.stopSignal) // so that a shell ends its loop, and systemd sees a stop and no failure
+		// Die of the signal, so that a shell ends its loop, and systemd sees a stop and not a failure.
+		_ = unix.Kill(os.Getpid(), f.stopSignal)
 		select {}
 	}
 	os.Exit(status.ExitStatus())

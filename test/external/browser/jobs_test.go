@@ -53,7 +53,8 @@ func TestPage_Jobs(t *testing.T) {
 	}
 	for _, width := range []int64{390, 800, 1280, 1440} {
 		b.do(chromedp.EmulateViewport(width, 900))
-		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise)) // for the drawer to move
+		// Wait for the drawer's animation.
+		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise))
 		cut := b.eval(`[...document.querySelectorAll('main, #jobs tr > :not(:last-child)')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)`)
 		if cut != "" {
 			t.Errorf("at %d px this is cut off: %s", width, cut)

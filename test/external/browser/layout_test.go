@@ -66,7 +66,8 @@ func TestPage_Layout(t *testing.T) {
 	b.awaitText("#side .ev", "failed, web-1/101", "interrupted, web-1/102")
 	for _, c := range []struct{ width, timeline int }{{390, 350}, {1280, 500}, {1440, 400}, {1920, 500}} {
 		b.do(chromedp.EmulateViewport(int64(c.width), 900))
-		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise)) // for the drawer to move
+		// Wait for the drawer's animation.
+		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise))
 		if got, _ := strconv.Atoi(b.eval("document.querySelector('#ticks').clientWidth")); got < c.timeline {
 			t.Errorf("at %d px the timeline has %d px, want %d or more", c.width, got, c.timeline)
 		}

@@ -70,7 +70,8 @@ func TestPage_ShowsFailover(t *testing.T) {
 	b.awaitText("h1", "Healthy")
 	// A lost member is reported after the election that its loss has caused.
 	times := strings.Fields(b.text("#side .ev time"))
-	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] { // unless midnight has passed
+	// The times are sorted, unless midnight has passed.
+	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] {
 		t.Errorf("the events are not in order of time: %v", times)
 	}
 	if *readmeScreenshot != "" {
