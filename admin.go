@@ -89,7 +89,7 @@ func (n *Node) Transfer(ctx context.Context, to string) (leader string, err erro
 	if err != nil {
 		return "", fmt.Errorf("transfer leadership: %w", err)
 	}
-	leaderID, err := r.Transfer(ctx, n.members.Find(ctx, to))
+	leaderID, err := r.Transfer(ctx, n.members.FindServerID(ctx, to))
 	if err != nil {
 		return "", fmt.Errorf("transfer leadership to %q: %w", to, err)
 	}

@@ -35,7 +35,7 @@ func newTestFSM(t *testing.T, fail func(error)) *fsm {
 	if fail == nil {
 		fail = func(err error) { t.Errorf("the state machine stopped: %v", err) }
 	}
-	return newFSM("x", history.New(), func(context.Context, raftstore.Level) error { return nil }, fail)
+	return newFSM("x", history.New(), func(context.Context, raftstore.FormatLevel) error { return nil }, fail)
 }
 
 // G8: an entry that this build cannot read stops the node before anything of it
@@ -171,8 +171,8 @@ func TestFSM_RecordsEventsOfAppliedEntries(t *testing.T) {
 	f.Apply(entry(4, 1, acquireCmd("a", "y"), state.Command{Kind: state.KindBreak, Name: "a"}))
 	f.Apply(entry(5, 1, acquireCmd("a", "z")))
 	l, _ := f.state.Get("a")
-	f.Apply(entry(6, 1, state.Command{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
-	f.Apply(entry(7, 1, state.Command{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
+	f.Apply(entry(6, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
+	f.Apply(entry(7, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
 	changes, index, _ := f.eventsAfter("", 0, true)
 	events := slices.Collect(changes)
 	want := []struct {

@@ -47,7 +47,7 @@ func (n *Node) filteredHistory(ctx context.Context, name string, within time.Dur
 	if within > 0 {
 		after = time.Now().Add(-within)
 	}
-	all := past.With(view, name, after)
+	all := past.MergeLive(view, name, after)
 	all = slices.DeleteFunc(all, func(h lease.Holding) bool { return !visible(h.Name) })
 	return all[max(len(all)-maxHistory, 0):], nil
 }

@@ -24,7 +24,7 @@ func (n *Node) retryJoin() {
 		pause := time.NewTimer(joinRetryPause)
 		select {
 		case <-pause.C:
-		case <-n.members.News():
+		case <-n.members.Wakeups():
 		case <-n.ctx.Done():
 			pause.Stop()
 			return
@@ -40,26 +40,26 @@ func (n *Node) retryJoin() {
 
 // tryJoin starts the node's Raft server if it can determine which cluster the node belongs to.
 func (n *Node) tryJoin() (joined bool, err error) {
-	if found, err := n.members.Enter(n.ctx); err != nil || !found {
+	if found, err := n.members.ResolveCluster(n.ctx); err != nil || !found {
 		return false, err
 	}
 	id := n.members.Identity()
 	n.raftTransport = transport.NewRaft(n.mux, transport.RaftConfig{
-		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
-		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.Node, Extra: n.lag.Extra,
+		Cluster: id.Cluster, ID: id.ServerID, Address: n.members.Address, Logger: replica.RaftLogger(n.log.Named("raft-net")),
+		Promised: n.store.Stable.Promised, Confirm: n.peers.Confirm, Nodes: n.members.NodeID, Extra: n.lag.Extra,
 	})
 	n.peers.Open(n.mux, transport.LinkConfig{
-		Cluster: id.Cluster, ID: id.Disk, Address: n.members.Address, Nodes: n.members.Node, Extra: n.lag.Extra, Logger: n.log.Named("link"),
+		Cluster: id.Cluster, ID: id.ServerID, Address: n.members.Address, Nodes: n.members.NodeID, Extra: n.lag.Extra, Logger: n.log.Named("link"),
 	})
-	n.machine = newFSM(id.Cluster, n.history, n.members.Use, n.fail)
+	n.machine = newFSM(id.Cluster, n.history, n.members.RequireFormatLevel, n.fail)
 	if applied := n.host.Applied; applied != nil {
 		n.machine.onApplied = func(before, index, term uint64, state [32]byte) { applied(id.Cluster, before, index, term, state) }
 	}
 	r, err := replica.Open(replica.Config{
-		Self: id.Disk, Store: n.store, Transport: n.raftTransport, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
+		Self: id.ServerID, Store: n.store, Transport: n.raftTransport, Machine: n.machine, Peers: n.peers, Timeouts: n.cfg.Timing.timeouts(),
 		Holder: n.host.Holder, Granter: n.host.Granter, Failed: n.fail, Logger: n.log, Quota: granter.Quota(n.cfg.Quota), Server: n.members.Server,
-		Predecessor: n.members.Founding(), TTLBound: n.members.Covering(), SnapshotEvery: n.host.SnapshotEvery,
-		RequireFormatLevel: n.members.Use, Operating: n.ctx, Lag: n.lag, Disconnected: n.raftTransport.Disconnected(),
+		Predecessor: n.members.Predecessor(), TTLBound: n.members.TTLBound(), SnapshotEvery: n.host.SnapshotEvery,
+		RequireFormatLevel: n.members.RequireFormatLevel, Operating: n.ctx, Lag: n.lag, Disconnected: n.raftTransport.Disconnected(),
 	}, id.Founders)
 	if err != nil {
 		return false, err
@@ -67,7 +67,7 @@ func (n *Node) tryJoin() (joined bool, err error) {
 	n.replica = r
 	n.peers.Serve(r, n.members)
 	n.dispatcher.Serve(r)
-	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.Disk, "incarnation", id.Incarnation)
+	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.ServerID, "incarnation", id.Incarnation)
 	n.background.Go(func() {
 		if n.Ready(n.ctx) == nil {
 			n.started.Store(true)
@@ -75,7 +75,7 @@ func (n *Node) tryJoin() (joined bool, err error) {
 	})
 	n.background.Go(func() { n.monitor.Run(n.ctx, r) })
 	n.background.Go(func() {
-		if err := n.members.Keep(n.ctx, r); err != nil {
+		if err := n.members.Run(n.ctx, r); err != nil {
 			n.fail(err)
 		}
 	})

@@ -39,7 +39,7 @@ func (n *Node) acquire(ctx context.Context, r granter.Request) (lease.Grant, err
 	if err != nil {
 		return lease.Grant{}, err
 	}
-	return sent.Grant(r.Name, r.Owner, a.Token, a.TTL, a.Parked), nil
+	return sent.Grant(r.Name, r.Owner, a.Token, a.TTL, a.QueueTime), nil
 }
 
 // AcquireAll implements [lease.MultiStore]. It acquires all names or none, in one log entry. While a

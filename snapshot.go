@@ -27,7 +27,7 @@ func (n *Node) SaveSnapshot(ctx context.Context, w io.Writer) error {
 		err = n.catchUp(ctx)
 	}
 	if err == nil {
-		b := backup.Backup{Saved: time.Now().UTC(), Node: n.cfg.ID, Past: membership.PastOf(n.members.Identity()), State: f.state.Snapshot()}
+		b := backup.Backup{Saved: time.Now().UTC(), Node: n.cfg.ID, Ancestry: membership.AncestryOf(n.members.Identity()), State: f.state.Snapshot()}
 		err = b.Write(contextWriter{ctx, w})
 	}
 	if err != nil {
@@ -68,7 +68,7 @@ type SnapshotInfo struct {
 func snapshotInfo(b backup.Backup) SnapshotInfo {
 	i := SnapshotInfo{
 		Saved: b.Saved, Node: b.Node, Cluster: b.Clusters[len(b.Clusters)-1], Index: b.State.Index(),
-		Leases: b.State.Live(), Longest: b.State.Longest(), NextToken: b.State.NextToken(),
+		Leases: b.State.Live(), Longest: b.State.LongestTTL(), NextToken: b.State.NextToken(),
 	}
 	i.Names, i.Data = b.State.Size()
 	for l := range b.State.All("") {
@@ -127,8 +127,8 @@ func restore(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) 
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	if backup.Empty(disk) {
-		err = b.Begin(disk, wait)
+	if backup.IsEmpty(disk) {
+		err = b.StartCluster(disk, wait)
 	} else {
 		err = raftstore.Mark(ErrDirectory, fmt.Errorf("data directory %s already belongs to a node: move its files away, or choose a missing or empty directory", dir))
 	}
@@ -156,7 +156,7 @@ func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
 		if err := checkWait(wait, b); err != nil {
 			return err
 		}
-		return b.Begin(disk, wait)
+		return b.StartCluster(disk, wait)
 	})
 	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("recover cluster: %w", err)
@@ -175,11 +175,11 @@ func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) 
 	}
 	var i SnapshotInfo
 	id := disk.Identity()
-	b, err := backup.Of(disk)
+	b, err := backup.FromStore(disk)
 	if err == nil {
 		i = snapshotInfo(b)
 		for _, s := range id.Servers {
-			i.Others = append(i.Others, Member{ID: s.Node, Address: s.Address, Server: s.Disk})
+			i.Others = append(i.Others, Member{ID: s.Node, Address: s.Address, Server: s.ID})
 		}
 		slices.SortFunc(i.Others, func(a, b Member) int { return strings.Compare(a.ID+a.Server, b.ID+b.Server) })
 		err = f(disk, b)
@@ -189,8 +189,8 @@ func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) 
 
 func checkWait(wait time.Duration, b backup.Backup) error {
 	var f lease.Faults
-	if wait <= 0 || wait < b.State.Longest() {
-		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", b.State.Longest()))
+	if wait <= 0 || wait < b.State.LongestTTL() {
+		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", b.State.LongestTTL()))
 	}
 	return f.Err()
 }

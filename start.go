@@ -34,7 +34,7 @@ func open(cfg Config, on host.Host) (*Node, error) {
 	}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	n.jobs.drain, n.jobs.cancel = context.WithCancelCause(context.Background())
-	n.dispatcher = dispatch.New(dispatch.Config{Running: n.ctx, Limits: cfg.Limits, Clock: on.Granter, Waiting: func() string { return n.members.Waiting() }})
+	n.dispatcher = dispatch.New(dispatch.Config{Running: n.ctx, Limits: cfg.Limits, Clock: on.Granter, Waiting: func() string { return n.members.WaitReason() }})
 	defer close(n.opened)
 	if err := n.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open node %q: %w", cfg.ID, err), n.shutdown(lease.ErrClosed))
@@ -47,17 +47,17 @@ func (n *Node) start() error {
 	n.lag = lag.New(n.host.Yield)
 	n.background.Go(func() { n.lag.Run(n.ctx) })
 	storeOptions := raftstore.Options{
-		Node: n.cfg.ID, WriteLimit: n.cfg.DiskTimeout, Extra: n.lag.OwnExtra, Clock: n.host.Holder, Failed: n.fail, Logger: n.log,
-		Slow:     func() { n.ifJoined((*replica.Replica).TransferFromSlowDisk) },
-		Snapshot: func(trailing uint64) { n.ifJoined(func(r *replica.Replica) { r.Snapshot(trailing) }) },
-		Readable: n.checkSnapshotReadable,
+		Node: n.cfg.ID, WriteTimeout: n.cfg.DiskTimeout, ExtraTimeout: n.lag.OwnExtra, Clock: n.host.Holder, OnFailure: n.fail, Logger: n.log,
+		OnSlow:        func() { n.ifJoined((*replica.Replica).TransferFromSlowDisk) },
+		TakeSnapshot:  func(trailing uint64) { n.ifJoined(func(r *replica.Replica) { r.Snapshot(trailing) }) },
+		CheckReadable: n.checkSnapshotReadable,
 	}
 	var damage, err error
 	n.store, damage = n.openStore(storeOptions)
 	if damage != nil && !n.isRepairable(damage) {
 		return damage
 	}
-	if raftstore.OpenToAll(n.cfg.Dir) {
+	if raftstore.IsWorldWritable(n.cfg.Dir) {
 		n.log.Warn("data directory is writable by all users: run chmod 700 on it, or use a subdirectory", "dir", n.cfg.Dir)
 	}
 	n.warnDeprecated()
@@ -96,12 +96,12 @@ func (n *Node) start() error {
 	n.members = membership.New(membership.Config{
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,
-		Reads: raftstore.NewestLevel - n.host.Behind, Certified: func() bool { return secure.NodeOf(n.creds) != "" },
+		MaxFormatLevel: raftstore.NewestLevel - n.host.Behind, NodeIDsCertified: func() bool { return secure.NodeOf(n.creds) != "" },
 		Credentials: n.credentials,
 	})
 	n.monitor = monitor.New(monitor.Config{
 		Node: n, Calls: n.dispatcher, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,
-		View: func() (*state.Snapshot, history.Past) { return n.machine.stateAndHistory() },
+		View: func() (*state.Snapshot, history.Snapshot) { return n.machine.stateAndHistory() },
 	})
 	serve := service.Config(service.Backend{
 		Node: n, Calls: n.dispatcher, Guard: n.guard, Members: n.members, Closing: n.ctx.Done(), State: n.localState, History: n.filteredHistory,

@@ -31,14 +31,14 @@ func (n *Node) Status() Status {
 	if n.dispatcher.ReplicaIfJoined() != nil {
 		n.describeCluster(&s)
 	} else {
-		s.Waiting = n.members.Waiting()
+		s.Waiting = n.members.WaitReason()
 		s.Cluster = n.members.Cluster()
 		if s.Cluster != "" {
 			s.State, s.Members = monitor.StateWaiting, n.memberStatuses("")
 		}
 	}
 	s.Limits = n.limits()
-	n.guard.Describe(&s)
+	n.guard.AddToStatus(&s)
 	s.Warnings = n.members.Warnings()
 	_, s.CertificateExpiry = secure.Validity(n.creds)
 	if n.ctx.Err() != nil {
@@ -51,7 +51,7 @@ func (n *Node) Status() Status {
 // certificate and access rules.
 func (n *Node) credentials() membership.Credentials {
 	var s Status
-	n.guard.Describe(&s)
+	n.guard.AddToStatus(&s)
 	c := membership.Credentials{Rules: s.Rules, RulesInvalid: s.RulesFault != ""}
 	c.NotBefore, c.NotAfter = secure.Validity(n.creds)
 	return c
@@ -68,12 +68,12 @@ func (n *Node) describeCluster(s *Status) {
 	}
 	if left := n.remainingGrantDelay(); left > 0 {
 		s.Waiting = fmt.Sprintf("nothing is granted for another %v, until the leases of the previous cluster have expired", left.Round(time.Second))
-	} else if leader := n.replica.Leader(); leader == "" || leader == n.members.Self() && !n.replica.Serves() {
-		s.Waiting = n.members.Stalled()
+	} else if leader := n.replica.Leader(); leader == "" || leader == n.members.ServerID() && !n.replica.Serves() {
+		s.Waiting = n.members.StallReason()
 	}
 	leader := n.members.Server(n.replica.Leader())
 	s.Leader, s.LeaderAddress = leader.Node, leader.Address
-	s.Members = n.memberStatuses(leader.Disk)
+	s.Members = n.memberStatuses(leader.ID)
 }
 
 // limits returns the node's limited resources and their current use.
@@ -94,7 +94,7 @@ func (n *Node) limits() []cluster.Limit {
 	}
 	names, data := n.machine.state.Size()
 	all = append(all, cluster.Limit{Of: "names", Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: "bytes of data", Used: data, Most: n.cfg.Quota.Data})
-	if use, leads := n.replica.Use(); leads {
+	if use, leads := n.replica.Usage(); leads {
 		all = append(all, cluster.Limit{Of: "waiting acquires", Used: use.Waiters, Most: granter.Limits.Waiters},
 			cluster.Limit{Of: "waiting acquires for one name", Used: use.Queue, Most: granter.Limits.Queue},
 			cluster.Limit{Of: "bytes for the log", Used: use.Backlog, Most: granter.Limits.Backlog})
@@ -107,8 +107,8 @@ func (n *Node) memberStatuses(leader string) []Member {
 	var all []Member
 	for _, m := range n.members.Members() {
 		all = append(all, Member{
-			ID: m.Node, Address: m.Address, Server: m.Disk, Voter: m.Voter, Leader: m.Disk == leader, Machine: m.Machine, Zone: m.Zone,
-			Silent: n.members.Silent(m.Disk).Truncate(time.Millisecond), Problem: n.members.Problem(m.Disk),
+			ID: m.Node, Address: m.Address, Server: m.ID, Voter: m.Voter, Leader: m.ID == leader, Machine: m.Machine, Zone: m.Zone,
+			Silent: n.members.SilentFor(m.ID).Truncate(time.Millisecond), Problem: n.members.Problem(m.ID),
 		})
 	}
 	return all
@@ -128,7 +128,7 @@ func (n *Node) Handler() http.Handler { return web.Handler(n.monitor) }
 // Use it for monitoring, and for the load balancer of a service that needs leases for every request.
 // Do not restart or replace a replica because of it; see [Node.Started].
 func (n *Node) Health() error {
-	s, problem := n.Status(), n.members.Problem(n.members.Self())
+	s, problem := n.Status(), n.members.Problem(n.members.ServerID())
 	switch lag := s.CommitIndex - min(s.AppliedIndex, s.CommitIndex); {
 	case n.Err() != nil:
 		return fmt.Errorf("node %q has stopped: %w", s.ID, n.Err())

@@ -11,7 +11,7 @@ func init() {
 		n := node.(*Node)
 		p := testhook.Parts{
 			Config: n.cfg, Listen: n.addr, Store: n.store, Members: n.members, Peers: n.peers, Calls: n.dispatcher, Monitor: n.monitor,
-			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, Readable: n.checkSnapshotReadable, Waits: n.remainingGrantDelay,
+			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, CheckSnapshotReadable: n.checkSnapshotReadable, RemainingGrantDelay: n.remainingGrantDelay,
 		}
 		n.ifJoined(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
 		return p

@@ -28,7 +28,7 @@ func BenchmarkSecret_Costs(b *testing.B) {
 	sides := []*side{{name: "plain"}, {name: "secret"}}
 	for _, s := range sides {
 		secret := map[string]string{"secret": nodeSecret}[s.name]
-		c := nodetest.OpenWith(b, secret, "a", "b", "c")
+		c := nodetest.OpenWithSecret(b, secret, "a", "b", "c")
 		s.client = c.ClientWith(secret, c.Peers["a"], c.Peers["b"], c.Peers["c"])
 		for i := range concurrency {
 			g, err := s.client.Acquire(nodetest.Context(b), fmt.Sprint("job ", i), "a", time.Hour)

@@ -31,7 +31,7 @@ func must(t testing.TB, errs ...error) {
 }
 
 func openStore(dir string, l raftlease.LogStore) (*raftstore.Store, error) {
-	return raftstore.Open(l.In(raftstore.Directory(dir)), raftstore.Options{Node: "a", WriteLimit: time.Minute})
+	return raftstore.Open(l.In(raftstore.Directory(dir)), raftstore.Options{Node: "a", WriteTimeout: time.Minute})
 }
 
 func entries(from, to, term uint64, size int) (all []*raft.Log) {

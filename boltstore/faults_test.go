@@ -214,7 +214,7 @@ func TestOpen_TruncatedOrMissingFileIsRefused(t *testing.T) {
 
 func TestStore_FileIsDeletedWhileOpen(t *testing.T) {
 	dir, failed := t.TempDir(), make(chan error, 1)
-	s, err := raftstore.Open(New().In(raftstore.Directory(dir)), raftstore.Options{Failed: func(err error) { failed <- err }})
+	s, err := raftstore.Open(New().In(raftstore.Directory(dir)), raftstore.Options{OnFailure: func(err error) { failed <- err }})
 	must(t, err, os.Remove(filepath.Join(dir, boltFile)))
 	defer s.Close()
 	select {

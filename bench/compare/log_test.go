@@ -30,7 +30,7 @@ func must(tb testing.TB, errs ...error) {
 type opener func(tb testing.TB, dir string) (raft.LogStore, func())
 
 func openJournal(tb testing.TB, dir string) (raft.LogStore, func()) {
-	s, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{Node: "n", WriteLimit: time.Minute})
+	s, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{Node: "n", WriteTimeout: time.Minute})
 	must(tb, err)
 	return s.Logs, func() { must(tb, s.Close()) }
 }

@@ -69,7 +69,7 @@ func (g *Guard) Check(ctx context.Context, right Right, name string) error {
 // because package rpc checks the role that each procedure needs.
 func (g *Guard) CheckRequest(ctx context.Context, r granter.Request) error {
 	right := Hold
-	if r.Verb.Reads() {
+	if r.Verb.ReadOnly() {
 		right = Read
 	}
 	if r.Verb != granter.AcquireAll {
@@ -83,15 +83,15 @@ func (g *Guard) CheckRequest(ctx context.Context, r granter.Request) error {
 	return nil
 }
 
-// WhileAllowed cancels the waiting acquire t when the rules change and no longer allow it. The
+// CancelIfRevoked cancels the waiting acquire t when the rules change and no longer allow it. The
 // client then retries and is denied. The granter ends a grant that it made meanwhile, if the client
 // cannot have received it. Call the result in place of done.
-func (g *Guard) WhileAllowed(t *async.Task, name string, done func(granter.Answer, error)) func(granter.Answer, error) {
+func (g *Guard) CancelIfRevoked(t *async.Task, name string, done func(granter.Response, error)) func(granter.Response, error) {
 	if g.file == nil {
 		return done
 	}
 	g.waiting.Store(t, name)
-	return func(a granter.Answer, err error) {
+	return func(a granter.Response, err error) {
 		g.waiting.Delete(t)
 		done(a, err)
 	}
@@ -132,9 +132,9 @@ func (g *Guard) Run(ctx context.Context) {
 // leases and filters them.
 const maxPrefixes = 256
 
-// Page returns the next page of the leases that the caller of ctx may read. It skips pages without
+// ReadablePage returns the next page of the leases that the caller of ctx may read. It skips pages without
 // any, because a client continues after the last name that it has received.
-func (g *Guard) Page(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Answer, error)) (granter.Answer, error) {
+func (g *Guard) ReadablePage(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Response, error)) (granter.Response, error) {
 	if caller := rpc.Caller(ctx); g.file != nil && caller.Role <= secure.Client {
 		// Otherwise clients could make the node read all leases and receive none.
 		list.Names = g.file.Rules().Readable(caller.Name)
@@ -157,8 +157,8 @@ func (g *Guard) Page(ctx context.Context, list granter.Request, page func(grante
 	}
 }
 
-// Describe adds to s which rules are in force, and why the file was rejected if it was.
-func (g *Guard) Describe(s *cluster.Status) {
+// AddToStatus adds to s which rules are in force, and why the file was rejected if it was.
+func (g *Guard) AddToStatus(s *cluster.Status) {
 	if g.file == nil {
 		return
 	}

@@ -22,9 +22,9 @@ func TestGuard_ListRequestsOnlyReadablePrefixes(t *testing.T) {
 			t.Fatal(err)
 		}
 		var requested []string
-		_, err = guard.Page(t.Context(), granter.Request{Verb: granter.List}, func(r granter.Request) (granter.Answer, error) {
+		_, err = guard.ReadablePage(t.Context(), granter.Request{Verb: granter.List}, func(r granter.Request) (granter.Response, error) {
 			requested = r.Names
-			return granter.Answer{}, nil
+			return granter.Response{}, nil
 		})
 		if err != nil || !slices.Equal(requested, want) {
 			t.Errorf("requested the prefixes %q, %v, want %q", requested, err, want)

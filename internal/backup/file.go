@@ -26,7 +26,7 @@ const (
 type Backup struct {
 	Saved time.Time // by the clock of the node that saved it
 	Node  string    // ID of that node
-	membership.Past
+	membership.Ancestry
 	State *state.Snapshot
 }
 
@@ -81,7 +81,7 @@ func Read(r io.Reader) (b Backup, err error) {
 	if err := json.Unmarshal(rest[:n], &h); err != nil {
 		return b, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	b = Backup{Saved: h.Saved, Node: h.Node, Past: membership.Past{Clusters: h.Clusters, Generation: h.Generation}}
+	b = Backup{Saved: h.Saved, Node: h.Node, Ancestry: membership.Ancestry{Clusters: h.Clusters, Generation: h.Generation}}
 	if len(b.Clusters) == 0 {
 		return b, fmt.Errorf("%w: its header names no cluster", errDamaged)
 	}

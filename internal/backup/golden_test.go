@@ -14,7 +14,7 @@ import (
 func TestGolden_Header(t *testing.T) {
 	want := Backup{
 		Saved: time.Date(2027, 1, 2, 3, 4, 5, 6, time.UTC), Node: "a",
-		Past: membership.Past{Clusters: []string{"origin", "cluster"}, Generation: 7},
+		Ancestry: membership.Ancestry{Clusters: []string{"origin", "cluster"}, Generation: 7},
 	}
 	want.State = state.New("cluster").Snapshot()
 	golden.AllSet(t, want)

@@ -22,25 +22,25 @@ const indexGap = 1 << 40
 // StartCluster resets disk so that its node starts a new cluster with the state of b. wait is how long after that start
 // a holder may still rely on a grant of the old cluster. All other content of the disk is discarded. After an error,
 // the disk is unchanged.
-func (b Backup) Begin(disk *raftstore.Store, wait time.Duration) error {
+func (b Backup) StartCluster(disk *raftstore.Store, wait time.Duration) error {
 	index := b.State.Index() + indexGap
-	id := membership.Successor(b.Past, index, wait)
-	return disk.Reset(id, replica.Voters(id.Disk), index, func(w io.Writer) error {
+	id := membership.NewSuccessorIdentity(b.Ancestry, index, wait)
+	return disk.Reset(id, replica.Voters(id.ServerID), index, func(w io.Writer) error {
 		return b.State.Successor(id.Cluster, index).Write(w)
 	})
 }
 
 // IsEmpty reports whether disk holds only an identity, and no cluster or raft state.
-func Empty(disk *raftstore.Store) bool {
+func IsEmpty(disk *raftstore.Store) bool {
 	has, err := disk.HasState()
 	return err == nil && !has && disk.Identity().Cluster == ""
 }
 
 // FromStore returns the state of a stopped node, with all entries of its log applied. The last entries may never have
 // been committed. Applying them is safe, because their callers were told at most that the outcome is unknown (G6).
-func Of(disk *raftstore.Store) (b Backup, err error) {
+func FromStore(disk *raftstore.Store) (b Backup, err error) {
 	id := disk.Identity()
-	b = Backup{Node: id.Node, Past: membership.PastOf(id)}
+	b = Backup{Node: id.Node, Ancestry: membership.AncestryOf(id)}
 	m := state.New(id.Cluster)
 	if !id.Member {
 		return b, errors.New("the directory does not belong to a cluster member")
@@ -64,7 +64,7 @@ func Of(disk *raftstore.Store) (b Backup, err error) {
 		}
 		next = s.Index + 1
 	}
-	_, last := disk.Last()
+	_, last := disk.LastEntry()
 	for ; next <= last; next++ {
 		var l raft.Log
 		if err := disk.Logs.GetLog(next, &l); err != nil {

@@ -99,14 +99,14 @@ var operationNames = map[granter.Verb]string{
 
 // Do executes r for this process and waits for the result. The lease.Anchor is the send time of the attempt that
 // produced the result, where the holder's lease time starts (rule 6).
-func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Answer, lease.Anchor, error) {
+func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Response, lease.Anchor, error) {
 	res, err := async.Wait(ctx, func(t *async.Task, done func(replica.Result, error)) { d.Start(t, r, replica.Local, done) })
-	if res.Parked > 0 {
+	if res.QueueTime > 0 {
 		// The queue time cannot exceed the time in flight. A leader that reports more must not
 		// extend the holder's deadline (G4).
-		res.Parked = min(res.Parked, res.Sent.Elapsed())
+		res.QueueTime = min(res.QueueTime, res.Sent.Elapsed())
 	}
-	return res.Answer, res.Sent, err
+	return res.Response, res.Sent, err
 }
 
 // ReadIndex returns a log index that includes everything that was acknowledged before the call. The leader confirms
@@ -154,7 +154,7 @@ func (d *Dispatcher) startWhenJoined(t *async.Task, r granter.Request, caller re
 		delay := d.cfg.Clock() - arrived
 		d.replica.Start(t, r, caller, func(res replica.Result, err error) {
 			if caller == replica.Remote && r.Verb == granter.Acquire {
-				res.Parked += delay // a client counts from its request, but the TTL had not started yet
+				res.QueueTime += delay // a client counts from its request, but the TTL had not started yet
 			}
 			done(res, err)
 		})

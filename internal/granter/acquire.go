@@ -58,7 +58,7 @@ func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 		}
 		c.fail(lease.ErrUnknownOutcome)
 	case c.Verb == AcquireAll:
-		all := Answer{TTL: c.TTL}
+		all := Response{TTL: c.TTL}
 		for _, r := range rs {
 			all.Tokens = append(all.Tokens, r.Lease.Token)
 		}
@@ -71,7 +71,7 @@ func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 // replyGranted reports a successful acquire. The time before its proposal is queue time, which does not count against
 // the TTL.
 func (c *call) replyGranted(token uint64) {
-	c.reply(Answer{Token: token, TTL: c.TTL, Parked: max(c.proposedAt-c.arrivedAt, 0)}, nil)
+	c.reply(Response{Token: token, TTL: c.TTL, QueueTime: max(c.proposedAt-c.arrivedAt, 0)}, nil)
 }
 
 // abandonGrant ends a grant whose call was canceled, unless another call of the owner relies on it. g.mu is held.

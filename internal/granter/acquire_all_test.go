@@ -106,7 +106,7 @@ func TestGranter_AcquireAllWithWrongNames(t *testing.T) { // G8
 			w.wantError(w.do(acquireAllReq("x", ttl, names...)), lease.ErrInvalid)
 		}
 		w.log.setScript(func(state.Entry) entryFate { return entryFate{refuseWith: errQueueFull} })
-		if r := w.do(acquireAllReq("x", ttl, "a", "b")); !errors.Is(r.err, ErrNotLeader) {
+		if r := w.do(acquireAllReq("x", ttl, "a", "b")); !errors.Is(r.err, ErrNotExecuted) {
 			t.Errorf("not appended: got %+v, want ErrNotExecuted", r)
 		}
 	})

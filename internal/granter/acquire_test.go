@@ -42,7 +42,7 @@ func TestGranter_RefusalNeedsAQuorumCheck(t *testing.T) {
 			t.Errorf("got %d quorum checks and %d entries, want one check and no entry", len(w.quorum.checkTimes())-before, w.entryCount()-entries)
 		}
 		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
-		w.wantError(w.do(acquireReq("a", "y", ttl)), ErrNotLeader)
+		w.wantError(w.do(acquireReq("a", "y", ttl)), ErrNotExecuted)
 	})
 }
 
@@ -222,7 +222,7 @@ func TestGranter_GrantThatRacesWithCancellationIsEnded(t *testing.T) {
 		ctx, cancel := context.WithCancel(w.Context())
 		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond} })
 		answer := make(chan result, 1)
-		w.leader().Start(async.New(ctx), acquireReq("a", "x", ttl), func(a Answer, err error) { answer <- result{a, err} })
+		w.leader().Start(async.New(ctx), acquireReq("a", "x", ttl), func(a Response, err error) { answer <- result{a, err} })
 		cancel() // the task itself is not canceled yet
 		w.wantError(<-answer, lease.ErrUnknownOutcome)
 		time.Sleep(time.Second)

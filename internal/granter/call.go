@@ -16,7 +16,7 @@ type call struct {
 	Request
 	g            *Granter
 	task         *async.Task
-	done         func(Answer, error)
+	done         func(Response, error)
 	arrivedAt    time.Duration // on the granter's clock
 	proposedAt   time.Duration // when an acquire was last proposed
 	callsElement *list.Element // in Granter.calls
@@ -32,7 +32,7 @@ type call struct {
 // renewal allocates a call, whereas quorum checks reuse the memory of their deliveries.
 type delivery struct {
 	*call
-	response Answer
+	response Response
 	err      error
 }
 
@@ -43,7 +43,7 @@ type delivery struct {
 // The refusals are *lease.HeldError, *lease.LostError, *lease.InvalidError and lease.ErrNotFound. ErrNotExecuted
 // means that the request had no effect, and lease.ErrUnknownOutcome that it may have been executed. Every request may
 // be retried after either of these two.
-func (g *Granter) Start(t *async.Task, r Request, done func(Answer, error)) {
+func (g *Granter) Start(t *async.Task, r Request, done func(Response, error)) {
 	now := g.cfg.Clock()
 	g.dispatch(&call{Request: r, g: g, task: t, done: done, arrivedAt: now, proposedAt: now})
 }
@@ -53,8 +53,8 @@ func (g *Granter) dispatch(c *call) {
 	g.mu.Lock()
 	defer g.unlockAndDeliver()
 	c.callsElement = g.calls.PushBack(c)
-	if g.Over() || !g.serving.Load() || c.task.Enter(c) != nil {
-		c.fail(ErrNotLeader)
+	if g.TermOver() || !g.serving.Load() || c.task.Enter(c) != nil {
+		c.fail(ErrNotExecuted)
 		return
 	}
 	switch c.Verb {
@@ -87,7 +87,7 @@ func (g *Granter) dispatch(c *call) {
 
 // reply sets the response of c, unless it already has one. Granter.mu is held, and must be released with
 // unlockAndDeliver.
-func (c *call) reply(a Answer, err error) {
+func (c *call) reply(a Response, err error) {
 	if !c.answered {
 		c.markAnswered()
 		c.g.undelivered = append(c.g.undelivered, delivery{c, a, err})
@@ -100,7 +100,7 @@ func (c *call) markAnswered() {
 	c.g.calls.Remove(c.callsElement)
 }
 
-func (c *call) fail(err error) { c.reply(Answer{}, err) }
+func (c *call) fail(err error) { c.reply(Response{}, err) }
 
 // unlockAndDeliver releases g.mu, and then delivers the responses that were decided under it.
 func (g *Granter) unlockAndDeliver() {
@@ -147,7 +147,7 @@ func (c *call) Cancel(error) {
 		g.removeIfIdle(s)
 		fallthrough
 	default:
-		c.fail(ErrNotLeader)
+		c.fail(ErrNotExecuted)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 				var tasks []weak.Pointer[async.Task]
 				for range 1000 {
 					task := async.New(w.Context())
-					w.leader().Start(task, Request{Verb: c.verb, Name: "a", Owner: "x", Token: token, TTL: ttl}, func(Answer, error) {})
+					w.leader().Start(task, Request{Verb: c.verb, Name: "a", Owner: "x", Token: token, TTL: ttl}, func(Response, error) {})
 					synctest.Wait()
 					task.Cancel(context.Canceled)
 					tasks = append(tasks, weak.Make(task))
@@ -47,7 +47,7 @@ func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 						kept++
 					}
 				}
-				if backlog := w.leader().Use().Backlog; kept > 50 || backlog != 0 {
+				if backlog := w.leader().Usage().Backlog; kept > 50 || backlog != 0 {
 					w.Errorf("%d of %d canceled calls are kept, and %d bytes wait for the log", kept, len(tasks), backlog)
 				}
 			})
@@ -60,12 +60,12 @@ func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 func TestGranter_ACanceledReadCountsUntilItEnds(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		g, answer := w.leader(), make(chan result, 2)
-		c := &call{g: g, done: func(a Answer, err error) { answer <- result{a, err} }}
+		c := &call{g: g, done: func(a Response, err error) { answer <- result{a, err} }}
 		g.mu.Lock()
 		c.callsElement = g.calls.PushBack(c)
-		g.read(c, func(Request) (Answer, error) {
+		g.read(c, func(Request) (Response, error) {
 			time.Sleep(time.Second)
-			return Answer{}, nil
+			return Response{}, nil
 		})
 		g.mu.Unlock()
 		time.Sleep(2 * roundTrip)
@@ -82,7 +82,7 @@ func TestGranter_CloseWaitsForDeliveries(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.wantPending(w.start(waitReq("a", "y", ttl)))
 		delivered := make(chan time.Time, 1)
-		w.leader().Start(async.New(w.Context()), Request{Verb: Handover, Name: "a", Owner: "y"}, func(Answer, error) {
+		w.leader().Start(async.New(w.Context()), Request{Verb: Handover, Name: "a", Owner: "y"}, func(Response, error) {
 			time.Sleep(time.Second) // simulates thousands of other responses
 			delivered <- time.Now()
 		})
@@ -115,7 +115,7 @@ func TestGranter_RefusedProposalIsNotAnUnknownOutcome(t *testing.T) {
 			w.Fatalf("got %d proposals and refuse %v, want one to refuse", len(batch), refuse)
 		}
 		g.End()
-		w.wantError(<-queued, ErrNotLeader)
+		w.wantError(<-queued, ErrNotExecuted)
 		completeBatch(batch, nil, errNotLeading)
 	})
 }
@@ -145,7 +145,7 @@ func TestGranter_CallWhoseContextHasEndedDoesNothing(t *testing.T) {
 		cancel()
 		before, checks := w.entryCount(), len(w.quorum.checkTimes())
 		for _, op := range []Request{acquireReq("b", "x", ttl), renewReq("a", "x", token, ttl), releaseReq("a", "x", token), waitReq("a", "y", ttl)} {
-			w.wantError(w.doCtx(ctx, op), ErrNotLeader)
+			w.wantError(w.doCtx(ctx, op), ErrNotExecuted)
 		}
 		synctest.Wait()
 		if w.entryCount() != before || len(w.quorum.checkTimes()) != checks {

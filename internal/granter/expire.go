@@ -79,20 +79,20 @@ func (g *Granter) proposeExpiry(states []*leaseState) {
 	var next []*call
 	for _, s := range states {
 		s.expiring = true
-		cmd.Ends = append(cmd.Ends, state.End{Name: s.name, Token: s.token, Revision: s.revision})
+		cmd.ExpireTargets = append(cmd.ExpireTargets, state.ExpireTarget{Name: s.name, Token: s.token, Revision: s.revision})
 		next = append(next, g.nextWaiter(s)...)
 	}
 	_ = g.proposer.propose(g.newProposal([]state.Command{cmd}, next, func(_ []state.Result, err error) {
 		if err != nil {
-			g.log.Debug("retrying lease expiry", "term", g.cfg.Term, "leases", len(cmd.Ends), "err", err)
-			g.retryExpiry(cmd.Ends)
+			g.log.Debug("retrying lease expiry", "term", g.cfg.Term, "leases", len(cmd.ExpireTargets), "err", err)
+			g.retryExpiry(cmd.ExpireTargets)
 		}
 	}))
 }
 
 // retryExpiry schedules another Expire after its entry failed, because renewals are waiting for the outcome. If the
 // first one was executed after all, the second has no effect. g.mu is held.
-func (g *Granter) retryExpiry(ends []state.End) {
+func (g *Granter) retryExpiry(ends []state.ExpireTarget) {
 	for _, e := range ends {
 		if s := g.findState(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.expiring {
 			g.schedule(s, g.cfg.Clock()+retryDelay)

@@ -81,8 +81,8 @@ func TestGranter_RenewalSucceedsWhenTheExpiryWasVoid(t *testing.T) {
 		close(gate)
 		w.wantOK(<-renewal)
 		es, rs := w.log.commands(state.KindExpire)
-		want := state.End{Name: "a", Token: token, Revision: l.Revision}
-		if len(es) != 1 || len(es[0].Ends) != 1 || es[0].Ends[0] != want || len(rs[0].Ended) != 0 {
+		want := state.ExpireTarget{Name: "a", Token: token, Revision: l.Revision}
+		if len(es) != 1 || len(es[0].ExpireTargets) != 1 || es[0].ExpireTargets[0] != want || len(rs[0].Ended) != 0 {
 			t.Errorf("expiries: got %v ending %v, want one of %v ending nothing", es, rs, want)
 		}
 		time.Sleep(ttl - time.Second)
@@ -161,8 +161,8 @@ func TestGranter_ManyExpiriesAreSplitAcrossEntries(t *testing.T) {
 		}
 		for _, a := range w.log.history() {
 			for _, c := range a.entry.Commands {
-				if len(c.Ends) > maxEntryCommands {
-					t.Errorf("a command ends %d grants, want at most %d", len(c.Ends), maxEntryCommands)
+				if len(c.ExpireTargets) > maxEntryCommands {
+					t.Errorf("a command ends %d grants, want at most %d", len(c.ExpireTargets), maxEntryCommands)
 				}
 			}
 		}
@@ -182,7 +182,7 @@ func TestGranter_EndWakesARenewalThatWaitsForAnExpiry(t *testing.T) {
 		renewal := w.start(renewReq("a", "x", token, ttl))
 		w.wantPending(renewal)
 		w.leader().End()
-		w.wantError(<-renewal, ErrNotLeader)
+		w.wantError(<-renewal, ErrNotExecuted)
 		close(gate)
 	})
 }
@@ -197,7 +197,7 @@ func TestGranter_RenewalGivesUpWaitingForAnExpiry(t *testing.T) {
 		time.Sleep(2 * ttl)
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()
-		w.wantError(w.doCtx(ctx, renewReq("a", "x", token, ttl)), ErrNotLeader)
+		w.wantError(w.doCtx(ctx, renewReq("a", "x", token, ttl)), ErrNotExecuted)
 	})
 }
 

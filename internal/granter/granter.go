@@ -24,13 +24,13 @@ type Config struct {
 	// must be that of a configuration that was the latest at some moment after the call began.
 	//
 	// It must return within a bounded time, and soon after ctx ends. Calls never overlap.
-	Confirm func(ctx context.Context) error
-	Log     Log
-	Quota   Quota
+	CheckQuorum func(ctx context.Context) error
+	Log         Log
+	Quota       Quota
 	// EndReason reports why a grant ended, if that is still known. It is called with no lock held. It may be nil.
-	Ended   func(token uint64) (lease.Reason, bool)
-	Logger  hclog.Logger // defaults to a logger that discards its output
-	Metrics *Metrics     // defaults to NewMetrics()
+	EndReason func(token uint64) (lease.Reason, bool)
+	Logger    hclog.Logger // defaults to a logger that discards its output
+	Metrics   *Metrics     // defaults to NewMetrics()
 }
 
 // Granter decides the grants of one term. It is safe for concurrent use.
@@ -94,7 +94,7 @@ func (g *Granter) Term() uint64 { return g.cfg.Term }
 
 // TermOver reports whether the term is over: End or Close was called, an entry of a later term was applied, or the
 // log returned ErrTermOver.
-func (g *Granter) Over() bool { return g.ctx.Err() != nil }
+func (g *Granter) TermOver() bool { return g.ctx.Err() != nil }
 
 // Done is closed when the term is over.
 func (g *Granter) Done() <-chan struct{} { return g.ctx.Done() }
@@ -240,7 +240,7 @@ func (g *Granter) newProposal(cmds []state.Command, next []*call, done func([]st
 // callError converts an error of the log into the error that Start reports.
 func callError(err error) error {
 	if errors.Is(err, ErrNotAppended) {
-		return ErrNotLeader
+		return ErrNotExecuted
 	}
 	return lease.ErrUnknownOutcome
 }

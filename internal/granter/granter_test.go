@@ -23,8 +23,8 @@ func TestGranter_DeposedLeaderExpiresNothing(t *testing.T) {
 			w.wantOK(w.do(renewReq("a", "x", token, ttl)))
 		}
 		w.wantHolder("a", "x")
-		w.wantError(execute(w.Context(), old, renewReq("a", "x", token, ttl)), ErrNotLeader)
-		if !old.Over() {
+		w.wantError(execute(w.Context(), old, renewReq("a", "x", token, ttl)), ErrNotExecuted)
+		if !old.TermOver() {
 			t.Error("the old granter's term: got not over, want over after raft refused its entry")
 		}
 	})
@@ -44,10 +44,10 @@ func TestGranter_EntryOfAnEarlierTermIsVoid(t *testing.T) {
 		w.elect("n2", 2)
 		w.elect("n1", 3)
 		close(gate)
-		w.wantError(<-late, ErrNotLeader)
-		w.wantError(<-put, ErrNotLeader)
+		w.wantError(<-late, ErrNotExecuted)
+		w.wantError(<-put, ErrNotExecuted)
 		w.wantHolder("b", "")
-		if !old.Over() {
+		if !old.TermOver() {
 			t.Error("old granter: got not over, want over")
 		}
 		w.wantToken(w.do(acquireReq("b", "x", ttl)))
@@ -67,7 +67,7 @@ func TestGranter_VoidExpireOfAnEarlierTermSettlesNothing(t *testing.T) {
 		l, _ := w.log.machine.Get("a")
 		w.log.mu.Lock()
 		w.log.append(state.Entry{Term: 1, Commands: []state.Command{
-			{Kind: state.KindExpire, Ends: []state.End{{Name: "a", Token: token, Revision: l.Revision}}}}})
+			{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: token, Revision: l.Revision}}}}})
 		w.log.mu.Unlock()
 		time.Sleep(time.Second)
 		w.wantPending(renewal)
@@ -87,14 +87,14 @@ func TestGranter_LaterTermInTheLogEndsIt(t *testing.T) {
 		w.log.append(state.Entry{Term: 2, Commands: []state.Command{{Kind: state.KindEpoch}}})
 		w.log.mu.Unlock()
 		<-g.Done()
-		if !g.Over() || g.Term() != 1 {
-			t.Errorf("over: got %v in term %d, want true in 1", g.Over(), g.Term())
+		if !g.TermOver() || g.Term() != 1 {
+			t.Errorf("over: got %v in term %d, want true in 1", g.TermOver(), g.Term())
 		}
 		if d := time.Since(begin); d != 0 {
 			t.Errorf("over after %v, want at once", d)
 		}
 		for _, op := range []Request{acquireReq("a", "x", ttl), renewReq("a", "x", token, ttl), releaseReq("a", "x", token)} {
-			w.wantError(w.do(op), ErrNotLeader)
+			w.wantError(w.do(op), ErrNotExecuted)
 		}
 	})
 }
@@ -132,7 +132,7 @@ func TestGranter_EndFailsAllCalls(t *testing.T) {
 		begin := time.Now()
 		w.leader().End()
 		for _, c := range notExecuted {
-			w.wantError(<-c, ErrNotLeader)
+			w.wantError(<-c, ErrNotExecuted)
 		}
 		for _, c := range unknown {
 			w.wantError(<-c, lease.ErrUnknownOutcome)
@@ -165,7 +165,7 @@ func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 				g.Close()
 				wg.Wait()
 				g.TakeOver(w.log.machine)
-				w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotLeader)
+				w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotExecuted)
 				before := len(w.quorum.checkTimes())
 				err := w.do(Request{Verb: List}).err
 				synctest.Wait()
@@ -185,8 +185,8 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 		want error
 		over bool
 	}{
-		{"not the leader", entryFate{refuseWith: errNotLeading}, ErrNotLeader, true},
-		{"queue full", entryFate{refuseWith: errQueueFull}, ErrNotLeader, false},
+		{"not the leader", entryFate{refuseWith: errNotLeading}, ErrNotExecuted, true},
+		{"queue full", entryFate{refuseWith: errQueueFull}, ErrNotExecuted, false},
 		{"leadership lost after commit", entryFate{failWith: errDeposed}, lease.ErrUnknownOutcome, true},
 		{"aborted by a restore", entryFate{failWith: errUnclassified}, lease.ErrUnknownOutcome, false},
 	} {
@@ -194,7 +194,7 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 			"acquire": acquireReq("new", "x", ttl), "wait": waitReq("new", "x", ttl), "renew": renewReq("a", "x", 1, 2*ttl),
 			"release": releaseReq("a", "x", 1), "put": {Verb: Put, Name: "a", Owner: "x", Token: 1}, "break": {Verb: Break, Name: "a"},
 		} {
-			if kind == "wait" && c.want == ErrNotLeader && !c.over {
+			if kind == "wait" && c.want == ErrNotExecuted && !c.over {
 				continue // the waiter stays in the queue
 			}
 			t.Run(c.name+"/"+kind, func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 					w.log.setScript(func(state.Entry) entryFate { return c.fate })
 					w.wantError(w.do(op), c.want)
 					synctest.Wait()
-					if got := w.leader().Over(); got != c.over {
+					if got := w.leader().TermOver(); got != c.over {
 						t.Errorf("term over: got %v, want %v", got, c.over)
 					}
 				})

@@ -30,11 +30,11 @@ func (g *Granter) handover(c *call) {
 func (g *Granter) resolveHandover(c *call) {
 	switch s, to := g.findState(c.Name), c.Owner; {
 	case (s == nil || s.queue.first(to) == nil && !s.hasGrant(to, s.token)) && g.cfg.Clock() < g.takeOverTime+waiterReturnTime:
-		c.fail(ErrNotLeader) // the waiter may still be reconnecting to this leader
+		c.fail(ErrNotExecuted) // the waiter may still be reconnecting to this leader
 	case s == nil:
 		c.fail(lease.ErrNotFound)
 	case s.live && s.owner == to:
-		c.reply(Answer{Token: s.token}, nil)
+		c.reply(Response{Token: s.token}, nil)
 	case s.queue.first(to) == nil:
 		c.fail(notWaitingError(to))
 	default:
@@ -56,8 +56,8 @@ func (s *leaseState) endHandovers(owner string, token uint64) {
 		case c.Owner != owner:
 			return false
 		case token != 0:
-			c.reply(Answer{Token: token}, nil)
-		case c.g.Over() || c.task.Err() != nil: // every waiter leaves at the end of a term, so this one proves nothing
+			c.reply(Response{Token: token}, nil)
+		case c.g.TermOver() || c.task.Err() != nil: // every waiter leaves at the end of a term, so this one proves nothing
 			c.fail(lease.ErrUnknownOutcome)
 		default:
 			c.fail(notWaitingError(owner))

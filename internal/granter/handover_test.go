@@ -85,7 +85,7 @@ func TestGranter_RepeatedHandoverOutlivesTheFirstCaller(t *testing.T) {
 
 func TestGranter_HandoverNeedsAWaitingTarget(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
-		w.wantError(w.do(handoverReq("a", "y")), ErrNotLeader) // the waiter may still be reconnecting to this new leader
+		w.wantError(w.do(handoverReq("a", "y")), ErrNotExecuted) // the waiter may still be reconnecting to this new leader
 		time.Sleep(waiterReturnTime)
 		w.wantError(w.do(handoverReq("a", "y")), lease.ErrNotFound)
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
@@ -165,7 +165,7 @@ func TestGranter_HandoverFailsAtADeposedLeader(t *testing.T) {
 		w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
 		for _, r := range []Request{handoverReq("a", "x"), handoverReq("a", "y"), handoverReq("b", "x")} {
-			w.wantError(w.do(r), ErrNotLeader)
+			w.wantError(w.do(r), ErrNotExecuted)
 		}
 	})
 }
@@ -176,6 +176,6 @@ func TestGranter_HandoverOfAFreeNameIsCanceled(t *testing.T) {
 		w.quorum.set(func(q *fakeQuorum) { q.roundTrip = time.Second })
 		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
 		defer cancel()
-		w.wantError(w.doCtx(ctx, handoverReq("a", "x")), ErrNotLeader)
+		w.wantError(w.doCtx(ctx, handoverReq("a", "x")), ErrNotExecuted)
 	})
 }

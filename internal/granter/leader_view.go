@@ -19,39 +19,39 @@ const (
 
 // LeaderView is the information about leases that only the leader has. It is for display only: no decision depends on
 // it, so it needs no quorum check.
-type Picture struct {
-	Term   uint64
-	Number uint64 // number of the latest change; pass it to the next call
+type LeaderView struct {
+	Term     uint64
+	Sequence uint64 // number of the latest change; pass it to the next call
 	// Complete means that every lease missing from Leases has no waiters and no silent holder. Otherwise Leases has
 	// only the leases that changed.
-	Whole  bool
-	Leases []Standing
+	Complete bool
+	Leases   []LeaseStatus
 	// Unresponsive lists the servers that do not respond to the leader. A Granter does not know the members, so it
 	// leaves this field for its caller to fill in.
-	Missing []string
+	Unresponsive []string
 }
 
 // LeaseStatus is what the leader knows about one lease in addition to its record.
-type Standing struct {
-	Name      string
-	Token     uint64        // of the live grant; 0 when free
-	Remaining time.Duration // 0 when free
-	Line      []string      // the first 16 waiting owners, each listed once
-	Waiting   int           // number of waiting acquires
-	WantedBy  string        // target of the pending handover, or ""
-	Silent    bool          // the holder has renewed, but not within half of its TTL
+type LeaseStatus struct {
+	Name        string
+	Token       uint64        // of the live grant; 0 when free
+	Remaining   time.Duration // 0 when free
+	Waiters     []string      // the first 16 waiting owners, each listed once
+	WaiterCount int           // number of waiting acquires
+	WantedBy    string        // target of the pending handover, or ""
+	Silent      bool          // the holder has renewed, but not within half of its TTL
 }
 
 // LeaderView returns the status of the named leases, and of those that have changed since the change with the
 // sequence number after. If term is not the current term, or those changes are no longer known, the view is Complete.
 // The view is cut off at one mebibyte; the omitted leases appear when they next change.
-func (g *Granter) Picture(term, after uint64, names []string) Picture {
+func (g *Granter) LeaderView(term, after uint64, names []string) LeaderView {
 	g.markSilentHolders()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	changed, known := g.changes.since(after)
-	view := Picture{Term: g.cfg.Term, Number: g.changes.sequence, Whole: term != g.cfg.Term || !known}
-	if view.Whole {
+	view := LeaderView{Term: g.cfg.Term, Sequence: g.changes.sequence, Complete: term != g.cfg.Term || !known}
+	if view.Complete {
 		changed = nil
 		for name, s := range g.states {
 			if !s.queue.empty() || len(s.handovers) > 0 || s.silent {
@@ -68,7 +68,7 @@ func (g *Granter) Picture(term, after uint64, names []string) Picture {
 		seen[name] = true
 		l := g.leaseStatus(name)
 		size += len(name)
-		for _, owner := range l.Line {
+		for _, owner := range l.Waiters {
 			size += len(owner)
 		}
 		view.Leases = append(view.Leases, l)
@@ -77,16 +77,16 @@ func (g *Granter) Picture(term, after uint64, names []string) Picture {
 }
 
 // leaseStatus returns the status of name. g.mu is held.
-func (g *Granter) leaseStatus(name string) Standing {
+func (g *Granter) leaseStatus(name string) LeaseStatus {
 	s := g.findState(name)
 	if s == nil {
-		return Standing{Name: name}
+		return LeaseStatus{Name: name}
 	}
-	st := Standing{
-		Name: name, Token: s.token, Remaining: g.remaining(name, s.token), Waiting: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.silent,
+	st := LeaseStatus{
+		Name: name, Token: s.token, Remaining: g.remaining(name, s.token), WaiterCount: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.silent,
 	}
 	for _, w := range s.distinctWaiters(maxViewWaiters) {
-		st.Line = append(st.Line, w.Owner)
+		st.Waiters = append(st.Waiters, w.Owner)
 	}
 	return st
 }

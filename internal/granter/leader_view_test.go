@@ -10,19 +10,19 @@ import (
 
 // wantView requests a leader view and checks its leases, ignoring their remaining times. It returns the sequence
 // number for the next call.
-func (w *testCluster) wantView(term, after uint64, complete bool, want ...Standing) uint64 {
+func (w *testCluster) wantView(term, after uint64, complete bool, want ...LeaseStatus) uint64 {
 	w.Helper()
-	p := w.leader().Picture(term, after, nil)
+	p := w.leader().LeaderView(term, after, nil)
 	for i := range p.Leases {
 		if p.Leases[i].Token != 0 && p.Leases[i].Remaining <= 0 {
 			w.Errorf("%+v has no time left", p.Leases[i])
 		}
 		p.Leases[i].Remaining = 0
 	}
-	if p.Whole != complete || len(p.Leases)+len(want) > 0 && !reflect.DeepEqual(p.Leases, want) {
-		w.Errorf("complete %v %+v\nwant %v %+v", p.Whole, p.Leases, complete, want)
+	if p.Complete != complete || len(p.Leases)+len(want) > 0 && !reflect.DeepEqual(p.Leases, want) {
+		w.Errorf("complete %v %+v\nwant %v %+v", p.Complete, p.Leases, complete, want)
 	}
-	return p.Number
+	return p.Sequence
 }
 
 func TestLeaderView_ListsChangedLeases(t *testing.T) {
@@ -31,16 +31,16 @@ func TestLeaderView_ListsChangedLeases(t *testing.T) {
 		w.wantToken(w.do(acquireReq("quiet", "x", ttl)))
 		after := w.wantView(0, 0, true)
 		waiting := w.queueWaiters("a", "y", "z")
-		after = w.wantView(1, after, false, Standing{Name: "a", Token: token, Line: []string{"y", "z"}, Waiting: 2})
+		after = w.wantView(1, after, false, LeaseStatus{Name: "a", Token: token, Waiters: []string{"y", "z"}, WaiterCount: 2})
 		after = w.wantView(1, after, false)
 		handover := w.start(handoverReq("a", "z"))
 		synctest.Wait()
-		after = w.wantView(1, after, false, Standing{Name: "a", Token: token, Line: []string{"y", "z"}, Waiting: 2, WantedBy: "z"})
+		after = w.wantView(1, after, false, LeaseStatus{Name: "a", Token: token, Waiters: []string{"y", "z"}, WaiterCount: 2, WantedBy: "z"})
 		w.wantOK(w.do(releaseReq("a", "x", token)))
 		next := w.wantToken(<-waiting["z"])
 		w.wantToken(<-handover)
-		w.wantView(1, after, false, Standing{Name: "a", Token: next, Line: []string{"y"}, Waiting: 1})
-		w.wantView(7, after, true, Standing{Name: "a", Token: next, Line: []string{"y"}, Waiting: 1})
+		w.wantView(1, after, false, LeaseStatus{Name: "a", Token: next, Waiters: []string{"y"}, WaiterCount: 1})
+		w.wantView(7, after, true, LeaseStatus{Name: "a", Token: next, Waiters: []string{"y"}, WaiterCount: 1})
 	})
 }
 
@@ -48,13 +48,13 @@ func TestLeaderView_IsCompleteWhenChangesAreForgotten(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.queueWaiters("a", "y")
-		after := w.wantView(0, 0, true, Standing{Name: "a", Token: token, Line: []string{"y"}, Waiting: 1})
+		after := w.wantView(0, 0, true, LeaseStatus{Name: "a", Token: token, Waiters: []string{"y"}, WaiterCount: 1})
 		for i := range maxChanges + 1 {
 			w.leader().mu.Lock()
 			w.leader().changes.add(fmt.Sprint(i))
 			w.leader().mu.Unlock()
 		}
-		w.wantView(1, after, true, Standing{Name: "a", Token: token, Line: []string{"y"}, Waiting: 1})
+		w.wantView(1, after, true, LeaseStatus{Name: "a", Token: token, Waiters: []string{"y"}, WaiterCount: 1})
 	})
 }
 
@@ -71,13 +71,13 @@ func TestLeaderView_ReportsSilentHolders(t *testing.T) {
 		time.Sleep(ttl / 3)
 		after := w.wantView(1, 0, false)
 		time.Sleep(ttl / 3)
-		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops, Silent: true})
+		after = w.wantView(1, after, false, LeaseStatus{Name: "stops", Token: stops, Silent: true})
 		w.wantOK(w.do(renewReq("stops", "x", stops, ttl)))
-		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops})
+		after = w.wantView(1, after, false, LeaseStatus{Name: "stops", Token: stops})
 		time.Sleep(ttl * 2 / 3)
-		after = w.wantView(1, after, false, Standing{Name: "stops", Token: stops, Silent: true})
+		after = w.wantView(1, after, false, LeaseStatus{Name: "stops", Token: stops, Silent: true})
 		time.Sleep(ttl)
-		w.wantView(1, after, false, Standing{Name: "stops"})
+		w.wantView(1, after, false, LeaseStatus{Name: "stops"})
 	})
 }
 
@@ -89,7 +89,7 @@ func TestLeaderView_AfterTakeOver(t *testing.T) {
 		w.wantToken(w.do(acquireReq("long", "x", time.Hour)))
 		w.elect("n2", 2)
 		time.Sleep(ttl * 2 / 3)
-		w.wantView(0, 0, true, Standing{Name: "short", Token: short, Silent: true})
+		w.wantView(0, 0, true, LeaseStatus{Name: "short", Token: short, Silent: true})
 		time.Sleep(45 * time.Minute)
 		w.wantView(0, 0, true)
 	})

@@ -10,17 +10,17 @@ import (
 
 // Metrics count the decisions of a node's granters, across all its terms.
 type Metrics struct {
-	Granted, Refused            atomic.Uint64
-	Released, Expired, Broken   atomic.Uint64     // grants, by how they ended
-	Renewal, Confirmation, Late *metric.Histogram // seconds: per renewal, per quorum check, from deadline to expiry
-	Left                        *metric.Histogram // fraction of the TTL that was left when a renewal arrived
+	Granted, Refused                  atomic.Uint64
+	Released, Expired, Broken         atomic.Uint64     // grants, by how they ended
+	Renewal, QuorumCheck, ExpiryDelay *metric.Histogram // seconds: per renewal, per quorum check, from deadline to expiry
+	TTLLeft                           *metric.Histogram // fraction of the TTL that was left when a renewal arrived
 }
 
 // NewMetrics returns empty metrics.
 func NewMetrics() *Metrics {
 	return &Metrics{
-		Renewal: metric.Times(), Confirmation: metric.Times(), Late: metric.Times(),
-		Left: metric.NewHistogram(.05, .1, .2, .3, .4, .5, .6, .7, .8, .9),
+		Renewal: metric.NewDurationHistogram(), QuorumCheck: metric.NewDurationHistogram(), ExpiryDelay: metric.NewDurationHistogram(),
+		TTLLeft: metric.NewHistogram(.05, .1, .2, .3, .4, .5, .6, .7, .8, .9),
 	}
 }
 
@@ -33,7 +33,7 @@ func (m *Metrics) countResult(c state.Command, r state.Result, late func(state.L
 		switch c.Kind {
 		case state.KindExpire:
 			m.Expired.Add(1)
-			m.Late.Observe(late(l).Seconds())
+			m.ExpiryDelay.Observe(late(l).Seconds())
 		case state.KindBreak:
 			m.Broken.Add(1)
 		default:

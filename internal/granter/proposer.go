@@ -108,7 +108,7 @@ func (p *proposer) propose(q *proposal) error {
 	defer p.mu.Unlock()
 	switch {
 	case p.closed:
-		return ErrNotLeader
+		return ErrNotExecuted
 	case q.subjectToBacklog && p.queuedBytes >= maxBacklog:
 		return fullError("commands that wait for the log", p.queuedBytes, maxBacklog, "bytes: retry, or check the leader's disk")
 	}

@@ -46,7 +46,7 @@ func TestGranter_ManyWaitersCostNoLogEntries(t *testing.T) {
 			if r := <-c; r.err == nil {
 				granted++
 			} else {
-				w.wantError(r, ErrNotLeader)
+				w.wantError(r, ErrNotExecuted)
 			}
 		}
 		if granted != 1 {
@@ -121,10 +121,10 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	before, alone := size()
 	for i := range manyWaiters {
 		results.Add(1)
-		w.leader().Start(async.New(t.Context()), waitReq("a", fmt.Sprint("w", i), ttl), func(_ Answer, err error) {
+		w.leader().Start(async.New(t.Context()), waitReq("a", fmt.Sprint("w", i), ttl), func(_ Response, err error) {
 			defer results.Done()
-			if !errors.Is(err, ErrNotLeader) {
-				t.Errorf("got %v, want %v", err, ErrNotLeader)
+			if !errors.Is(err, ErrNotExecuted) {
+				t.Errorf("got %v, want %v", err, ErrNotExecuted)
 			}
 		})
 	}

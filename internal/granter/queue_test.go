@@ -77,7 +77,7 @@ func TestGranter_QueueTimeDoesNotCountAgainstTTL(t *testing.T) {
 		sent := time.Now()
 		r := <-w.start(waitReq("a", "y", ttl))
 		w.wantToken(r)
-		queueTime := r.Parked
+		queueTime := r.QueueTime
 		if queueTime < ttl-time.Second || queueTime > time.Since(sent) {
 			t.Errorf("queue time: got %v, want %v at most and about %v", queueTime, time.Since(sent), ttl)
 		}
@@ -97,7 +97,7 @@ func TestGranter_NoQueueTimeForAFreeName(t *testing.T) {
 		w.log.latency = time.Second
 		r := w.do(waitReq("a", "x", ttl))
 		w.wantToken(r)
-		if p := r.Parked; p != 0 {
+		if p := r.QueueTime; p != 0 {
 			t.Errorf("queue time: got %v, want 0: the commit counts against the TTL", p)
 		}
 	})
@@ -113,7 +113,7 @@ func TestGranter_WaiterThatLeftIsNotGranted(t *testing.T) {
 		next := w.start(waitReq("a", "next", ttl))
 		synctest.Wait()
 		cancel()
-		w.wantError(<-gone, ErrNotLeader)
+		w.wantError(<-gone, ErrNotExecuted)
 		w.wantOK(w.do(releaseReq("a", "x", token)))
 		w.wantToken(<-next)
 		acquires, _ := w.log.commands(state.KindAcquire)
@@ -209,7 +209,7 @@ func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		for _, c := range results {
-			w.wantError(<-c, ErrNotLeader)
+			w.wantError(<-c, ErrNotExecuted)
 		}
 		w.log.setScript(nil)
 		close(gate)

@@ -30,15 +30,15 @@ func (g *Granter) runQuorumChecks() {
 		calls, g.awaitingQuorum = g.awaitingQuorum, calls[:0]
 		g.mu.Unlock()
 		began := time.Now()
-		err := g.cfg.Confirm(g.ctx)
+		err := g.cfg.CheckQuorum(g.ctx)
 		if err == nil {
-			g.cfg.Metrics.Confirmation.Since(began)
+			g.cfg.Metrics.QuorumCheck.ObserveSince(began)
 		}
 		g.mu.Lock()
 		g.undelivered = append(answered[:0], g.undelivered...) // reuses the previous check's slice
 		for _, c := range calls {
 			if err != nil {
-				c.fail(ErrNotLeader)
+				c.fail(ErrNotExecuted)
 			} else if !c.answered {
 				c.onQuorum()
 			}

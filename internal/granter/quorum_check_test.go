@@ -16,7 +16,7 @@ func TestGranter_QuorumCheckTimesOut(t *testing.T) {
 		defer close(gate)
 		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
 		begin := time.Now()
-		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotLeader)
+		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotExecuted)
 		if d := time.Since(begin); d != quorumTimeout {
 			t.Errorf("failed after %v, want %v", d, quorumTimeout)
 		}
@@ -52,7 +52,7 @@ func TestGranter_RenewalFailsWhenALaterTermWasPromised(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
-		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotLeader)
+		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotExecuted)
 	})
 }
 

@@ -26,16 +26,16 @@ const (
 )
 
 // Usage is the amount in use of each resource that a granter limits. Queue is the length of the longest wait queue.
-type Use struct{ Waiters, Queue, Backlog int }
+type Usage struct{ Waiters, Queue, Backlog int }
 
 // Limits has the maximum of each field of Usage.
-var Limits = Use{Waiters: maxWaiters, Queue: maxQueueLength, Backlog: maxBacklog}
+var Limits = Usage{Waiters: maxWaiters, Queue: maxQueueLength, Backlog: maxBacklog}
 
 // Usage returns the current usage.
-func (g *Granter) Use() Use {
+func (g *Granter) Usage() Usage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Use{Waiters: g.waiterCount, Queue: len(g.queuesLongerThan), Backlog: g.proposer.backlog()}
+	return Usage{Waiters: g.waiterCount, Queue: len(g.queuesLongerThan), Backlog: g.proposer.backlog()}
 }
 
 // checkQuota returns a *lease.FullError if r would exceed the quota.

@@ -58,7 +58,7 @@ func TestGranter_Backlog(t *testing.T) {
 			w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 64<<10)})
 		}
 		synctest.Wait()
-		if n := w.leader().Use().Backlog; n < maxBacklog || n > maxBacklog+1<<20 { // the last accepted put may exceed the limit
+		if n := w.leader().Usage().Backlog; n < maxBacklog || n > maxBacklog+1<<20 { // the last accepted put may exceed the limit
 			t.Errorf("a backlog of %d bytes, want about %d", n, maxBacklog)
 		}
 		w.wantFull(w.do(acquireReq("b", "y", ttl)), "commands that wait for the log")
@@ -82,7 +82,7 @@ func TestGranter_KnowsItsLongestQueue(t *testing.T) {
 		expect := func(want int) {
 			t.Helper()
 			synctest.Wait()
-			if got := w.leader().Use().Queue; got != want {
+			if got := w.leader().Usage().Queue; got != want {
 				t.Errorf("the longest queue has %d waiters, want %d", got, want)
 			}
 		}

@@ -106,7 +106,7 @@ func (c *chaosRun) randMillis(n int) time.Duration {
 }
 
 // send sends one request to the leader or, occasionally, to the previous leader.
-func (c *chaosRun) send(ctx context.Context, r Request) (Answer, error) {
+func (c *chaosRun) send(ctx context.Context, r Request) (Response, error) {
 	g := c.leader()
 	c.randMu.Lock()
 	if c.oldLeader != nil && c.rand.IntN(4) == 0 {
@@ -114,7 +114,7 @@ func (c *chaosRun) send(ctx context.Context, r Request) (Answer, error) {
 	}
 	c.randMu.Unlock()
 	got := execute(ctx, g, r)
-	return got.Answer, got.err
+	return got.Response, got.err
 }
 
 const ownerCount = 8
@@ -165,7 +165,7 @@ func (c *chaosRun) randomCall(ctx context.Context, name, owner string, length ti
 		r.Wait = c.randInt(2) == 0
 		if a, err := c.send(ctx, r); err == nil {
 			tokens.Store(name, a.Token)
-			c.recordHold(name, owner, a.Token, sent, a.Parked, a.TTL)
+			c.recordHold(name, owner, a.Token, sent, a.QueueTime, a.TTL)
 		}
 	case k <= 3:
 		c.oracle.recordRelease(held)

@@ -24,23 +24,23 @@ const maxListedWaiters = 4096
 // The read is linearizable, because every change that was acknowledged before the call has been applied here. This
 // leader acknowledges its own changes only after applying them, earlier changes precede its Epoch entry, and the
 // quorum check proves that no later term had begun when it started. Each page of a list is linearizable on its own.
-func (g *Granter) read(c *call, query func(Request) (Answer, error)) {
+func (g *Granter) read(c *call, query func(Request) (Response, error)) {
 	g.afterQuorumCheck(c, func() {
 		c.markAnswered() // a canceled call would escape the concurrency limits while query runs (G8)
 		g.wg.Go(func() { c.done(query(c.Request)) })
 	})
 }
 
-func (g *Granter) get(r Request) (Answer, error) {
+func (g *Granter) get(r Request) (Response, error) {
 	index := g.machine.Index() // read first, so that the record includes every change up to it
 	l, ok := g.machine.Get(r.Name)
 	if !ok {
-		return Answer{}, lease.ErrNotFound
+		return Response{}, lease.ErrNotFound
 	}
-	return Answer{Records: []lease.Record{g.withRemaining(Record(l))}, Index: index}, nil
+	return Response{Records: []lease.Record{g.withRemaining(Record(l))}, Index: index}, nil
 }
 
-func (g *Granter) list(r Request) (Answer, error) {
+func (g *Granter) list(r Request) (Response, error) {
 	a := Page(g.machine.Snapshot(), r)
 	for i, r := range a.Records {
 		a.Records[i] = g.withRemaining(r)
@@ -49,8 +49,8 @@ func (g *Granter) list(r Request) (Answer, error) {
 }
 
 // Page returns the response to a List request from a snapshot, without the remaining times.
-func Page(view *state.Snapshot, r Request) Answer {
-	a := Answer{Index: view.Index()}
+func Page(view *state.Snapshot, r Request) Response {
+	a := Response{Index: view.Index()}
 	size := 0
 	prefixes := r.Names
 	if len(prefixes) == 0 {
@@ -76,14 +76,14 @@ func Page(view *state.Snapshot, r Request) Answer {
 }
 
 // listWaiters returns the owners that are waiting at this leader. After a leader change they return one by one.
-func (g *Granter) listWaiters(r Request) (Answer, error) {
+func (g *Granter) listWaiters(r Request) (Response, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.findState(r.Name)
 	if s == nil {
-		return Answer{}, nil
+		return Response{}, nil
 	}
-	var a Answer
+	var a Response
 	for _, w := range s.distinctWaiters(maxListedWaiters) {
 		a.Waiting = append(a.Waiting, lease.Waiting{Owner: w.Owner, Waited: g.cfg.Clock() - w.arrivedAt})
 	}

@@ -34,8 +34,8 @@ func TestGranter_ReadsNeedAQuorumCheck(t *testing.T) {
 		}
 		w.wantError(w.do(Request{Verb: Get, Name: "c"}), lease.ErrNotFound)
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
-		w.wantError(w.do(Request{Verb: Get, Name: "a/1"}), ErrNotLeader)
-		w.wantError(w.do(Request{Verb: List}), ErrNotLeader)
+		w.wantError(w.do(Request{Verb: Get, Name: "a/1"}), ErrNotExecuted)
+		w.wantError(w.do(Request{Verb: List}), ErrNotExecuted)
 	})
 }
 
@@ -82,7 +82,7 @@ func TestGranter_ListComesInPages(t *testing.T) {
 				}
 				w.wantToken(w.do(acquireReq("b", "x", ttl)))
 				next, pages := 0, 0
-				for r := (result{Answer: Answer{More: true}}); r.More; pages++ {
+				for r := (result{Response: Response{More: true}}); r.More; pages++ {
 					after := ""
 					if next > 0 {
 						after = fmt.Sprintf("a/%05d", next-1)
@@ -142,7 +142,7 @@ func TestGranter_ListsWaiters(t *testing.T) {
 		again := w.start(waitReq("a", "z", ttl))
 		expect(lease.Waiting{Owner: "y", Waited: time.Second + roundTrip}, lease.Waiting{Owner: "z", Waited: time.Second + roundTrip})
 		leave()
-		w.wantError(<-y, ErrNotLeader)
+		w.wantError(<-y, ErrNotExecuted)
 		w.wantOK(w.do(releaseReq("a", "x", held)))
 		w.wantToken(<-z)
 		w.wantToken(<-again)
@@ -158,6 +158,6 @@ func TestGranter_ListsWaiters(t *testing.T) {
 		expect()
 		close(gate)
 		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
-		w.wantError(w.do(Request{Verb: Waiters, Name: "a"}), ErrNotLeader)
+		w.wantError(w.do(Request{Verb: Waiters, Name: "a"}), ErrNotExecuted)
 	})
 }

@@ -18,7 +18,7 @@ func (g *Granter) renew(c *call) {
 	case s.expiring: // the outcome of the expiry decides (rule 4)
 		s.blockedRenewals = appendPruned(s.blockedRenewals, c, (*call).isAnswered)
 	default:
-		g.cfg.Metrics.Left.Observe(float64(s.deadline-c.arrivedAt) / float64(lease.Longer(s.recordedTTL)))
+		g.cfg.Metrics.TTLLeft.Observe(float64(s.deadline-c.arrivedAt) / float64(lease.Longer(s.recordedTTL)))
 		g.extend(c, s, state.KindRenew)
 	}
 }
@@ -66,7 +66,7 @@ func (g *Granter) replyExtended(c *call, token uint64) {
 		return
 	}
 	g.cfg.Metrics.Renewal.Observe((g.cfg.Clock() - c.arrivedAt).Seconds())
-	var a Answer
+	var a Response
 	if s := g.findState(c.Name); s.hasGrant(c.Owner, token) {
 		a.WantedBy = s.wantedBy()
 	}
@@ -80,7 +80,7 @@ func (g *Granter) replyNotLive(c *call) {
 		case g.findState(c.Name).hasGrant(c.Owner, c.Token):
 			c.fail(errChanged)
 		case c.Verb == Release:
-			c.reply(Answer{}, nil)
+			c.reply(Response{}, nil)
 		default:
 			c.fail(g.lostError(c))
 		}

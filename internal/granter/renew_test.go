@@ -187,6 +187,6 @@ func TestGranter_RenewalOfAnUnknownGrantIsLost(t *testing.T) {
 			}
 		}
 		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
-		w.wantError(w.do(renewReq("a", "x", token+1, ttl)), ErrNotLeader)
+		w.wantError(w.do(renewReq("a", "x", token+1, ttl)), ErrNotExecuted)
 	})
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // ReadOnly reports whether v changes nothing.
-func (v Verb) Reads() bool { return v == Get || v == List || v == Waiters }
+func (v Verb) ReadOnly() bool { return v == Get || v == List || v == Waiters }
 
 // Request is one call of a store. Each [Verb] lists the fields that it uses.
 type Request struct {
@@ -47,22 +47,22 @@ type Request struct {
 type Order = state.Order
 
 // Response is the result of a Request. Each [Verb] lists the fields that it sets.
-type Answer struct {
-	Token    uint64
-	Tokens   []uint64        // AcquireAll: in the order of Names
-	TTL      time.Duration   // Acquire, AcquireAll: the granted TTL
-	Parked   time.Duration   // Acquire: time in the queue, which does not count against the TTL
-	WantedBy string          // Renew: the target of a pending handover, or ""
-	Records  []lease.Record  // Get, Break: one; List: a page
-	Waiting  []lease.Waiting // Waiters: the waiting owners, in order of arrival
-	More     bool            // List: names follow after the last record
-	Index    uint64          // Get, List: index of the last entry applied
+type Response struct {
+	Token     uint64
+	Tokens    []uint64        // AcquireAll: in the order of Names
+	TTL       time.Duration   // Acquire, AcquireAll: the granted TTL
+	QueueTime time.Duration   // Acquire: time in the queue, which does not count against the TTL
+	WantedBy  string          // Renew: the target of a pending handover, or ""
+	Records   []lease.Record  // Get, Break: one; List: a page
+	Waiting   []lease.Waiting // Waiters: the waiting owners, in order of arrival
+	More      bool            // List: names follow after the last record
+	Index     uint64          // Get, List: index of the last entry applied
 }
 
 // ErrNotExecuted means that a request certainly had no effect, and may be retried at this node or another. The usual
 // cause is that this node is not the leader. Other packages also use it for a request that was never sent, or that a
 // registry or disk failure prevented.
-var ErrNotLeader = errors.New("this node is not serving as the leader")
+var ErrNotExecuted = errors.New("this node is not serving as the leader")
 
 // errChanged means that the lease changed while a request was in flight, so the request must start over.
 var errChanged = errors.New("the lease has changed")
@@ -85,8 +85,8 @@ func (g *Granter) lostError(c *call) error {
 // lossReason returns why a grant was lost. g.mu is not held.
 func (g *Granter) lossReason(e *lease.LostError) lease.Reason {
 	reason := lease.ReasonGone
-	if g.cfg.Ended != nil {
-		if known, ok := g.cfg.Ended(e.Token); ok {
+	if g.cfg.EndReason != nil {
+		if known, ok := g.cfg.EndReason(e.Token); ok {
 			reason = known
 		}
 	}

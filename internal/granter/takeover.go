@@ -31,7 +31,7 @@ func (g *Granter) TakeOver(m *state.Machine) {
 }
 
 func (g *Granter) inheritRest() {
-	for more := true; more && !g.Over(); {
+	for more := true; more && !g.TermOver(); {
 		g.mu.Lock()
 		more = g.inheritBatch()
 		g.mu.Unlock()

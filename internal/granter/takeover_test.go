@@ -95,7 +95,7 @@ func TestGranter_ServesNothingBeforeTakeOver(t *testing.T) {
 		w.g = w.newGranter("n1", 1)
 		w.log.leader, w.log.term = "n1", 1
 		for _, op := range []Request{{Verb: Get, Name: "a"}, renewReq("a", "x", 1, ttl), acquireReq("a", "x", ttl), {Verb: List}} {
-			w.wantError(w.do(op), ErrNotLeader)
+			w.wantError(w.do(op), ErrNotExecuted)
 		}
 		if n := w.entryCount(); n != 0 {
 			t.Errorf("entries: got %d, want none", n)

@@ -130,7 +130,7 @@ func (w *testCluster) newGranter(node string, term uint64) *Granter {
 		defer cancel()
 		return w.quorum.check(ctx, term)
 	}
-	g := New(Config{Term: term, Clock: w.clock, Confirm: confirm, Log: nodeLog{w.log, node}, Ended: w.endReason, Quota: w.quota})
+	g := New(Config{Term: term, Clock: w.clock, CheckQuorum: confirm, Log: nodeLog{w.log, node}, EndReason: w.endReason, Quota: w.quota})
 	w.Cleanup(g.Close)
 	return g
 }
@@ -143,7 +143,7 @@ func (w *testCluster) leader() *Granter {
 
 // result is the response to a request, with its error.
 type result struct {
-	Answer
+	Response
 	err error
 }
 
@@ -155,7 +155,7 @@ func (w *testCluster) doCtx(ctx context.Context, r Request) result {
 }
 
 func execute(ctx context.Context, g *Granter, r Request) result {
-	a, err := async.Wait(ctx, func(t *async.Task, done func(Answer, error)) { g.Start(t, r, done) })
+	a, err := async.Wait(ctx, func(t *async.Task, done func(Response, error)) { g.Start(t, r, done) })
 	return result{a, err}
 }
 

@@ -15,7 +15,7 @@ func (g *Granter) release(c *call) {
 	}
 	cmd := state.Command{Kind: state.KindRelease, Name: c.Name, Owner: c.Owner, Token: c.Token}
 	cmd = cmd.WithHandoverTarget(s.wantedBy()).WithOutcome(string(c.Data))
-	g.propose(c, []state.Command{cmd}, g.nextWaiter(s), func([]state.Result) { c.reply(Answer{}, nil) })
+	g.propose(c, []state.Command{cmd}, g.nextWaiter(s), func([]state.Result) { c.reply(Response{}, nil) })
 }
 
 func (g *Granter) put(c *call) {
@@ -38,7 +38,7 @@ func (g *Granter) put(c *call) {
 		case state.Rejected:
 			c.fail(rejectedError(rs[0]))
 		default:
-			c.reply(Answer{}, nil)
+			c.reply(Response{}, nil)
 		}
 	})
 }
@@ -55,7 +55,7 @@ func (g *Granter) breakLease(c *call) {
 		case r.Code == state.Rejected:
 			c.fail(rejectedError(r))
 		default:
-			c.reply(Answer{Records: []lease.Record{Record(r.Lease)}}, nil)
+			c.reply(Response{Records: []lease.Record{Record(r.Lease)}}, nil)
 		}
 	})
 }

@@ -22,7 +22,7 @@ func TestGranter_ReleaseFreesExactlyThatGrant(t *testing.T) {
 		w.wantOK(w.do(releaseReq("a", "x", token)))
 		w.wantHolder("a", "")
 		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
-		w.wantError(w.do(releaseReq("a", "x", token)), ErrNotLeader)
+		w.wantError(w.do(releaseReq("a", "x", token)), ErrNotExecuted)
 	})
 }
 

@@ -14,15 +14,15 @@ type Lease struct {
 	Since time.Time // when the grant began; zero if this node does not know
 
 	// The remaining fields come from the leader's latest report.
-	Line      []string // waiting owners in queue order
-	WantedBy  string   // "" if no handover is requested
-	Silent    bool     // the holder has stopped renewing
-	Remaining time.Duration
+	Waiters        []string // waiting owners in queue order
+	HandoverTarget string   // "" if no handover is requested
+	Silent         bool     // the holder has stopped renewing
+	Remaining      time.Duration
 }
 
 // CurrentState is the state of the leases right after the latest event of its Snapshot.
-type Present struct {
-	Past
+type CurrentState struct {
+	Snapshot
 	Index  uint64
 	Leases iter.Seq[Lease] // in byte order of their names
 }

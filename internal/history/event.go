@@ -13,15 +13,15 @@ const (
 	Expired    Kind = "expired"
 	Broken     Kind = "broken"
 
-	Leader Kind = "leader" // Node (empty if there is no leader), PreviousLeader, Term, LeaderlessFor
-	Lost   Kind = "lost"   // Node: the member does not respond
-	Back   Kind = "back"   // Node: the member responds again
+	LeaderChanged Kind = "leader" // Node (empty if there is no leader), PreviousLeader, Term, LeaderlessFor
+	MemberLost    Kind = "lost"   // Node: the member does not respond
+	MemberBack    Kind = "back"   // Node: the member responds again
 
 	// Only the leader knows about these events. The node polls it while a status page is open.
-	Waits  Kind = "waits"  // Name, Waiters
-	Wanted Kind = "wanted" // Name, Owner (the handover target, or empty if there no longer is one)
-	Silent Kind = "silent" // Name, TTL (the remaining time): the holder has stopped renewing
-	Heard  Kind = "heard"  // Name: the holder renews again
+	WaitersChanged  Kind = "waits"  // Name, Waiters
+	HandoverChanged Kind = "wanted" // Name, Owner (the handover target, or empty if there no longer is one)
+	HolderSilent    Kind = "silent" // Name, TTL (the remaining time): the holder has stopped renewing
+	HolderResumed   Kind = "heard"  // Name: the holder renews again
 )
 
 // Event is one change that this node observed.
@@ -30,27 +30,27 @@ type Event struct {
 	At     time.Time // by the leader's clock for a change of a lease, otherwise by this node's
 	Kind   Kind
 
-	Index  uint64 // of the log entry; several events may share one
-	Name   string // of the lease
-	Owner  string
-	Token  uint64
-	TTL    time.Duration
-	Held   time.Duration // duration of the grant; 0 if this node does not know its start
-	Waited time.Duration // time that Owner spent in the wait queue
-	Line   []string      // waiting owners in queue order
+	Index   uint64 // of the log entry; several events may share one
+	Name    string // of the lease
+	Owner   string
+	Token   uint64
+	TTL     time.Duration
+	Held    time.Duration // duration of the grant; 0 if this node does not know its start
+	Waited  time.Duration // time that Owner spent in the wait queue
+	Waiters []string      // waiting owners in queue order
 
 	Outcome string // of Released and HandedOver: succeeded, failed, interrupted or empty
 
-	Node string
-	Was  string
-	Term uint64
-	Gap  time.Duration
+	Node           string
+	PreviousLeader string
+	Term           uint64
+	LeaderlessFor  time.Duration
 }
 
 // isNotable reports whether e is retained longer than routine events.
 func (e Event) isNotable() bool {
 	switch e.Kind {
-	case HandedOver, Expired, Broken, Leader, Lost, Back:
+	case HandedOver, Expired, Broken, LeaderChanged, MemberLost, MemberBack:
 		return true
 	}
 	return e.Outcome == "failed" || e.Outcome == "interrupted"

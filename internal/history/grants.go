@@ -11,7 +11,7 @@ import (
 
 // MergeLive returns the grants that ended at or after the given time, together with the live grants of name in view, in
 // token order. An empty name selects all leases.
-func (h Holdings) With(view *state.Snapshot, name string, after time.Time) (all []lease.Holding) {
+func (h Holdings) MergeLive(view *state.Snapshot, name string, after time.Time) (all []lease.Holding) {
 	for _, g := range h.Ended {
 		if !g.Until.Before(after) {
 			all = append(all, lease.Holding{
@@ -25,7 +25,7 @@ func (h Holdings) With(view *state.Snapshot, name string, after time.Time) (all 
 			break // the name itself sorts before all names that have it as a prefix
 		}
 		if l.Token != 0 {
-			since, waited := h.Live.Of(l.Token)
+			since, waited := h.Live.Lookup(l.Token)
 			all = append(all, lease.Holding{Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Since: since, Waited: waited})
 		}
 	}

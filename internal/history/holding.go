@@ -43,7 +43,7 @@ type GrantStarts []GrantStart
 
 // Lookup returns when the grant with this token began and how long its owner had waited, or zero values if it is
 // unknown.
-func (s GrantStarts) Of(token uint64) (since time.Time, waited time.Duration) {
+func (s GrantStarts) Lookup(token uint64) (since time.Time, waited time.Duration) {
 	i, found := s.find(token)
 	if !found || s[i].At == 0 {
 		return time.Time{}, 0
@@ -83,7 +83,7 @@ func (h *grantLog) recordStart(e Event) {
 // recordEnd records the end of a grant and returns its duration, which is at least a millisecond, or 0 if its start is
 // unknown.
 func (h *grantLog) recordEnd(e Event) (held time.Duration) {
-	since, waited := h.live.Of(e.Token)
+	since, waited := h.live.Lookup(e.Token)
 	if !since.IsZero() {
 		held = max(e.At.Sub(since), time.Millisecond)
 		i, _ := h.live.find(e.Token)

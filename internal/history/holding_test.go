@@ -28,7 +28,7 @@ func TestHoldings_SurviveSnapshot(t *testing.T) {
 	addGrant(a, "job", 1, 0, 5)
 	a.Add(Event{Kind: Granted, At: noon.Add(5 * time.Second), Name: "job", Owner: "y", Token: 2, Waited: 3 * time.Second})
 	addGrant(a, "other", 3, 6, 7)
-	b.Skip(a.Holdings("").Notes())
+	b.Restore(a.Holdings("").Encode())
 	for _, l := range []*Log{a, b} {
 		l.Add(Event{Kind: Expired, At: noon.Add(time.Minute), Name: "job", Owner: "y", Token: 2})
 		got := l.Holdings("job").Ended
@@ -42,7 +42,7 @@ func TestHoldings_SurviveSnapshot(t *testing.T) {
 	if one, two := a.Holdings(""), b.Holdings(""); len(one.Ended) != 3 || !reflect.DeepEqual(tokens(one.Ended), tokens(two.Ended)) {
 		t.Errorf("after a snapshot, the tokens are %v, want %v", tokens(two.Ended), tokens(one.Ended))
 	}
-	b.Skip([]byte("of a later version"))
+	b.Restore([]byte("of a later version"))
 	if all := b.Holdings(""); len(all.Ended)+len(all.Live) != 0 {
 		t.Errorf("kept %+v after unreadable notes", all)
 	}
@@ -87,10 +87,10 @@ func TestGrantStarts_CompactsEndedGrants(t *testing.T) {
 		}
 	}
 	all := l.Holdings("")
-	live := decodeNotes(all.Notes()).live
+	live := decodeNotes(all.Encode()).live
 	var got []uint64
 	for token := uint64(0); token <= 1001; token++ {
-		if since, _ := live.Of(token); !since.IsZero() {
+		if since, _ := live.Lookup(token); !since.IsZero() {
 			got = append(got, token)
 		}
 	}

@@ -92,7 +92,7 @@ func (l *Log) notify() {
 
 // Restore records that the state was replaced by a snapshot, so lease events were missed. notes is the snapshot's
 // history, from Holdings.Encode.
-func (l *Log) Skip(notes []byte) {
+func (l *Log) Restore(notes []byte) {
 	before := decodeNotes(notes)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,17 +121,17 @@ func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok b
 }
 
 // Snapshot is a copy of the events that a Log retains.
-type Past struct {
-	Number uint64    // of the latest event
-	Began  time.Time // when the log was created
-	Full   time.Time // from this time on, Events also has all routine events
-	Events []Event
-	Live   GrantStarts
+type Snapshot struct {
+	Number        uint64    // of the latest event
+	Started       time.Time // when the log was created
+	CompleteSince time.Time // from this time on, Events also has all routine events
+	Events        []Event
+	Live          GrantStarts
 }
 
 // Snapshot returns all retained events.
-func (l *Log) Past() Past {
+func (l *Log) Snapshot() Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Past{Number: l.lastNumber, Began: l.started, Full: l.completeSince, Events: slices.Concat(l.older, l.recent.All()), Live: l.grants.live}
+	return Snapshot{Number: l.lastNumber, Started: l.started, CompleteSince: l.completeSince, Events: slices.Concat(l.older, l.recent.All()), Live: l.grants.live}
 }

@@ -19,7 +19,7 @@ func numbers(events []Event) (all []uint64) {
 
 func TestLog_SinceResumesAfterNumber(t *testing.T) {
 	l := New()
-	l.Add(Event{Kind: Lost, Node: "a"}, Event{Kind: Back, Node: "a"})
+	l.Add(Event{Kind: MemberLost, Node: "a"}, Event{Kind: MemberBack, Node: "a"})
 	events, changed, ok := l.Since(1)
 	if got := numbers(events); !ok || !reflect.DeepEqual(got, []uint64{2}) {
 		t.Errorf("after 1: %v, %v, want event 2", got, ok)
@@ -29,7 +29,7 @@ func TestLog_SinceResumesAfterNumber(t *testing.T) {
 		t.Error("the channel was closed without an event")
 	default:
 	}
-	l.Add(Event{Kind: Lost, Node: "b"})
+	l.Add(Event{Kind: MemberLost, Node: "b"})
 	<-changed
 	events, _, ok = l.Since(3)
 	if !ok || len(events) > 0 {
@@ -51,7 +51,7 @@ func TestLog_ReportsGrantDuration(t *testing.T) {
 		if events[0].Held != 3*time.Second || events[1].Held != 0 {
 			t.Errorf("held for %v and %v, want 3s and 0 for what began before the log", events[0].Held, events[1].Held)
 		}
-		if since, _ := l.Past().Live.Of(7); !since.IsZero() {
+		if since, _ := l.Snapshot().Live.Lookup(7); !since.IsZero() {
 			t.Errorf("7 is live since %v, want it ended", since)
 		}
 	})
@@ -64,7 +64,7 @@ func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 	for i := range maxRecentEvents {
 		l.Add(Event{Kind: Granted, Index: uint64(i + 2), Name: fmt.Sprint(i), Token: uint64(i + 3)})
 	}
-	p := l.Past()
+	p := l.Snapshot()
 	if got := numbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != maxRecentEvents+2 {
 		t.Errorf("%d events from %v on, want the expiry and its grant before %d others", len(p.Events), got, maxRecentEvents)
 	}
@@ -74,7 +74,7 @@ func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 	for i := range 2 * maxRecentEvents {
 		l.Add(Event{Kind: Broken, Index: uint64(i + maxRecentEvents + 2)})
 	}
-	if n := len(l.Past().Events); n != maxRecentEvents+maxOlderEvents {
+	if n := len(l.Snapshot().Events); n != maxRecentEvents+maxOlderEvents {
 		t.Errorf("%d events are kept, want %d", n, maxRecentEvents+maxOlderEvents)
 	}
 }
@@ -82,13 +82,13 @@ func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 // A reader must reload the current state after events were missed.
 func TestLog_RestoreInvalidatesReaders(t *testing.T) {
 	l := New()
-	l.Add(Event{Kind: Granted, Token: 1}, Event{Kind: Granted, Token: 2}, Event{Kind: Lost, Node: "a"})
-	l.Skip(nil)
+	l.Add(Event{Kind: Granted, Token: 1}, Event{Kind: Granted, Token: 2}, Event{Kind: MemberLost, Node: "a"})
+	l.Restore(nil)
 	if _, _, ok := l.Since(3); ok {
 		t.Error("Since did not report the missed events")
 	}
-	p := l.Past()
-	if len(p.Events) != 1 || p.Events[0].Kind != Lost || len(p.Live) != 0 {
+	p := l.Snapshot()
+	if len(p.Events) != 1 || p.Events[0].Kind != MemberLost || len(p.Live) != 0 {
 		t.Errorf("kept: %+v, want only the lost member", p)
 	}
 	if _, _, ok := l.Since(p.Number); !ok {

@@ -32,7 +32,7 @@ type (
 )
 
 // Encode returns h as the notes of a state snapshot.
-func (h Holdings) Notes() []byte {
+func (h Holdings) Encode() []byte {
 	notes := storedNotes{Live: make([]storedBegun, len(h.Live))}
 	for _, one := range h.Ended {
 		notes.Ended = append(notes.Ended, storedHolding{

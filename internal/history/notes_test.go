@@ -19,9 +19,9 @@ func TestGolden_Notes(t *testing.T) {
 		})
 	}
 	golden.AllSet(t, want)
-	for source, notes := range map[string][]byte{"this build": want.Notes(), "the file": golden.File(t, "notes.gob", want.Notes())} {
+	for source, notes := range map[string][]byte{"this build": want.Encode(), "the file": golden.File(t, "notes.gob", want.Encode())} {
 		l := New()
-		l.Skip(notes)
+		l.Restore(notes)
 		if got := l.Holdings(""); !reflect.DeepEqual(got, want) {
 			t.Errorf("from %s: got %+v, want %+v", source, got, want)
 		}

@@ -72,7 +72,7 @@ func (m *migration) readCommand(d *decoder) (_ []state.Command, holder session) 
 	case kindExpire:
 		c.Kind = state.KindExpire
 		for range d.count(maxListLen) {
-			c.Ends = append(c.Ends, state.End{Name: d.string(), Token: d.number(), Revision: d.number()})
+			c.ExpireTargets = append(c.ExpireTargets, state.ExpireTarget{Name: d.string(), Token: d.number(), Revision: d.number()})
 		}
 	case kindPut:
 		c = state.Command{Kind: state.KindPut, Name: d.string(), Token: d.number(), Data: d.bytes()}
@@ -91,15 +91,15 @@ func (m *migration) readCommand(d *decoder) (_ []state.Command, holder session) 
 
 // reclaim returns the Expire commands that end the grants of earlier processes in the data directory of s.
 func (m *migration) reclaim(s session) (commands []state.Command) {
-	var ends []state.End
+	var ends []state.ExpireTarget
 	for _, name := range slices.Sorted(maps.Keys(m.sessions)) {
 		if holder := m.sessions[name]; holder.sameDirectory(s) && holder.incarnation < s.incarnation {
 			l, _ := m.machine.Get(name)
-			ends = append(ends, state.End{Name: name, Token: l.Token, Revision: l.Revision})
+			ends = append(ends, state.ExpireTarget{Name: name, Token: l.Token, Revision: l.Revision})
 		}
 	}
 	for part := range slices.Chunk(ends, maxListLen) {
-		commands = append(commands, state.Command{Kind: state.KindExpire, Ends: part})
+		commands = append(commands, state.Command{Kind: state.KindExpire, ExpireTargets: part})
 	}
 	return commands
 }

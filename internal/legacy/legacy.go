@@ -62,7 +62,7 @@ func convert(old raftstore.Legacy) (raftstore.Migrated, error) {
 	}
 	m := &migration{machine: state.New(id.Cluster), sessions: map[string]session{}}
 	m.Identity = raftstore.Identity{
-		Node: id.Node, Disk: serverID(id.Cluster, id.Node), Incarnation: id.Incarnation,
+		Node: id.Node, ServerID: serverID(id.Cluster, id.Node), Incarnation: id.Incarnation,
 		Cluster: id.Cluster, Member: id.Member, Servers: map[string]raftstore.Server{},
 	}
 	for node := range id.Founders {
@@ -90,8 +90,8 @@ func serverID(cluster, node string) string {
 // addServer records the address of a node, and returns its server ID.
 func (m *migration) addServer(node, address string) string {
 	id := serverID(m.Identity.Cluster, node)
-	if id != m.Identity.Disk {
-		m.Identity.Servers[id] = raftstore.Server{Disk: id, Node: node, Address: address}
+	if id != m.Identity.ServerID {
+		m.Identity.Servers[id] = raftstore.Server{ID: id, Node: node, Address: address}
 	}
 	return id
 }

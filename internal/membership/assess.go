@@ -25,7 +25,7 @@ const (
 
 // assessMembers gathers an assessment, and returns the members in the form that package votes needs.
 func (rc *reconciler) assessMembers(
-	ctx context.Context, r *replica.Replica, founders []string, responses map[string]Greeting,
+	ctx context.Context, r *replica.Replica, founders []string, responses map[string]ProbeResponse,
 ) []votes.Member {
 	a := assessment{
 		self: rc.local.describe(), clusterID: rc.ids.clusterID(), founders: founders, hasRegistry: rc.cfg.hasRegistry(),
@@ -36,7 +36,7 @@ func (rc *reconciler) assessMembers(
 		// A leaving voter has little time. A lost standby does no harm, so its registry request can wait.
 		onlyVoters := rc.anyVoterLeaving(responses) && len(rc.roster.voters()) > 1
 		var absent []cluster.Voter
-		for _, s := range unresponsive(members, a.self.Disk, responses) {
+		for _, s := range unresponsive(members, a.self.ID, responses) {
 			if s.Voter || !onlyVoters {
 				absent = append(absent, recordEntry(s))
 			}
@@ -62,7 +62,7 @@ type assessment struct {
 	clusterID   string
 	founders    []string // the list that the voters agree on
 	hasRegistry bool
-	responses   map[string]Greeting
+	responses   map[string]ProbeResponse
 	gone        map[string]bool // by server ID, whether the volume of an unresponsive member is permanently lost
 	silentFor   func(serverID string) time.Duration
 	isVoter     func(serverID string) bool
@@ -72,15 +72,15 @@ type assessment struct {
 func (a assessment) assess(members []Member) (all []votes.Member) {
 	for _, s := range members {
 		state := votes.Member{
-			ID: s.Disk, Voter: s.Voter, FounderAddress: a.founderAddress(s.Address), Machine: s.Machine, Zone: s.Zone,
+			ID: s.ID, Voter: s.Voter, FounderAddress: a.founderAddress(s.Address), Machine: s.Machine, Zone: s.Zone,
 		}
-		if s.Disk == a.self.Disk {
+		if s.ID == a.self.ID {
 			state.CaughtUp, state.Leaving = true, a.self.Leaving
 			all = slices.Insert(all, 0, state)
 			continue
 		}
 		for addr, resp := range a.responses {
-			if from := resp.From; from.Disk == s.Disk {
+			if from := resp.From; from.ID == s.ID {
 				state.CaughtUp = from.Incarnation > 0 && from.Committed+maxPromotionLag >= a.self.Committed
 				state.Lagging = !state.CaughtUp
 				state.Leaving = from.Leaving
@@ -88,7 +88,7 @@ func (a assessment) assess(members []Member) (all []votes.Member) {
 			}
 		}
 		if !state.CaughtUp && !state.Lagging {
-			silentFor := a.silentFor(s.Disk)
+			silentFor := a.silentFor(s.ID)
 			state.Silent = silentFor >= silenceLimit
 			state.Lost = a.isLost(s, state.Silent) || isAbandoned(s, silentFor)
 		}
@@ -111,15 +111,15 @@ func (a assessment) founderAddress(addr string) string {
 func (a assessment) isLost(s Member, silent bool) bool {
 	atAddress, ok := a.responses[s.Address]
 	if a.hasRegistry {
-		return a.gone[s.Disk] || silent && isSuperseded(s, atAddress, a.clusterID)
+		return a.gone[s.ID] || silent && isSuperseded(s, atAddress, a.clusterID)
 	}
-	return ok && atAddress.Cluster == a.clusterID && !a.isVoter(atAddress.From.Disk)
+	return ok && atAddress.Cluster == a.clusterID && !a.isVoter(atAddress.From.ID)
 }
 
 // isSuperseded reports whether s is a standby whose node has joined again with another server ID, according to the
 // response from its address. The old data directory may still exist, so this never applies to a voter.
-func isSuperseded(s Member, resp Greeting, clusterID string) bool {
-	return !s.Voter && resp.Cluster == clusterID && resp.From.Node == s.Node && resp.From.Disk != s.Disk
+func isSuperseded(s Member, resp ProbeResponse, clusterID string) bool {
+	return !s.Voter && resp.Cluster == clusterID && resp.From.Node == s.Node && resp.From.ID != s.ID
 }
 
 // isAbandoned reports whether s is a standby that has been silent long enough to be removed.

@@ -13,9 +13,9 @@ import (
 // A node that has not started Raft is not ready for a vote, however short the log is.
 func TestAssessMembers_NodeWithoutRaftIsLagging(t *testing.T) {
 	m := newTestMembership(t, cluster.Alone(), nil)
-	m.ids.id = asFounder(m.ids.id, m.Self(), "b")
+	m.ids.id = asFounder(m.ids.id, m.ServerID(), "b")
 	for incarnation, runs := range map[uint64]bool{0: false, 2: true} {
-		responses := fakePeers{"b:7400": {From: Server{Disk: "b", Incarnation: incarnation}}}
+		responses := fakePeers{"b:7400": {From: Server{ID: "b", Incarnation: incarnation}}}
 		if got := m.reconciler.assessMembers(t.Context(), nil, nil, responses)[1]; got.CaughtUp != runs || got.Lagging == runs {
 			t.Errorf("it runs Raft: %t, got %+v", runs, got)
 		}
@@ -25,7 +25,7 @@ func TestAssessMembers_NodeWithoutRaftIsLagging(t *testing.T) {
 func TestAssessment_Assess(t *testing.T) {
 	const committed = 1000
 	at := func(serverID string, lag uint64) fakePeers {
-		from := Server{Disk: serverID, Node: "b", Incarnation: 1, Committed: committed - lag}
+		from := Server{ID: serverID, Node: "b", Incarnation: 1, Committed: committed - lag}
 		return fakePeers{"b:7400": {From: from, Cluster: "x"}}
 	}
 	for _, c := range []struct {
@@ -49,7 +49,7 @@ func TestAssessment_Assess(t *testing.T) {
 		{name: "a standby's node has just rejoined", registry: true, responses: at("new", 0)},
 	} {
 		a := assessment{
-			self: Server{Disk: "a", Committed: committed}, clusterID: "x", hasRegistry: c.registry,
+			self: Server{ID: "a", Committed: committed}, clusterID: "x", hasRegistry: c.registry,
 			responses: c.responses, gone: map[string]bool{"b": c.gone},
 			silentFor: func(string) time.Duration { return c.silentFor },
 			isVoter:   func(serverID string) bool { return serverID == "voter" },
@@ -70,10 +70,10 @@ func TestIsAbandoned_OnlyStandbysAfterAnHour(t *testing.T) {
 		check := func(want bool) {
 			t.Helper()
 			m.roster.recordFullRound(time.Now())
-			if got := isAbandoned(Member{Server: running("b")}, m.Silent("b")); got != want {
+			if got := isAbandoned(Member{Server: running("b")}, m.SilentFor("b")); got != want {
 				t.Errorf("after %v the standby is abandoned: %t, want %t", time.Since(began), got, want)
 			}
-			if isAbandoned(Member{running("b"), true}, m.Silent("b")) {
+			if isAbandoned(Member{running("b"), true}, m.SilentFor("b")) {
 				t.Errorf("after %v of silence a voter is abandoned", time.Since(began))
 			}
 		}

@@ -28,7 +28,7 @@ func currentLeaderConfig(r *replica.Replica) (leaderConfig, bool) {
 
 // votersAfter returns the voters that would result from step.
 func (rc *reconciler) votersAfter(step votes.Step) []Member {
-	voters := slices.DeleteFunc(rc.roster.voters(), func(v Member) bool { return v.Disk == step.ID })
+	voters := slices.DeleteFunc(rc.roster.voters(), func(v Member) bool { return v.ID == step.ID })
 	if step.To == votes.Voter {
 		voters = append(voters, Member{Server: rc.roster.server(step.ID)})
 	}
@@ -44,7 +44,7 @@ func (rc *reconciler) applyStep(ctx context.Context, r *replica.Replica, step vo
 		if err := r.Yield(ctx, basis.term, ""); err != nil {
 			return err
 		}
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	if len(after) != len(before) {
 		if err := rc.record.writeVoters(ctx, basis.term, before, after); err != nil {
@@ -75,14 +75,14 @@ func (rc *reconciler) logChange(s Server, role votes.Role, err error) {
 
 // checkMajority rejects a change that results in these voters, unless a majority of them is running. Raft uses a
 // configuration before it is committed, and could otherwise neither commit nor undo it.
-func checkMajority(voters []Member, self string, responses map[string]Greeting) error {
+func checkMajority(voters []Member, self string, responses map[string]ProbeResponse) error {
 	running := map[string]bool{self: true}
 	for _, resp := range responses {
 		if resp.From.Incarnation > 0 { // otherwise it has not started Raft
-			running[resp.From.Disk] = true
+			running[resp.From.ID] = true
 		}
 	}
-	missing := slices.DeleteFunc(slices.Clone(voters), func(s Member) bool { return running[s.Disk] })
+	missing := slices.DeleteFunc(slices.Clone(voters), func(s Member) bool { return running[s.ID] })
 	if len(voters)-len(missing) > len(voters)/2 {
 		return nil
 	}

@@ -17,7 +17,7 @@ func TestCheckMajority(t *testing.T) {
 		{"this server alone", voting("a"), nil, ""},
 		{"two of three run", voting("a", "b", "c"), responsesFrom("b"), ""},
 		{"one of two runs", voting("a", "b"), nil, "b at b:7400"},
-		{"the other has not started Raft", voting("a", "b"), fakePeers{"b:7400": {From: Server{Disk: "b"}}}, "b at b:7400"},
+		{"the other has not started Raft", voting("a", "b"), fakePeers{"b:7400": {From: Server{ID: "b"}}}, "b at b:7400"},
 		{"this server gives up its vote", voting("b", "c"), responsesFrom("b"), "c at c:7400"},
 	} {
 		err := checkMajority(c.voters, "a", c.responses)

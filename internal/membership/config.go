@@ -13,12 +13,12 @@ import (
 
 // Config identifies this node and its cluster.
 type Config struct {
-	Store   *raftstore.Store
-	Listen  string // the address at which this node listens; its host may be a wildcard
-	Dir     string // the data directory, which is passed to the registry
-	Cluster cluster.Cluster
-	Voters  int   // the maximum number of voters; used only with a registry
-	Reads   Level // the newest format level that this build reads
+	Store          *raftstore.Store
+	Listen         string // the address at which this node listens; its host may be a wildcard
+	Dir            string // the data directory, which is passed to the registry
+	Cluster        cluster.Cluster
+	Voters         int   // the maximum number of voters; used only with a registry
+	MaxFormatLevel Level // the newest format level that this build reads
 	// FirstToken is the lowest token with which a new cluster starts.
 	FirstToken uint64
 	// Date returns the wall-clock time, from which a new cluster derives its first token. Nil means time.Now.
@@ -28,7 +28,7 @@ type Config struct {
 	Logger hclog.Logger
 	// NodeIDsCertified reports whether certificates name the nodes. If so, a server keeps the node ID under which it is
 	// already known, because otherwise a member could rename another one and then impersonate it. Nil means false.
-	Certified func() bool
+	NodeIDsCertified func() bool
 	// Credentials returns the current state of the certificate and the access rules. Nil means that there are none.
 	Credentials func() Credentials
 	// Join is the address of a member whose cluster this node joins. If it is set, Cluster is the zero value.
@@ -38,7 +38,7 @@ type Config struct {
 // Calls are the membership requests that a node sends to other nodes.
 type Calls interface {
 	// Hello sends a discovery probe to the node at address.
-	Hello(ctx context.Context, address string, probe Probe) (Greeting, error)
+	Hello(ctx context.Context, address string, probe Probe) (ProbeResponse, error)
 	// Remove requests that server, if it is the leader, remove node from the cluster. It returns the same errors as
 	// replica.Peers.
 	Remove(ctx context.Context, server, node string) error
@@ -51,7 +51,7 @@ type Calls interface {
 
 func (c *Config) hasRegistry() bool { return c.Cluster.Registry() != nil }
 
-func (c *Config) certified() bool { return c.Certified != nil && c.Certified() }
+func (c *Config) certified() bool { return c.NodeIDsCertified != nil && c.NodeIDsCertified() }
 
 // extendTimeout adds to timeout the allowance for the scheduling delay of this process or its peers.
 func (c *Config) extendTimeout(timeout time.Duration) time.Duration { return timeout + c.Lag.Extra() }

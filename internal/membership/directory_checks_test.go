@@ -16,13 +16,13 @@ func TestCheckRemoved_IgnoresDeposedLeader(t *testing.T) {
 	if err := m.cfg.Store.Stable.SetUint64([]byte("CurrentTerm"), 5); err != nil {
 		t.Fatal(err)
 	}
-	resp := Greeting{From: Server{Node: "b"}, Cluster: m.Cluster(), Leads: true, Term: 4}
-	if err := m.resolver.checkRemoved(fakePeers{"b:7400": resp}); err != nil || m.Identity().GivenUp {
+	resp := ProbeResponse{From: Server{Node: "b"}, Cluster: m.Cluster(), IsLeader: true, Term: 4}
+	if err := m.resolver.checkRemoved(fakePeers{"b:7400": resp}); err != nil || m.Identity().ResetOnStart {
 		t.Errorf("a deposed leader does not list this server: %v", err)
 	}
 	resp.Term = 5
 	err := m.resolver.checkRemoved(fakePeers{"b:7400": resp})
-	if !errors.Is(err, ErrRemoved) || !m.Identity().GivenUp {
+	if !errors.Is(err, ErrRemoved) || !m.Identity().ResetOnStart {
 		t.Errorf("the leader does not list this server: %v, want %v", err, ErrRemoved)
 	}
 }
@@ -32,9 +32,9 @@ func TestCheckCopy(t *testing.T) {
 	peers := fakePeers{}
 	m := newTestMembership(t, threeFounders, peers)
 	m.ids.id.Incarnation = 3
-	m.cfg.Certified = func() bool { return true }
-	self := m.Self()
-	peers["original:7400"] = Greeting{From: Server{Disk: self}}
+	m.cfg.NodeIDsCertified = func() bool { return true }
+	self := m.ServerID()
+	peers["original:7400"] = ProbeResponse{From: Server{ID: self}}
 	for _, c := range []struct {
 		name  string
 		known Server // this server, as another member describes it
@@ -47,7 +47,7 @@ func TestCheckCopy(t *testing.T) {
 		{"the original still runs", Server{Node: "a", Incarnation: 2, Address: "original:7400"}, "or a copy of it"},
 		{"the certificate names another node", Server{Node: "z", Incarnation: 2}, `belongs to node "z"`},
 	} {
-		c.known.Disk = self
+		c.known.ID = self
 		err := m.resolver.checkCopy(t.Context(), fakePeers{"b:7400": {Members: []Member{{Server: c.known}}}})
 		if !matches(errorText(err), c.want) || err != nil && !errors.Is(err, raftstore.ErrDirectory) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
@@ -56,17 +56,17 @@ func TestCheckCopy(t *testing.T) {
 }
 
 func TestCheckDuplicate(t *testing.T) {
-	a := func(incarnation uint64) Server { return Server{Disk: "a", Incarnation: incarnation} }
+	a := func(incarnation uint64) Server { return Server{ID: "a", Incarnation: incarnation} }
 	for _, c := range []struct {
 		name  string
-		resp  Greeting
+		resp  ProbeResponse
 		stops bool
 	}{
-		{"an earlier process", Greeting{From: a(1)}, false},
-		{"a copy that started at the same time", Greeting{From: a(2)}, true},
-		{"a member knows this process", Greeting{Cluster: "x", Members: []Member{{Server: a(2)}}}, false},
-		{"a member knows a later process", Greeting{Cluster: "x", Members: []Member{{Server: a(3)}}}, true},
-		{"another cluster knows a later process", Greeting{Cluster: "y", Members: []Member{{Server: a(3)}}}, false},
+		{"an earlier process", ProbeResponse{From: a(1)}, false},
+		{"a copy that started at the same time", ProbeResponse{From: a(2)}, true},
+		{"a member knows this process", ProbeResponse{Cluster: "x", Members: []Member{{Server: a(2)}}}, false},
+		{"a member knows a later process", ProbeResponse{Cluster: "x", Members: []Member{{Server: a(3)}}}, true},
+		{"another cluster knows a later process", ProbeResponse{Cluster: "y", Members: []Member{{Server: a(3)}}}, false},
 	} {
 		if err := checkDuplicate(a(2), "x", fakePeers{"b:7400": c.resp}); (err != nil) != c.stops {
 			t.Errorf("%s: got %v, want an error: %t", c.name, err, c.stops)
@@ -77,19 +77,19 @@ func TestCheckDuplicate(t *testing.T) {
 func TestCheckOtherClusters(t *testing.T) {
 	t.Run("a single-node cluster meets the founders' cluster", func(t *testing.T) {
 		m := newTestMembership(t, threeFounders, nil)
-		m.ids.id = asFounder(m.ids.id, m.Self())
+		m.ids.id = asFounder(m.ids.id, m.ServerID())
 		err := m.resolver.checkOtherClusters(responsesFrom("b"))
-		if !errors.Is(err, raftstore.ErrDirectory) || m.Identity().GivenUp {
+		if !errors.Is(err, raftstore.ErrDirectory) || m.Identity().ResetOnStart {
 			t.Errorf("got %v, want %v without a reset", err, raftstore.ErrDirectory)
 		}
 	})
 	t.Run("a restored cluster counts once it runs Raft", func(t *testing.T) {
 		m := newRestartedVoter(t, threeFounders, nil)
-		if err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {Cluster: "y", Follows: []string{"x"}}}); err != nil {
+		if err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {Cluster: "y", Predecessors: []string{"x"}}}); err != nil {
 			t.Errorf("before it runs: %v", err)
 		}
-		err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {From: running("b"), Cluster: "y", Follows: []string{"x"}}})
-		if !errors.Is(err, ErrRemoved) || !m.cfg.Store.Identity().GivenUp {
+		err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {From: running("b"), Cluster: "y", Predecessors: []string{"x"}}})
+		if !errors.Is(err, ErrRemoved) || !m.cfg.Store.Identity().ResetOnStart {
 			t.Errorf("got %v, want %v and a stored reset", err, ErrRemoved)
 		}
 	})

@@ -102,33 +102,33 @@ func (d *discovery) probeBack(address string) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.cfg.extendTimeout(probeTimeout)/2)
 	defer cancel()
 	if resp, err := d.cfg.Calls.Hello(ctx, address, Probe{}); err == nil && resp.Cluster == d.ids.clusterID() {
-		d.roster.recordResponse(resp.From.Disk)
+		d.roster.recordResponse(resp.From.ID)
 		d.roster.learn(selfReport(resp, address))
 	}
 }
 
 // learnFromResponses records the responses to a probe that named clusterID and the digest of members.
-func (d *discovery) learnFromResponses(clusterID string, members []Member, responses map[string]Greeting) {
+func (d *discovery) learnFromResponses(clusterID string, members []Member, responses map[string]ProbeResponse) {
 	isMember := map[string]bool{}
 	for _, s := range members {
-		isMember[s.Disk] = true
+		isMember[s.ID] = true
 	}
 	var reports []serverReport
 	for addr, resp := range responses {
-		d.local.recordSeenAddress(addr, resp.Caller)
-		if resp.Cluster == "" && isMember[resp.From.Disk] { // a founder that has yet to learn of the cluster
-			d.roster.recordResponse(resp.From.Disk)
+		d.local.recordSeenAddress(addr, resp.SeenAddress)
+		if resp.Cluster == "" && isMember[resp.From.ID] { // a founder that has yet to learn of the cluster
+			d.roster.recordResponse(resp.From.ID)
 		}
 		if resp.Cluster != clusterID || clusterID == "" {
 			continue
 		}
-		d.roster.recordResponse(resp.From.Disk)
+		d.roster.recordResponse(resp.From.ID)
 		reports = append(reports, selfReport(resp, addr))
 		var unknownVoters []string
 		if !resp.SameMembers {
 			for _, s := range resp.Members {
 				reports = append(reports, serverReport{Server: s.Server})
-				if s.Voter && !isMember[s.Disk] { // this server's log is behind, and that voter may be the leader
+				if s.Voter && !isMember[s.ID] { // this server's log is behind, and that voter may be the leader
 					unknownVoters = append(unknownVoters, s.Address)
 				}
 			}
@@ -139,12 +139,12 @@ func (d *discovery) learnFromResponses(clusterID string, members []Member, respo
 }
 
 // recordPeerState keeps the parts of resp that the roster does not store, and the addresses of unknown voters.
-func (d *discovery) recordPeerState(resp Greeting, unknownVoters []string) {
+func (d *discovery) recordPeerState(resp ProbeResponse, unknownVoters []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.standby = d.standby || resp.Standby
-	d.warnings[resp.From.Disk] = peerWarnings{resp.Warnings, time.Now()}
-	if resp.Leads {
+	d.warnings[resp.From.ID] = peerWarnings{resp.Warnings, time.Now()}
+	if resp.IsLeader {
 		d.leaderReportsStandbys = resp.Settings != nil
 	}
 	for _, addr := range slices.Concat(resp.Callers, unknownVoters) {
@@ -164,7 +164,7 @@ func (d *discovery) findServerID(ctx context.Context, node string) string {
 		}
 	}
 	if i := slices.IndexFunc(members, isNode); i >= 0 {
-		return members[i].Disk
+		return members[i].ID
 	}
 	return node
 }

@@ -21,12 +21,12 @@ const blackHole = "hole:7400"
 var threeFounders = cluster.Founders("a:7400", "b:7400", "c:7400")
 
 // fakePeers implements Calls with a fixed probe response for each address.
-type fakePeers map[string]Greeting
+type fakePeers map[string]ProbeResponse
 
-func (p fakePeers) Hello(ctx context.Context, address string, _ Probe) (Greeting, error) {
+func (p fakePeers) Hello(ctx context.Context, address string, _ Probe) (ProbeResponse, error) {
 	if address == blackHole {
 		<-ctx.Done()
-		return Greeting{}, ctx.Err()
+		return ProbeResponse{}, ctx.Err()
 	}
 	resp, ok := p[address]
 	if !ok {
@@ -64,7 +64,7 @@ func newRegistry() (*clustertest.Memory, cluster.Cluster) {
 
 // running describes a server that runs Raft. Its node ID, host and place are derived from its server ID.
 func running(id string) Server {
-	return Server{Disk: id, Node: id, Address: id + ":7400", Place: "vol-" + id, Incarnation: 1}
+	return Server{ID: id, Node: id, Address: id + ":7400", Place: "vol-" + id, Incarnation: 1}
 }
 
 // voting returns these servers as voters.
@@ -79,7 +79,7 @@ func voting(ids ...string) (members []Member) {
 func responsesFrom(ids ...string) fakePeers {
 	responses := fakePeers{}
 	for _, id := range ids {
-		responses[id+":7400"] = Greeting{From: running(id), Cluster: "x"}
+		responses[id+":7400"] = ProbeResponse{From: running(id), Cluster: "x"}
 	}
 	return responses
 }
@@ -110,15 +110,15 @@ func errorText(err error) string {
 // assertWaits asserts that ResolveCluster neither succeeds nor fails, for a reason that contains want.
 func assertWaits(t *testing.T, m *Membership, want string) {
 	t.Helper()
-	if done, err := m.Enter(t.Context()); done || err != nil || !strings.Contains(m.Waiting(), want) {
-		t.Fatalf("done: %t, error: %v, waiting for %q; want to wait for %q", done, err, m.Waiting(), want)
+	if done, err := m.ResolveCluster(t.Context()); done || err != nil || !strings.Contains(m.WaitReason(), want) {
+		t.Fatalf("done: %t, error: %v, waiting for %q; want to wait for %q", done, err, m.WaitReason(), want)
 	}
 }
 
 // assertResolves asserts that ResolveCluster succeeds.
 func assertResolves(t *testing.T, m *Membership) {
 	t.Helper()
-	if done, err := m.Enter(t.Context()); !done || err != nil {
-		t.Fatalf("done: %t, error: %v, waiting for %q; want success", done, err, m.Waiting())
+	if done, err := m.ResolveCluster(t.Context()); !done || err != nil {
+		t.Fatalf("done: %t, error: %v, waiting for %q; want success", done, err, m.WaitReason())
 	}
 }

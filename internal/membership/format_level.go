@@ -11,11 +11,11 @@ import (
 )
 
 // Level is a format level: the version of the formats that members share.
-type Level = raftstore.Level
+type Level = raftstore.FormatLevel
 
 // requireFormatLevel implements Membership.RequireFormatLevel.
 func (ro *roster) requireFormatLevel(ctx context.Context, level Level) error {
-	if level <= ro.ids.identity().Uses {
+	if level <= ro.ids.identity().FormatLevel {
 		return nil
 	}
 	members := ro.members()
@@ -25,7 +25,7 @@ func (ro *roster) requireFormatLevel(ctx context.Context, level Level) error {
 			members = append(members, Member{Server: s})
 		}
 	}
-	older := slices.DeleteFunc(members, func(s Member) bool { return s.Reads >= level || s.Address == "" })
+	older := slices.DeleteFunc(members, func(s Member) bool { return s.MaxFormatLevel >= level || s.Address == "" })
 	if len(older) > 0 {
 		return &lease.FullError{Fault: lease.Fault{
 			Field:   "members whose version is too old for this call",
@@ -42,24 +42,24 @@ func (ro *roster) requireFormatLevel(ctx context.Context, level Level) error {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+		return fmt.Errorf("%w: %w", granter.ErrNotExecuted, err)
 	}
 	return nil
 }
 
 // allSupport reports whether every member is known to read level.
 func (ro *roster) allSupport(level Level) bool {
-	return !slices.ContainsFunc(ro.members(), func(s Member) bool { return s.Reads < level })
+	return !slices.ContainsFunc(ro.members(), func(s Member) bool { return s.MaxFormatLevel < level })
 }
 
 // raiseFormatLevel records on disk that the cluster uses level.
 func (ro *roster) raiseFormatLevel(level Level) error {
 	return ro.ids.update(func(id *raftstore.Identity) bool {
-		if level <= id.Uses {
+		if level <= id.FormatLevel {
 			return false
 		}
 		ro.cfg.Logger.Info("format level in use", "formats", level)
-		id.Uses = level
+		id.FormatLevel = level
 		return true
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 func TestRequireFormatLevel(t *testing.T) {
 	b := func(incarnation uint64, reads Level) Server {
-		return Server{Disk: "b1", Node: "b", Address: "b:7400", Incarnation: incarnation, Reads: reads}
+		return Server{ID: "b1", Node: "b", Address: "b:7400", Incarnation: incarnation, MaxFormatLevel: reads}
 	}
 	for name, c := range map[string]struct {
 		inUse   Level
@@ -24,13 +24,13 @@ func TestRequireFormatLevel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newTestMembership(t, cluster.Founders("a:7400", "b:7400"), nil)
-			m.cfg.Reads = 1
-			m.ids.id = asFounder(m.ids.id, m.Self(), "b1")
-			m.ids.id.Uses = c.inUse
+			m.cfg.MaxFormatLevel = 1
+			m.ids.id = asFounder(m.ids.id, m.ServerID(), "b1")
+			m.ids.id.FormatLevel = c.inUse
 			for _, s := range c.reports {
 				m.roster.learn(serverReport{Server: s})
 			}
-			if err := m.Use(t.Context(), 1); (err == nil) != c.want {
+			if err := m.RequireFormatLevel(t.Context(), 1); (err == nil) != c.want {
 				t.Errorf("got %v, want allowed: %t", err, c.want)
 			}
 		})
@@ -43,7 +43,7 @@ func TestRequireFormatLevel_HonorsContextWhileDiskHangs(t *testing.T) {
 	defer func() { <-m.ids.writing }()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := m.Use(ctx, 1); !errors.Is(err, context.Canceled) {
+	if err := m.RequireFormatLevel(ctx, 1); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -12,27 +12,27 @@ import (
 )
 
 // Ancestry identifies the cluster that a saved state comes from.
-type Past struct {
+type Ancestry struct {
 	Clusters   []string // the IDs of that cluster's predecessors, oldest first, followed by its own ID
 	Generation uint64   // the generation in its cluster record; 0 without a record
 }
 
 // AncestryOf returns the ancestry of the state in the data directory with this identity.
-func PastOf(id raftstore.Identity) Past { return Past{lineage(id), id.Generation} }
+func AncestryOf(id raftstore.Identity) Ancestry { return Ancestry{lineage(id), id.Generation} }
 
 // NewSuccessorIdentity returns the identity of a new server that starts a cluster alone, from the state of an earlier
 // cluster at index. Grants of the earlier cluster may still be held for wait after the node has started.
-func Successor(of Past, index uint64, wait time.Duration) raftstore.Identity {
+func NewSuccessorIdentity(of Ancestry, index uint64, wait time.Duration) raftstore.Identity {
 	id := raftstore.NewIdentity("")
-	id = asFounder(id, id.Disk)
-	id.Follows, id.Generation = of.Clusters, of.Generation
-	id.Begin, id.Wait, id.Restored = index, max(wait, minRecordedTTL), true
+	id = asFounder(id, id.ServerID)
+	id.Predecessors, id.Generation = of.Clusters, of.Generation
+	id.StartIndex, id.GrantDelay, id.Restored = index, max(wait, minRecordedTTL), true
 	return id
 }
 
 // lineage returns the predecessors of the cluster of id, oldest first, followed by that cluster.
 func lineage(id raftstore.Identity) []string {
-	all := slices.Clone(id.Follows)
+	all := slices.Clone(id.Predecessors)
 	if len(all) == 0 && id.Origin != "" && id.Origin != id.Cluster {
 		all = []string{id.Origin}
 	}
@@ -56,15 +56,15 @@ func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
 }
 
 // asJoiner returns id as a server in the cluster of the node that sent resp.
-func asJoiner(id raftstore.Identity, resp Greeting) raftstore.Identity {
-	id.Cluster, id.Follows, id.Servers = resp.Cluster, resp.Follows, map[string]Server{resp.From.Disk: resp.From}
+func asJoiner(id raftstore.Identity, resp ProbeResponse) raftstore.Identity {
+	id.Cluster, id.Predecessors, id.Servers = resp.Cluster, resp.Predecessors, map[string]Server{resp.From.ID: resp.From}
 	for _, s := range resp.Members {
-		if s.Disk != id.Disk && s.Address != "" {
-			id.Servers[s.Disk] = s.Server
+		if s.ID != id.ServerID && s.Address != "" {
+			id.Servers[s.ID] = s.Server
 		}
 	}
-	if slices.Contains(resp.Founders, id.Disk) {
-		id.Founders, id.Member = resp.Founders, true
+	if slices.Contains(resp.FounderIDs, id.ServerID) {
+		id.Founders, id.Member = resp.FounderIDs, true
 	}
 	return id
 }

@@ -38,7 +38,7 @@ func (s *identityStore) identity() raftstore.Identity {
 	return s.id
 }
 
-func (s *identityStore) serverID() string { return s.identity().Disk }
+func (s *identityStore) serverID() string { return s.identity().ServerID }
 
 func (s *identityStore) clusterID() string { return s.identity().Cluster }
 
@@ -92,7 +92,7 @@ func (s *identityStore) activate(id raftstore.Identity) error {
 func (s *identityStore) markForReset(reason error) error {
 	s.enableWrites()
 	err := s.update(func(id *raftstore.Identity) bool {
-		id.GivenUp = true
+		id.ResetOnStart = true
 		return true
 	})
 	if err != nil {
@@ -111,13 +111,13 @@ type serverReport struct {
 func (s *identityStore) learn(reports ...serverReport) error {
 	return s.update(func(id *raftstore.Identity) (changed bool) {
 		for _, report := range reports {
-			if report.Disk == "" || report.Disk == id.Disk || !report.supersedes(id.Servers[report.Disk]) {
+			if report.ID == "" || report.ID == id.ServerID || !report.supersedes(id.Servers[report.ID]) {
 				continue
 			}
 			if id.Servers == nil {
 				id.Servers = map[string]Server{}
 			}
-			id.Servers[report.Disk] = report.Server
+			id.Servers[report.ID] = report.Server
 			changed = true
 		}
 		return changed
@@ -133,7 +133,7 @@ func (r serverReport) supersedes(known Server) bool {
 		return r.Incarnation > known.Incarnation
 	case r.firstHand:
 		return r.Address != known.Address || r.Place != known.Place || r.Machine != known.Machine ||
-			r.Zone != known.Zone || r.Reads != known.Reads
+			r.Zone != known.Zone || r.MaxFormatLevel != known.MaxFormatLevel
 	}
-	return r.Reads > known.Reads || known.Address == "" && r.Address != "" // a build of level 0 relays no levels
+	return r.MaxFormatLevel > known.MaxFormatLevel || known.Address == "" && r.Address != "" // a build of level 0 relays no levels
 }

@@ -177,8 +177,8 @@ func (d *departure) hasReplacement(ctx context.Context, r *replica.Replica) bool
 	}
 	var standbyIDs, addresses []string
 	for _, s := range d.roster.members() {
-		if !s.Voter && s.Disk != d.ids.serverID() {
-			standbyIDs = append(standbyIDs, s.Disk)
+		if !s.Voter && s.ID != d.ids.serverID() {
+			standbyIDs = append(standbyIDs, s.ID)
 			addresses = append(addresses, s.Address)
 		}
 	}
@@ -186,7 +186,7 @@ func (d *departure) hasReplacement(ctx context.Context, r *replica.Replica) bool
 		addresses = d.discovery.probeTargets()
 	}
 	for _, resp := range d.discovery.probe(ctx, addresses) {
-		if slices.Contains(standbyIDs, resp.From.Disk) && !resp.From.Leaving {
+		if slices.Contains(standbyIDs, resp.From.ID) && !resp.From.Leaving {
 			return true
 		}
 	}

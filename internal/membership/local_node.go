@@ -54,8 +54,8 @@ func (n *localNode) describe() Server {
 	id := n.ids.identity()
 	n.mu.Lock()
 	s := Server{
-		Disk: id.Disk, Node: id.Node, Address: n.address, Incarnation: id.Incarnation,
-		Place: cmp.Or(n.place, id.Place), Leaving: n.leaving, Reads: n.cfg.Reads,
+		ID: id.ServerID, Node: id.Node, Address: n.address, Incarnation: id.Incarnation,
+		Place: cmp.Or(n.place, id.Place), Leaving: n.leaving, MaxFormatLevel: n.cfg.MaxFormatLevel,
 	}
 	if n.location != nil {
 		s.Machine, s.Zone = n.location.Machine, n.location.Zone
@@ -65,8 +65,8 @@ func (n *localNode) describe() Server {
 	if unreachable.duration() >= n.cfg.extendTimeout(probeInterval) { // a shorter failure is not worth reporting
 		s.Problem = unreachable.err.Error()
 	}
-	s.Delay = n.cfg.Lag.Delay()
-	s.LastTerm, s.LastIndex = n.cfg.Store.Last()
+	s.SchedulingDelay = n.cfg.Lag.Delay()
+	s.LastTerm, s.LastIndex = n.cfg.Store.LastEntry()
 	if r != nil {
 		s.Committed = r.Stats().Committed
 	} else {
@@ -78,16 +78,16 @@ func (n *localNode) describe() Server {
 // describeForRegistry returns the description of this node that is passed to the registry.
 func (n *localNode) describeForRegistry() cluster.Replica {
 	self, r := n.describe(), n.currentReplica()
-	described := cluster.Replica{Node: self.Node, Server: self.Disk, Dir: n.cfg.Dir, Address: self.Address}
+	described := cluster.Replica{Node: self.Node, Server: self.ID, Dir: n.cfg.Dir, Address: self.Address}
 	if described.Address == "" {
 		described.Address = n.cfg.withPort(defaultRouteHost())
 	}
 	if r != nil {
-		member, _ := r.Members().Has(self.Disk)
+		member, _ := r.Members().Has(self.ID)
 		leader := r.Leader()
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		described.Following = member && n.addressVerified && leader != "" && leader != self.Disk &&
+		described.Following = member && n.addressVerified && leader != "" && leader != self.ID &&
 			n.leaderUnreachable.err == nil
 	}
 	return described

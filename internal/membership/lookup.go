@@ -58,7 +58,7 @@ func (n *localNode) recordLookup(result lookupResult) {
 
 // silentReplicas returns the addresses that the registry lists and at which no node responded. err is the error of the
 // last lookup, after which the list may be incomplete.
-func (n *localNode) silentReplicas(responses map[string]Greeting) (silent []string, err error) {
+func (n *localNode) silentReplicas(responses map[string]ProbeResponse) (silent []string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	silent = slices.DeleteFunc(slices.Clone(n.listed), func(addr string) bool {
@@ -111,14 +111,14 @@ func (n *localNode) fetchPlace(ctx context.Context) (string, error) {
 
 // goneChecker returns a goneFunc that consults responses first, then this node's own place, and then the registry. A
 // server is gone if another server runs on its volume. A server whose place is unknown never counts as gone.
-func (n *localNode) goneChecker(ctx context.Context, responses map[string]Greeting) goneFunc {
+func (n *localNode) goneChecker(ctx context.Context, responses map[string]ProbeResponse) goneFunc {
 	return func(v cluster.Voter) bool {
 		if v.Place == "" {
 			return false
 		}
 		for _, resp := range responses {
 			if resp.From.Place == v.Place {
-				return resp.From.Disk != v.Server
+				return resp.From.ID != v.Server
 			}
 		}
 		if place, err := n.fetchPlace(ctx); err == nil && place == v.Place {

@@ -13,7 +13,7 @@ import (
 
 // checkClusterLost resets the data directory if its cluster was replaced, or can be replaced because no majority of its
 // voters can ever return.
-func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]Greeting) error {
+func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]ProbeResponse) error {
 	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
 	if registry == nil {
 		if !id.Member && foundersLost(rs.cfg.Cluster.Founders(), rs.local.describe().Address, responses) {
@@ -41,7 +41,7 @@ func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]G
 	}
 	// The record may still have a majority, in a set of voters that was recorded but never took effect. That set does
 	// not help if this server's own configuration has no majority left, and no server can have a newer log.
-	if obstacle, _ := findObstacle(id.Disk, record, responses, isGone); obstacle != "" {
+	if obstacle, _ := findObstacle(id.ServerID, record, responses, isGone); obstacle != "" {
 		if majorityRemains(rs.roster.voters(), isGone) || newerLogPossible(rs.local.describe(), record, responses, isGone) {
 			return nil
 		}
@@ -51,9 +51,9 @@ func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]G
 
 // foundersLost reports whether all other founders respond, and none of them has ever been a member. The data of the
 // cluster is then lost, and the founders form a new one.
-func foundersLost(founders []string, ownAddress string, responses map[string]Greeting) bool {
+func foundersLost(founders []string, ownAddress string, responses map[string]ProbeResponse) bool {
 	for _, addr := range founders {
-		if resp, ok := responses[addr]; addr != ownAddress && (!ok || resp.Cluster != "" && !resp.Joins) {
+		if resp, ok := responses[addr]; addr != ownAddress && (!ok || resp.Cluster != "" && !resp.Joining) {
 			return false
 		}
 	}
@@ -110,15 +110,15 @@ func majorityRemains(voters []Member, isGone goneFunc) bool {
 
 // newerLogPossible reports whether a voter in record that can return has a newer log than self, or may have one because
 // it did not respond.
-func newerLogPossible(self Server, record cluster.Record, responses map[string]Greeting, isGone goneFunc) bool {
+func newerLogPossible(self Server, record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc) bool {
 	responders := map[string]Server{}
 	for _, resp := range responses {
-		responders[resp.From.Disk] = resp.From
+		responders[resp.From.ID] = resp.From
 	}
 	for _, v := range slices.Concat(record.Voters...) {
 		s, ok := responders[v.Server]
 		newer := s.LastTerm > self.LastTerm || s.LastTerm == self.LastTerm && s.LastIndex > self.LastIndex
-		if v.Server != self.Disk && !isGone(v) && (!ok || newer) {
+		if v.Server != self.ID && !isGone(v) && (!ok || newer) {
 			return true
 		}
 	}
@@ -129,10 +129,10 @@ func newerLogPossible(self Server, record cluster.Record, responses map[string]G
 // majority of any recorded set of voters can ever return, and no unrecorded cluster is in the way. absentPlaces are the
 // places of the voters that the cluster waits for.
 func findObstacle(
-	self string, record cluster.Record, responses map[string]Greeting, isGone goneFunc,
+	self string, record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc,
 ) (obstacle string, absentPlaces []string) {
 	for addr, resp := range responses {
-		if resp.Cluster != "" && resp.Cluster != record.Cluster && (resp.Leads || record.Cluster == "") {
+		if resp.Cluster != "" && resp.Cluster != record.Cluster && (resp.IsLeader || record.Cluster == "") {
 			return fmt.Sprintf("the node at %s is in cluster %s, which the cluster record does not name: "+
 				"its leader updates the record within seconds, "+
 				"unless the node belongs to another service, which must then use a different secret", addr, resp.Cluster), nil
@@ -163,7 +163,7 @@ func findObstacle(
 
 // findSurvivors returns a reason to wait if a member of the cluster in record knows a majority of voters that can
 // return, and "" otherwise. It protects a cluster whose record was rolled back to voters that are all gone.
-func findSurvivors(record cluster.Record, responses map[string]Greeting, isGone goneFunc) string {
+func findSurvivors(record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc) string {
 	for addr, resp := range responses {
 		if resp.Cluster != "" && resp.Cluster == record.Cluster && canElect(resp.Members, isGone) {
 			return fmt.Sprintf("the cluster record lists only lost voters for cluster %s, "+

@@ -31,7 +31,7 @@ func TestFindObstacle(t *testing.T) {
 		{"half is gone", recordWith(voting("a", "b")), nil, []string{"b"}, "", nil},
 		{"only the new set can return", changing, responsesFrom("d"), []string{"b", "c"}, "2 of 5", []string{"vol-e", "vol-f"}},
 		{"neither set can return", changing, nil, []string{"b", "c", "d"}, "", nil},
-		{"an unrecorded cluster has a leader", abc, fakePeers{"z": {Cluster: "y", Leads: true}}, []string{"b", "c"},
+		{"an unrecorded cluster has a leader", abc, fakePeers{"z": {Cluster: "y", IsLeader: true}}, []string{"b", "c"},
 			"does not name", nil},
 		{"an unrecorded cluster has none", abc, fakePeers{"z": {Cluster: "y"}}, []string{"b", "c"}, "", nil},
 	} {
@@ -43,7 +43,7 @@ func TestFindObstacle(t *testing.T) {
 }
 
 func TestCanElect(t *testing.T) {
-	unlocated := Member{Server{Disk: "c"}, true}
+	unlocated := Member{Server{ID: "c"}, true}
 	for _, c := range []struct {
 		name          string
 		members       []Member
@@ -65,9 +65,9 @@ func TestCanElect(t *testing.T) {
 }
 
 func TestNewerLogPossible(t *testing.T) {
-	self := Server{Disk: "a", LastTerm: 2, LastIndex: 5}
+	self := Server{ID: "a", LastTerm: 2, LastIndex: 5}
 	logOfB := func(term, index uint64) fakePeers {
-		return fakePeers{"b:7400": {From: Server{Disk: "b", LastTerm: term, LastIndex: index}}}
+		return fakePeers{"b:7400": {From: Server{ID: "b", LastTerm: term, LastIndex: index}}}
 	}
 	for _, c := range []struct {
 		name      string
@@ -106,7 +106,7 @@ func TestFoundersLost(t *testing.T) {
 		responses fakePeers
 		want      bool
 	}{
-		{"all are empty or joining", fakePeers{"b:7400": {}, "c:7400": {Cluster: "x", Joins: true}}, true},
+		{"all are empty or joining", fakePeers{"b:7400": {}, "c:7400": {Cluster: "x", Joining: true}}, true},
 		{"one is silent", fakePeers{"b:7400": {}}, false},
 		{"one is a member", fakePeers{"b:7400": {}, "c:7400": {Cluster: "x"}}, false},
 	} {
@@ -125,14 +125,14 @@ func TestCheckClusterLost_ResetsOnlyWithoutMajority(t *testing.T) {
 		m := newRestartedVoter(t, recorded, nil)
 		m.ids.id.Place = "vol-a"
 		memory.SetRecord(recordWith(m.Members()))
-		emptied := func(id string) Greeting { return Greeting{From: Server{Disk: "new-" + id, Place: "vol-" + id}} }
+		emptied := func(id string) ProbeResponse { return ProbeResponse{From: Server{ID: "new-" + id, Place: "vol-" + id}} }
 		responses := fakePeers{"b:7400": emptied("b")}
 		if err := m.resolver.checkClusterLost(t.Context(), responses); err != nil {
 			t.Fatalf("one of three volumes was emptied: %v", err)
 		}
 		time.Sleep(registryInterval)
 		responses["c:7400"] = emptied("c")
-		if err := m.resolver.checkClusterLost(t.Context(), responses); !errors.Is(err, ErrRemoved) || !m.Identity().GivenUp {
+		if err := m.resolver.checkClusterLost(t.Context(), responses); !errors.Is(err, ErrRemoved) || !m.Identity().ResetOnStart {
 			t.Errorf("two of three volumes were emptied: got %v, want %v and a reset", err, ErrRemoved)
 		}
 	})

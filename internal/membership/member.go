@@ -20,16 +20,16 @@ func votersOf(members []Member) []Member {
 
 // hasMember reports whether members include the server with this ID.
 func hasMember(members []Member, serverID string) bool {
-	return slices.ContainsFunc(members, func(s Member) bool { return s.Disk == serverID })
+	return slices.ContainsFunc(members, func(s Member) bool { return s.ID == serverID })
 }
 
 // recordEntry returns s in the form that the cluster record stores.
-func recordEntry(s Member) cluster.Voter { return cluster.Voter{Server: s.Disk, Place: s.Place} }
+func recordEntry(s Member) cluster.Voter { return cluster.Voter{Server: s.ID, Place: s.Place} }
 
 // responded reports whether the server with this ID is self or sent one of responses.
-func responded(serverID, self string, responses map[string]Greeting) bool {
+func responded(serverID, self string, responses map[string]ProbeResponse) bool {
 	for _, resp := range responses {
-		if resp.From.Disk == serverID {
+		if resp.From.ID == serverID {
 			return true
 		}
 	}
@@ -37,8 +37,8 @@ func responded(serverID, self string, responses map[string]Greeting) bool {
 }
 
 // unresponsive returns the members other than self that sent none of responses.
-func unresponsive(members []Member, self string, responses map[string]Greeting) []Member {
-	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool { return responded(s.Disk, self, responses) })
+func unresponsive(members []Member, self string, responses map[string]ProbeResponse) []Member {
+	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool { return responded(s.ID, self, responses) })
 }
 
 // describeMembers lists node IDs and addresses for a message.

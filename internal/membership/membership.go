@@ -62,13 +62,13 @@ func New(cfg Config) *Membership {
 
 // ResolveCluster makes one attempt to find or form the cluster of this data directory, and stores the result. done is
 // false while that depends on other nodes, and WaitReason then explains why. An error is permanent.
-func (m *Membership) Enter(ctx context.Context) (done bool, err error) {
+func (m *Membership) ResolveCluster(ctx context.Context) (done bool, err error) {
 	return m.resolver.resolveCluster(ctx)
 }
 
 // Wakeups returns a channel that receives when the next call of ResolveCluster may make progress, so that founders
 // need not wait for their next periodic attempt.
-func (m *Membership) News() <-chan struct{} { return m.resolver.wakeups }
+func (m *Membership) Wakeups() <-chan struct{} { return m.resolver.wakeups }
 
 // Leave gives up this server's vote while the process is stopping, to another server if one is available. Otherwise
 // the server keeps the vote for its restart, unless it will not return with its data directory: then the remaining
@@ -94,25 +94,25 @@ func (m *Membership) Remove(ctx context.Context, r *replica.Replica, node string
 
 // RemoveIfLeader is the leader's side of Remove, and returns the same errors as replica.Peers. A node may have had
 // several server IDs. Each call removes one of them and returns errRepeatRemoval, until none is left.
-func (m *Membership) RemoveHere(ctx context.Context, node string) error {
+func (m *Membership) RemoveIfLeader(ctx context.Context, node string) error {
 	return m.reconciler.removeIfLeader(ctx, node)
 }
 
 // RelayRecord is the receiver's side of Calls.Record. It returns only a record that names this cluster, so that a
 // member with a wrong registry setting cannot make the leader neglect the real record.
-func (m *Membership) Record(ctx context.Context, swap *Swap) (cluster.Record, error) {
+func (m *Membership) RelayRecord(ctx context.Context, swap *Swap) (cluster.Record, error) {
 	return m.record.relay(ctx, swap)
 }
 
 // Predecessor returns what the first leader of this server's cluster must know about any earlier cluster.
-func (m *Membership) Founding() replica.Founding { return m.record.predecessor() }
+func (m *Membership) Predecessor() replica.Predecessor { return m.record.predecessor() }
 
 // TTLBound returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
-func (m *Membership) Covering() replica.Covering {
+func (m *Membership) TTLBound() replica.TTLBound {
 	if !m.cfg.hasRegistry() {
-		return replica.Covering{}
+		return replica.TTLBound{}
 	}
-	return replica.Covering{Above: minRecordedTTL, Cover: m.record.raiseRecordedTTL}
+	return replica.TTLBound{Exempt: minRecordedTTL, Raise: m.record.raiseRecordedTTL}
 }
 
 // RequireFormatLevel returns nil if this server may write or send data of level. That is the case if the cluster
@@ -122,7 +122,7 @@ func (m *Membership) Covering() replica.Covering {
 //
 // A member that is down counts with the level that it last reported. A member that this server has never heard of does
 // not count: its address is unknown too, so this server sends it nothing.
-func (m *Membership) Use(ctx context.Context, level Level) error {
+func (m *Membership) RequireFormatLevel(ctx context.Context, level Level) error {
 	return m.roster.requireFormatLevel(ctx, level)
 }
 
@@ -130,7 +130,7 @@ func (m *Membership) Use(ctx context.Context, level Level) error {
 func (m *Membership) Identity() raftstore.Identity { return m.ids.identity() }
 
 // ServerID returns the ID of this server.
-func (m *Membership) Self() string { return m.ids.serverID() }
+func (m *Membership) ServerID() string { return m.ids.serverID() }
 
 // Cluster returns the ID of the cluster that this server belongs to, or "" if there is none.
 func (m *Membership) Cluster() string { return m.ids.clusterID() }
@@ -146,7 +146,7 @@ func (m *Membership) Members() []Member { return m.roster.members() }
 func (m *Membership) Server(serverID string) Server { return m.roster.server(serverID) }
 
 // NodeID returns the node ID of another server, or "" if it is unknown.
-func (m *Membership) Node(serverID string) string { return m.roster.nodeID(serverID) }
+func (m *Membership) NodeID(serverID string) string { return m.roster.nodeID(serverID) }
 
 // Address returns the address of a server, and whether it is known.
 func (m *Membership) Address(serverID string) (string, bool) { return m.roster.address(serverID) }
@@ -154,35 +154,35 @@ func (m *Membership) Address(serverID string) (string, bool) { return m.roster.a
 // FindServerID returns the server ID of the member with this node ID. If the node is unknown, it first probes the
 // other members, because this node may have been down when that one joined. It returns the ID of a non-member
 // unchanged, for the leader to reject.
-func (m *Membership) Find(ctx context.Context, node string) string {
+func (m *Membership) FindServerID(ctx context.Context, node string) string {
 	return m.discovery.findServerID(ctx, node)
 }
 
 // SilentFor returns a lower bound on the time since a server last responded, or 0 while it responds. An established
 // leader notices silence at once, and other nodes after their next round of probes.
-func (m *Membership) Silent(serverID string) time.Duration { return m.roster.silentFor(serverID) }
+func (m *Membership) SilentFor(serverID string) time.Duration { return m.roster.silentFor(serverID) }
 
 // SilentMembers returns the server IDs of the members that do not respond.
-func (m *Membership) Missing() []string { return m.roster.silentMembers() }
+func (m *Membership) SilentMembers() []string { return m.roster.silentMembers() }
 
 // Problem returns why a server that responds to probes cannot serve its jobs, or "" if no problem is known.
 func (m *Membership) Problem(serverID string) string { return m.roster.problem(serverID) }
 
 // IsStandby reports whether a leader has confirmed that this server needs no vote. The server's own configuration
 // cannot show that, because it may be newer or older than the leader's.
-func (m *Membership) Standby() bool { return m.discovery.isStandby() }
+func (m *Membership) IsStandby() bool { return m.discovery.isStandby() }
 
 // Leaderless reports whether other members or founders responded in the last round of probes, and none of them
 // serves as leader or follows one.
 func (m *Membership) Leaderless() bool { return m.discovery.isLeaderless() }
 
 // WaitReason explains why the node is not in a cluster yet.
-func (m *Membership) Waiting() string {
+func (m *Membership) WaitReason() string {
 	return cmp.Or(m.wait.current(), "the node is not in a cluster yet")
 }
 
 // StallReason explains what a member without a serving leader waits for. It returns "" if the reason is unknown.
-func (m *Membership) Stalled() string { return m.wait.current() }
+func (m *Membership) StallReason() string { return m.wait.current() }
 
 // Warnings returns this node's warnings, followed by those of the members that it probes.
 func (m *Membership) Warnings() []cluster.Warning { return m.warnings.all() }

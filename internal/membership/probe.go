@@ -15,22 +15,22 @@ type Probe struct {
 }
 
 // ProbeResponse is a node's description of itself and its cluster.
-type Greeting struct {
-	From      Server
-	Cluster   string   // the responder's cluster ID; "" while it has none
-	Addresses []string // the founders' addresses, as configured
-	Founders  []string // the IDs of the servers that formed the cluster
-	Follows   []string // the clusters from which this one inherited its state, oldest first
-	Members   []Member // the latest configuration that the responder knows
-	Joins     bool     // the responder has chosen the cluster, but has never been a member
-	Leads     bool     // the responder serves as leader
-	Led       bool     // the responder knows a leader
-	Term      uint64
-	Callers   []string // source addresses of recent probes that are not the known address of their sender
-	Process   uint64   // random, so that a node recognizes its own response at any address
-	Caller    string   // where the probe came from: a founder's address, or only a host
-	Standby   bool     // the responder leads, and has no vote to give to the member that sent the probe
-	Uses      Level    // the highest format level that the responder knows its cluster to use
+type ProbeResponse struct {
+	From             Server
+	Cluster          string   // the responder's cluster ID; "" while it has none
+	FounderAddresses []string // the founders' addresses, as configured
+	FounderIDs       []string // the IDs of the servers that formed the cluster
+	Predecessors     []string // the clusters from which this one inherited its state, oldest first
+	Members          []Member // the latest configuration that the responder knows
+	Joining          bool     // the responder has chosen the cluster, but has never been a member
+	IsLeader         bool     // the responder serves as leader
+	KnowsLeader      bool     // the responder knows a leader
+	Term             uint64
+	Callers          []string // source addresses of recent probes that are not the known address of their sender
+	ProcessID        uint64   // random, so that a node recognizes its own response at any address
+	SeenAddress      string   // where the probe came from: a founder's address, or only a host
+	Standby          bool     // the responder leads, and has no vote to give to the member that sent the probe
+	FormatLevel      Level    // the highest format level that the responder knows its cluster to use
 
 	// SameMembers means that the responder's members match Probe.Digest. They are not transmitted, and the receiver
 	// fills Members with its own.
@@ -44,51 +44,51 @@ type Greeting struct {
 // moved would stop the real member. Only a response from an address counts. If the probe announces a later incarnation,
 // HandleProbe therefore probes the sender back before it responds. The members must know of that start, in case the
 // sender's data directory is later rolled back to an older copy (G5).
-func (m *Membership) Greet(probe Probe) Greeting {
+func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 	id, from, members, settings := m.ids.identity(), probe.From, m.roster.members(), m.cfg.settings()
-	resp := Greeting{
-		From: m.local.describe(), Cluster: id.Cluster, Addresses: m.cfg.Cluster.Founders(), Founders: id.Founders,
-		Follows: id.Follows, Members: members, Joins: id.Cluster != "" && !id.Member, Process: m.local.processID,
-		Uses: id.Uses, Settings: &settings, Warnings: m.warnings.own(),
+	resp := ProbeResponse{
+		From: m.local.describe(), Cluster: id.Cluster, FounderAddresses: m.cfg.Cluster.Founders(), FounderIDs: id.Founders,
+		Predecessors: id.Predecessors, Members: members, Joining: id.Cluster != "" && !id.Member, ProcessID: m.local.processID,
+		FormatLevel: id.FormatLevel, Settings: &settings, Warnings: m.warnings.own(),
 	}
 	if r := m.local.currentReplica(); r != nil {
-		resp.Leads, resp.Led, resp.Term = r.Serves(), r.Leader() != "", r.Stats().Term
-		member, _ := r.Members().Has(from.Disk)
-		resp.Standby = resp.Leads && member && m.reconciler.isConverged()
+		resp.IsLeader, resp.KnowsLeader, resp.Term = r.Serves(), r.Leader() != "", r.Stats().Term
+		member, _ := r.Members().Has(from.ID)
+		resp.Standby = resp.IsLeader && member && m.reconciler.isConverged()
 	}
 	if id.Cluster == "" {
 		m.resolver.noticeFounder(probe)
 	}
 	if probe.Cluster == "" { // only before the sender is in a cluster: a restarted member may have moved
-		resp.Caller, _ = m.discovery.founderAddress(from.Disk)
+		resp.SeenAddress, _ = m.discovery.founderAddress(from.ID)
 		return resp
 	}
 	if probe.Cluster != id.Cluster {
 		return resp
 	}
-	if from.Address != "" && from.Incarnation > id.Servers[from.Disk].Incarnation {
+	if from.Address != "" && from.Incarnation > id.Servers[from.ID].Incarnation {
 		m.discovery.probeBack(from.Address)
 	}
 	if probe.Digest == digestMembers(members) {
 		resp.Members, resp.SameMembers = nil, true
 	}
-	i := slices.IndexFunc(members, func(s Member) bool { return s.Disk == from.Disk })
+	i := slices.IndexFunc(members, func(s Member) bool { return s.ID == from.ID })
 	isMember := i >= 0
 	isStandby := isMember && !members[i].Voter
-	if resp.Leads && isStandby {
+	if resp.IsLeader && isStandby {
 		resp.Outages = m.roster.outages(members)
 	}
 	// The address is recorded before the change is requested, so that the resulting round probes the sender.
 	resp.Callers = m.discovery.recordCaller(from, isMember && members[i].Address == from.Address)
 	m.reconciler.noticeProbe(from.Leaving || !isMember, isStandby)
-	if resp.Leads {
+	if resp.IsLeader {
 		m.reconciler.wakeIfDue()
 	}
 	return resp
 }
 
 // selfReport returns the description that the sender of resp, which responded at addr, gives of itself.
-func selfReport(resp Greeting, addr string) serverReport {
+func selfReport(resp ProbeResponse, addr string) serverReport {
 	resp.From.Address = cmp.Or(resp.From.Address, addr)
 	return serverReport{Server: resp.From, firstHand: true}
 }

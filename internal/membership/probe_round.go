@@ -23,13 +23,13 @@ const (
 //
 // The address of a deleted pod drops packets, so during a rollout every round that waits for all addresses takes
 // probeTimeout, and a new replica needs several rounds.
-type enoughFunc func(responses map[string]Greeting, pending map[string]bool) bool
+type enoughFunc func(responses map[string]ProbeResponse, pending map[string]bool) bool
 
 // untilLeaderOf returns an enoughFunc that needs only the response of a cluster's leader.
 func untilLeaderOf(clusterID string) enoughFunc {
-	return func(responses map[string]Greeting, _ map[string]bool) bool {
+	return func(responses map[string]ProbeResponse, _ map[string]bool) bool {
 		for _, resp := range responses {
-			if resp.Leads && resp.Cluster == clusterID {
+			if resp.IsLeader && resp.Cluster == clusterID {
 				return true
 			}
 		}
@@ -39,7 +39,7 @@ func untilLeaderOf(clusterID string) enoughFunc {
 
 // untilExpected returns the enoughFunc of a leader. It needs every voter, and every other address that is not doubtful.
 func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
-	return func(_ map[string]Greeting, pending map[string]bool) bool {
+	return func(_ map[string]ProbeResponse, pending map[string]bool) bool {
 		for addr := range pending {
 			if !doubtful[addr] || slices.ContainsFunc(voters, func(s Member) bool { return s.Address == addr }) {
 				return false
@@ -59,23 +59,23 @@ type roundSummary struct {
 }
 
 // summarizeRound evaluates the responses to a round that probed addresses.
-func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]Greeting) roundSummary {
+func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]ProbeResponse) roundSummary {
 	summary := roundSummary{
 		founderAddresses: map[string]string{}, ledClusters: map[string]bool{},
 		levelsInUse: map[string]Level{}, doubtful: map[string]bool{},
 	}
 	hasWitness, hasLeader := false, false
 	for addr, resp := range responses {
-		summary.levelsInUse[resp.Cluster] = max(summary.levelsInUse[resp.Cluster], resp.Uses)
+		summary.levelsInUse[resp.Cluster] = max(summary.levelsInUse[resp.Cluster], resp.FormatLevel)
 		// New replicas that reach only each other know nothing about the cluster in their record.
-		hasWitness = hasWitness || c.Registry() == nil || resp.Cluster != "" && !resp.Joins
+		hasWitness = hasWitness || c.Registry() == nil || resp.Cluster != "" && !resp.Joining
 		// A sole member that knows a leader but does not serve may be waiting for the grants of a lost cluster.
-		hasLeader = hasLeader || resp.Leads || resp.Led && len(resp.Members) > 1
-		if resp.Leads {
+		hasLeader = hasLeader || resp.IsLeader || resp.KnowsLeader && len(resp.Members) > 1
+		if resp.IsLeader {
 			summary.ledClusters[resp.Cluster] = true
 		}
 		if slices.Contains(c.Founders(), addr) {
-			summary.founderAddresses[resp.From.Disk] = addr
+			summary.founderAddresses[resp.From.ID] = addr
 		}
 	}
 	for _, addr := range addresses {
@@ -87,12 +87,12 @@ func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]
 }
 
 // probeAll runs a round: it probes every address at which a node may be, and returns the responses by address.
-func (d *discovery) probeAll(ctx context.Context) map[string]Greeting {
+func (d *discovery) probeAll(ctx context.Context) map[string]ProbeResponse {
 	return d.probeAllUntil(ctx, nil)
 }
 
 // probeAllUntil runs a round that ends stragglerWait after enough holds. If enough is nil, it waits for all addresses.
-func (d *discovery) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]Greeting {
+func (d *discovery) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]ProbeResponse {
 	d.lookUpReplicas(ctx)
 	began := time.Now()
 	skipped := d.skippedStandbys()
@@ -142,7 +142,7 @@ func (d *discovery) lookUpReplicas(ctx context.Context) {
 
 // probe probes addresses, and returns the responses of other processes by address. It learns the members' addresses
 // from responses of the same cluster, and this node's own address from any response.
-func (d *discovery) probe(ctx context.Context, addresses []string) map[string]Greeting {
+func (d *discovery) probe(ctx context.Context, addresses []string) map[string]ProbeResponse {
 	responses, _ := d.probeUntil(ctx, addresses, nil)
 	return responses
 }
@@ -150,11 +150,11 @@ func (d *discovery) probe(ctx context.Context, addresses []string) map[string]Gr
 // probeUntil is probe with the early end of probeAllUntil. complete is false if it ended early.
 func (d *discovery) probeUntil(
 	ctx context.Context, addresses []string, enough enoughFunc,
-) (responses map[string]Greeting, complete bool) {
+) (responses map[string]ProbeResponse, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.extendTimeout(probeTimeout))
 	defer cancel()
 	type probeResult struct {
-		resp Greeting
+		resp ProbeResponse
 		addr string
 		err  error
 	}
@@ -173,7 +173,7 @@ func (d *discovery) probeUntil(
 			results <- probeResult{resp, addr, err}
 		}()
 	}
-	responses, complete = map[string]Greeting{}, true
+	responses, complete = map[string]ProbeResponse{}, true
 	var grace <-chan time.Time
 	for remaining := len(addresses); remaining > 0; {
 		if grace == nil && enough != nil && enough(responses, pending) {
@@ -192,7 +192,7 @@ func (d *discovery) probeUntil(
 			switch {
 			case result.err != nil:
 				d.cfg.Logger.Debug("send discovery probe", "addr", result.addr, "err", result.err)
-			case result.resp.Process == d.local.processID:
+			case result.resp.ProcessID == d.local.processID:
 				d.local.recordOwnAddress(result.addr)
 			default:
 				if result.resp.SameMembers {

@@ -18,11 +18,11 @@ type timedPeers struct {
 	at map[time.Time]int
 }
 
-func (t *timedPeers) Hello(_ context.Context, address string, _ Probe) (Greeting, error) {
+func (t *timedPeers) Hello(_ context.Context, address string, _ Probe) (ProbeResponse, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.at[time.Now()]++
-	return Greeting{From: Server{Disk: address}}, nil
+	return ProbeResponse{From: Server{ID: address}}, nil
 }
 
 // G8: any peer can supply addresses. A round does not probe them all at once, but reaches the largest possible number.
@@ -47,7 +47,7 @@ func TestProbe_PacesLongRound(t *testing.T) {
 
 func TestProbeUntil_StopsWaitingOnceTheLeaderResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		peers := fakePeers{"b:7400": {From: Server{Disk: "b"}, Cluster: "x", Leads: true}}
+		peers := fakePeers{"b:7400": {From: Server{ID: "b"}, Cluster: "x", IsLeader: true}}
 		m := newTestMembership(t, threeFounders, peers)
 		began := time.Now()
 		responses, complete := m.discovery.probeUntil(t.Context(), []string{"b:7400", blackHole}, untilLeaderOf("x"))
@@ -75,16 +75,16 @@ func TestSummarizeRound_Leaderless(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		cluster cluster.Cluster
-		resp    Greeting
+		resp    ProbeResponse
 		want    bool
 	}{
-		{"an empty founder", threeFounders, Greeting{}, true},
-		{"an empty replica knows nothing", recorded, Greeting{}, false},
-		{"a joining replica knows nothing", recorded, Greeting{Cluster: "x", Joins: true}, false},
-		{"a member without a leader", recorded, Greeting{Cluster: "x"}, true},
-		{"a leader", recorded, Greeting{Cluster: "x", Leads: true}, false},
-		{"a follower", recorded, Greeting{Cluster: "x", Led: true, Members: voting("b", "c")}, false},
-		{"a sole member that does not serve yet", recorded, Greeting{Cluster: "x", Led: true, Members: voting("b")}, true},
+		{"an empty founder", threeFounders, ProbeResponse{}, true},
+		{"an empty replica knows nothing", recorded, ProbeResponse{}, false},
+		{"a joining replica knows nothing", recorded, ProbeResponse{Cluster: "x", Joining: true}, false},
+		{"a member without a leader", recorded, ProbeResponse{Cluster: "x"}, true},
+		{"a leader", recorded, ProbeResponse{Cluster: "x", IsLeader: true}, false},
+		{"a follower", recorded, ProbeResponse{Cluster: "x", KnowsLeader: true, Members: voting("b", "c")}, false},
+		{"a sole member that does not serve yet", recorded, ProbeResponse{Cluster: "x", KnowsLeader: true, Members: voting("b")}, true},
 	} {
 		if got := summarizeRound(c.cluster, nil, fakePeers{"b:7400": c.resp}).leaderless; got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)

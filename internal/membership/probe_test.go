@@ -11,13 +11,13 @@ import (
 func TestHandleProbe_ProbesBackBeforeLearningAddress(t *testing.T) {
 	peers := fakePeers{}
 	m := newRestartedVoter(t, threeFounders, peers)
-	moved := Server{Disk: "b", Node: "b", Address: "moved:7400", Incarnation: 2}
-	m.Greet(Probe{From: moved, Cluster: "x"})
+	moved := Server{ID: "b", Node: "b", Address: "moved:7400", Incarnation: 2}
+	m.HandleProbe(Probe{From: moved, Cluster: "x"})
 	if got, _ := m.Address("b"); got != "b:7400" {
 		t.Errorf("nothing responds at the new address, but the member is at %q", got)
 	}
-	peers["moved:7400"] = Greeting{From: moved, Cluster: "x"}
-	m.Greet(Probe{From: moved, Cluster: "x"})
+	peers["moved:7400"] = ProbeResponse{From: moved, Cluster: "x"}
+	m.HandleProbe(Probe{From: moved, Cluster: "x"})
 	if got, _ := m.Address("b"); got != "moved:7400" {
 		t.Errorf("the member responds at its new address, but is at %q", got)
 	}
@@ -25,8 +25,8 @@ func TestHandleProbe_ProbesBackBeforeLearningAddress(t *testing.T) {
 
 func TestHandleProbe_OmitsMembersThatMatchDigest(t *testing.T) {
 	m := newRestartedVoter(t, threeFounders, nil)
-	full := m.Greet(Probe{From: running("b"), Cluster: "x"})
-	short := m.Greet(Probe{From: running("b"), Cluster: "x", Digest: digestMembers(full.Members)})
+	full := m.HandleProbe(Probe{From: running("b"), Cluster: "x"})
+	short := m.HandleProbe(Probe{From: running("b"), Cluster: "x", Digest: digestMembers(full.Members)})
 	if len(full.Members) != 3 || full.SameMembers || len(short.Members) != 0 || !short.SameMembers {
 		t.Errorf("without a digest: %+v; with one: %+v", full, short)
 	}
@@ -35,8 +35,8 @@ func TestHandleProbe_OmitsMembersThatMatchDigest(t *testing.T) {
 func TestHandleProbe_RemembersCallersOfOwnClusterBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRestartedVoter(t, threeFounders, nil)
-		m.Greet(Probe{From: running("joiner"), Cluster: "x"})
-		m.Greet(Probe{From: running("foreign"), Cluster: "y"})
+		m.HandleProbe(Probe{From: running("joiner"), Cluster: "x"})
+		m.HandleProbe(Probe{From: running("foreign"), Cluster: "y"})
 		if got, want := m.discovery.probeTargets(), []string{"b:7400", "c:7400", "joiner:7400"}; !slices.Equal(got, want) {
 			t.Errorf("probes %v, want %v", got, want)
 		}

@@ -49,14 +49,14 @@ func (m *Membership) logProblems(l *problemLog) {
 		"this node cannot reach its leader, so its jobs get no lease: check the network path",
 		"this node can reach its leader again")
 	for _, s := range m.roster.members() {
-		if s.Disk == m.ids.serverID() {
+		if s.ID == m.ids.serverID() {
 			continue
 		}
 		fields := []any{"id", s.Node, "addr", s.Address}
 		if s.Place != "" { // an operator needs it to declare the volume gone
 			fields = append(fields, "place", s.Place)
 		}
-		l.observe(s.Disk, m.roster.silentFor(s.Disk), "member is not responding", "member is responding again", fields...)
+		l.observe(s.ID, m.roster.silentFor(s.ID), "member is not responding", "member is responding again", fields...)
 	}
 	l.warnOfStarvation(m.cfg.Lag.Delay())
 }

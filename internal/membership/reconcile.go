@@ -86,7 +86,7 @@ func (rc *reconciler) isConverged() bool {
 // reconcileMembers admits joining servers, and moves the voters one step toward the desired set. probed is the
 // configuration from before the probes were sent. more means that another step may follow soon. An error is fatal.
 func (rc *reconciler) reconcileMembers(
-	ctx context.Context, r *replica.Replica, probed replica.Members, responses map[string]Greeting,
+	ctx context.Context, r *replica.Replica, probed replica.Members, responses map[string]ProbeResponse,
 ) (more bool, err error) {
 	select {
 	case rc.changing <- struct{}{}:
@@ -120,29 +120,29 @@ func (rc *reconciler) reconcileMembers(
 }
 
 // anyVoterLeaving reports whether a voter, possibly this server, is waiting to give up its vote.
-func (rc *reconciler) anyVoterLeaving(responses map[string]Greeting) bool {
+func (rc *reconciler) anyVoterLeaving(responses map[string]ProbeResponse) bool {
 	leaving := map[string]bool{rc.ids.serverID(): rc.local.isLeaving()}
 	for _, resp := range responses {
-		leaving[resp.From.Disk] = resp.From.Leaving
+		leaving[resp.From.ID] = resp.From.Leaving
 	}
-	return slices.ContainsFunc(rc.roster.voters(), func(s Member) bool { return leaving[s.Disk] })
+	return slices.ContainsFunc(rc.roster.voters(), func(s Member) bool { return leaving[s.ID] })
 }
 
 // admitJoiners adds the joining servers as standbys, and reports whether it tried to add any.
 func (rc *reconciler) admitJoiners(
-	ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]Greeting,
+	ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]ProbeResponse,
 ) (admitted bool) {
 	for addr, resp := range responses {
-		member, _ := basis.Has(resp.From.Disk)
+		member, _ := basis.Has(resp.From.ID)
 		if member || len(basis.All()) >= maxServers || !mayAdmit(resp, rc.ids.clusterID(), rc.record.isWritable()) {
 			continue
 		}
-		err := r.Add(ctx, resp.From.Disk, basis.Members)
+		err := r.Add(ctx, resp.From.ID, basis.Members)
 		rc.logChange(resp.From, votes.Standby, err)
 		rc.roster.learn(selfReport(resp, addr)) // for callers that need the new member before the next round
 		// After any change but this one, the remaining responses may be from before a removal.
 		next, settled := currentLeaderConfig(r)
-		if err != nil || !settled || !slices.Equal(next.All(), append(basis.All(), resp.From.Disk)) {
+		if err != nil || !settled || !slices.Equal(next.All(), append(basis.All(), resp.From.ID)) {
 			return true
 		}
 		basis, admitted = next, true
@@ -152,14 +152,14 @@ func (rc *reconciler) admitJoiners(
 
 // mayAdmit reports whether the sender of resp is ready to join the cluster. A leader that cannot write the record
 // admits only servers that can relay its writes: a joining server has just read the record, so it has access.
-func mayAdmit(resp Greeting, clusterID string, recordWritable bool) bool {
-	runsRaft, canRelay := resp.From.Incarnation > 0, resp.From.Reads >= raftstore.LevelRecord
-	return resp.Joins && resp.Cluster == clusterID && runsRaft && (recordWritable || canRelay)
+func mayAdmit(resp ProbeResponse, clusterID string, recordWritable bool) bool {
+	runsRaft, canRelay := resp.From.Incarnation > 0, resp.From.MaxFormatLevel >= raftstore.LevelRecord
+	return resp.Joining && resp.Cluster == clusterID && runsRaft && (recordWritable || canRelay)
 }
 
 // moveVote makes the next change that package votes proposes, and reports whether another may follow soon.
 func (rc *reconciler) moveVote(
-	ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]Greeting,
+	ctx context.Context, r *replica.Replica, basis leaderConfig, responses map[string]ProbeResponse,
 ) (more bool) {
 	if rc.cfg.Join != "" { // this node does not know the founders, so it cannot decide which servers should vote
 		return false
@@ -187,15 +187,15 @@ func (rc *reconciler) moveVote(
 func (rc *reconciler) confirmStaying(ctx context.Context, serverID string) bool {
 	addr, _ := rc.roster.address(serverID)
 	resp := rc.discovery.probe(ctx, []string{addr})[addr]
-	return resp.From.Disk == serverID && !resp.From.Leaving
+	return resp.From.ID == serverID && !resp.From.Leaving
 }
 
 // awaitsVoter reports whether a voter did not respond, but has not been silent long enough to lose its vote. Until it
 // has, the leader cannot confirm to any standby that it needs no vote.
-func (rc *reconciler) awaitsVoter(responses map[string]Greeting) bool {
+func (rc *reconciler) awaitsVoter(responses map[string]ProbeResponse) bool {
 	if !rc.cfg.hasRegistry() {
 		return false
 	}
 	absent := unresponsive(rc.roster.voters(), rc.ids.serverID(), responses)
-	return slices.ContainsFunc(absent, func(s Member) bool { return rc.roster.silentFor(s.Disk) < silenceLimit })
+	return slices.ContainsFunc(absent, func(s Member) bool { return rc.roster.silentFor(s.ID) < silenceLimit })
 }

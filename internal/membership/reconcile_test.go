@@ -8,18 +8,18 @@ import (
 )
 
 func TestMayAdmit(t *testing.T) {
-	relay := Server{Incarnation: 1, Reads: raftstore.LevelRecord}
+	relay := Server{Incarnation: 1, MaxFormatLevel: raftstore.LevelRecord}
 	for _, c := range []struct {
 		name           string
-		resp           Greeting
+		resp           ProbeResponse
 		writable, want bool
 	}{
-		{"a joining server", Greeting{From: running("b"), Cluster: "x", Joins: true}, true, true},
-		{"a removed server", Greeting{From: running("b"), Cluster: "x"}, true, false},
-		{"a server of another cluster", Greeting{From: running("b"), Cluster: "y", Joins: true}, true, false},
-		{"a server without Raft", Greeting{Cluster: "x", Joins: true}, true, false},
-		{"no record, and it cannot relay", Greeting{From: running("b"), Cluster: "x", Joins: true}, false, false},
-		{"no record, but it can relay", Greeting{From: relay, Cluster: "x", Joins: true}, false, true},
+		{"a joining server", ProbeResponse{From: running("b"), Cluster: "x", Joining: true}, true, true},
+		{"a removed server", ProbeResponse{From: running("b"), Cluster: "x"}, true, false},
+		{"a server of another cluster", ProbeResponse{From: running("b"), Cluster: "y", Joining: true}, true, false},
+		{"a server without Raft", ProbeResponse{Cluster: "x", Joining: true}, true, false},
+		{"no record, and it cannot relay", ProbeResponse{From: running("b"), Cluster: "x", Joining: true}, false, false},
+		{"no record, but it can relay", ProbeResponse{From: relay, Cluster: "x", Joining: true}, false, true},
 	} {
 		if got := mayAdmit(c.resp, "x", c.writable); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)

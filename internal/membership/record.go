@@ -230,7 +230,7 @@ func recordedVoters(sets [][]Member) (recorded [][]cluster.Voter) {
 // grant, or the record has the term of a later leader and is left alone. Members below raftstore.LevelRecord keep their
 // ceiling from term to term and would skip that write, so the TTL does not fall while there are any.
 func (k *recordKeeper) ttlToRecord(r *replica.Replica, term uint64, recorded time.Duration) time.Duration {
-	ceiling, leads := r.Ceiling(term)
+	ceiling, leads := r.TTLCeiling(term)
 	if leads && k.roster.allSupport(raftstore.LevelRecord) {
 		return ceiling
 	}
@@ -250,7 +250,7 @@ func (k *recordKeeper) raiseRecordedTTL(ctx context.Context, term uint64, ttl ti
 	}
 	if err != nil {
 		k.cfg.logRetryable("raise the TTL in the cluster record", err)
-		return fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+		return fmt.Errorf("%w: %w", granter.ErrNotExecuted, err)
 	}
 	return nil
 }

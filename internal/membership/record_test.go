@@ -85,7 +85,7 @@ func TestRefresh_RecordOfAnotherCluster(t *testing.T) {
 		memory.SetRecord(other)
 		m.discovery.lastRound.ledClusters = map[string]bool{"y": c.running}
 		err := m.record.refresh(t.Context(), 1)
-		if !errors.Is(err, c.want) || m.Identity().GivenUp != (c.want == ErrRemoved) || !memory.Record().Equal(other) {
+		if !errors.Is(err, c.want) || m.Identity().ResetOnStart != (c.want == ErrRemoved) || !memory.Record().Equal(other) {
 			t.Errorf("%s: got %v, want %v; identity %+v, record %+v", c.name, err, c.want, m.Identity(), memory.Record())
 		}
 		if err == nil && m.record.isWritable() {
@@ -97,9 +97,9 @@ func TestRefresh_RecordOfAnotherCluster(t *testing.T) {
 // G3: the write happens even if the TTL suffices, so that a concurrent write that lowers it fails.
 func TestRaiseRecordedTTL(t *testing.T) {
 	m, memory := newRecordWriter(t)
-	raise := m.Covering().Cover
-	if err := raise(t.Context(), 1, time.Hour); !errors.Is(err, granter.ErrNotLeader) {
-		t.Errorf("without a record: got %v, want %v", err, granter.ErrNotLeader)
+	raise := m.TTLBound().Raise
+	if err := raise(t.Context(), 1, time.Hour); !errors.Is(err, granter.ErrNotExecuted) {
+		t.Errorf("without a record: got %v, want %v", err, granter.ErrNotExecuted)
 	}
 	memory.SetRecord(recordWith())
 	err := errors.Join(raise(t.Context(), 2, time.Hour), raise(t.Context(), 1, time.Minute))

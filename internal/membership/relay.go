@@ -35,14 +35,14 @@ func (k *recordKeeper) loadOrRelay(ctx context.Context) (cluster.Record, swapFun
 		return record, k.directSwap(record), nil
 	}
 	relays := slices.DeleteFunc(k.roster.members(), func(s Member) bool {
-		return s.Disk == k.ids.serverID() || s.Reads < raftstore.LevelRecord || k.roster.silentFor(s.Disk) > 0
+		return s.ID == k.ids.serverID() || s.MaxFormatLevel < raftstore.LevelRecord || k.roster.silentFor(s.ID) > 0
 	})
 	slices.Reverse(relays)
 	for _, s := range relays[:min(len(relays), maxRelays)] {
-		record, relayErr := k.cfg.Calls.Record(ctx, s.Disk, nil)
+		record, relayErr := k.cfg.Calls.Record(ctx, s.ID, nil)
 		if relayErr == nil {
 			return record, func(ctx context.Context, to cluster.Record) error {
-				_, err := k.cfg.Calls.Record(ctx, s.Disk, &Swap{From: record, To: to})
+				_, err := k.cfg.Calls.Record(ctx, s.ID, &Swap{From: record, To: to})
 				return err
 			}, nil
 		}

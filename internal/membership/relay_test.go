@@ -23,14 +23,14 @@ type relayingPeers struct {
 }
 
 func (p relayingPeers) Record(ctx context.Context, _ string, swap *Swap) (cluster.Record, error) {
-	return p.relay.Record(ctx, swap)
+	return p.relay.RelayRecord(ctx, swap)
 }
 
 func TestWriteVoters_RelaysThroughMember(t *testing.T) {
 	relay, memory := newRecordWriter(t)
 	m := newRestartedVoter(t, cluster.Recorded(rejectingRegistry{}), nil)
 	m.cfg.Calls = relayingPeers{relay: relay}
-	m.ids.id.Servers["b"] = Server{Disk: "b", Reads: raftstore.LevelRecord}
+	m.ids.id.Servers["b"] = Server{ID: "b", MaxFormatLevel: raftstore.LevelRecord}
 	if err := m.record.writeVoters(t.Context(), 1, voting("b")); err == nil {
 		t.Error("the leader used a relay whose record does not name the cluster")
 	}

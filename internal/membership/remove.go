@@ -37,26 +37,26 @@ func (rc *reconciler) removeThroughLeader(ctx context.Context, r *replica.Replic
 func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
 	r := rc.local.currentReplica()
 	if r == nil || !r.Serves() {
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	select {
 	case rc.changing <- struct{}{}:
 		defer func() { <-rc.changing }()
 	case <-ctx.Done():
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	basis, settled := currentLeaderConfig(r)
 	if !settled {
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
-	isTarget := func(s Member) bool { return s.Node == node || s.Disk == node }
+	isTarget := func(s Member) bool { return s.Node == node || s.ID == node }
 	// A member is named by its server ID until a probe reveals its node ID, so it may turn out to be the target.
-	if !slices.ContainsFunc(rc.roster.members(), func(s Member) bool { return isTarget(s) || s.Node == s.Disk }) {
+	if !slices.ContainsFunc(rc.roster.members(), func(s Member) bool { return isTarget(s) || s.Node == s.ID }) {
 		return nil
 	}
 	responses := rc.discovery.probe(ctx, rc.discovery.probeTargets())
 	if ctx.Err() != nil { // for example after a change of leader; missing responses then say nothing about the members
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	members := rc.roster.members()
 	i := slices.IndexFunc(members, isTarget)
@@ -68,11 +68,11 @@ func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
 		return invalidError("id", node, "a node other than the last voter: stop that node instead")
 	}
 	for _, resp := range responses {
-		if resp.From.Disk == target.Disk && resp.Joins { // it does not know that it is a member, and would rejoin
-			return granter.ErrNotLeader
+		if resp.From.ID == target.ID && resp.Joining { // it does not know that it is a member, and would rejoin
+			return granter.ErrNotExecuted
 		}
 	}
-	step := votes.Step{ID: target.Disk, To: votes.Removed}
+	step := votes.Step{ID: target.ID, To: votes.Removed}
 	if err := checkMajority(rc.votersAfter(step), rc.ids.serverID(), responses); err != nil {
 		return err
 	}

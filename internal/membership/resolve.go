@@ -45,7 +45,7 @@ func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
 	case rs.cfg.Join != "":
 		id, resolved, err = rs.resolveFromJoinAddress(ctx, id)
 	case rs.cfg.Cluster.Alone():
-		id = asFounder(id, id.Disk)
+		id = asFounder(id, id.ServerID)
 	case rs.cfg.hasRegistry():
 		id, resolved, err = rs.resolveFromRegistry(ctx, id)
 	default:
@@ -54,19 +54,19 @@ func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
 			err = rs.checkSharedAddress(ctx)
 		}
 	}
-	id.Uses = max(id.Uses, rs.discovery.levelUsedBy(id.Cluster))
-	err = cmp.Or(err, checkFormatLevel(id.Uses, rs.cfg.Reads))
+	id.FormatLevel = max(id.FormatLevel, rs.discovery.levelUsedBy(id.Cluster))
+	err = cmp.Or(err, checkFormatLevel(id.FormatLevel, rs.cfg.MaxFormatLevel))
 	if err != nil || !resolved {
 		return false, err
 	}
-	if reason := rs.cfg.Store.Claimable(); reason != nil {
+	if reason := rs.cfg.Store.CheckClaimable(); reason != nil {
 		rs.wait.set(reason.Error())
 		return false, nil
 	}
 	rs.wait.clear()
-	if isNew && id.Wait > 0 {
+	if isNew && id.GrantDelay > 0 {
 		rs.cfg.Logger.Warn("starting a new cluster, which grants nothing until the leases of the previous one have expired",
-			"wait", id.Wait)
+			"wait", id.GrantDelay)
 	}
 	id.Place = rs.local.describe().Place
 	return true, rs.ids.activate(id)
@@ -80,7 +80,7 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 	if err := rs.checkOtherClusters(responses); err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(responses, func(_ string, resp Greeting) bool { return resp.Cluster != id.Cluster })
+	maps.DeleteFunc(responses, func(_ string, resp ProbeResponse) bool { return resp.Cluster != id.Cluster })
 	if err := rs.checkCopy(ctx, responses); err != nil {
 		return false, err
 	}
@@ -88,8 +88,8 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 	if err := rs.checkRemoved(responses); err != nil {
 		return false, err
 	}
-	absent := unresponsive(voters, id.Disk, responses)
-	if hasMember(voters, id.Disk) && 2*len(absent) >= len(voters) {
+	absent := unresponsive(voters, id.ServerID, responses)
+	if hasMember(voters, id.ServerID) && 2*len(absent) >= len(voters) {
 		rs.wait.setNoMajority(ctx, absent)
 		return false, rs.checkClusterLost(ctx, responses)
 	}
@@ -99,7 +99,7 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 	if err := rs.checkRecordBeforeRejoin(ctx); err != nil {
 		return false, err
 	}
-	if id.Retired == 0 {
+	if id.RetiredTTL == 0 {
 		return true, nil
 	}
 	if !rs.loadThrottle.allow() {
@@ -109,7 +109,7 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 }
 
 // latestVoters returns the voters according to the response with the highest term, or stored if no responder runs Raft.
-func latestVoters(stored []Member, responses map[string]Greeting) []Member {
+func latestVoters(stored []Member, responses map[string]ProbeResponse) []Member {
 	voters, term := stored, uint64(0)
 	for _, resp := range responses {
 		if resp.Term > term {

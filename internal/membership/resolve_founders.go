@@ -48,15 +48,15 @@ type foundingDecision struct {
 
 // decideFounding decides whether the empty server id, at ownAddress, joins a cluster, forms one or waits.
 func decideFounding(
-	id raftstore.Identity, ownAddress string, founders []string, responses map[string]Greeting,
+	id raftstore.Identity, ownAddress string, founders []string, responses map[string]ProbeResponse,
 ) (foundingDecision, error) {
 	var (
 		waitingFor   []string
 		anySilent    bool
-		lastMember   Greeting              // the last response from a founder that is in a cluster
+		lastMember   ProbeResponse         // the last response from a founder that is in a cluster
 		foundersIn   = map[string]int{}    // by cluster ID
 		emptyServers = map[string]Server{} // by server ID
-		serverIDs    = []string{id.Disk}
+		serverIDs    = []string{id.ServerID}
 	)
 	for _, addr := range founders {
 		resp, ok := responses[addr]
@@ -65,35 +65,35 @@ func decideFounding(
 		case !ok:
 			waitingFor = append(waitingFor, addr)
 			anySilent = true
-		case resp.Joins: // it abandons that cluster if no founder turns out to be a member, see foundersLost
+		case resp.Joining: // it abandons that cluster if no founder turns out to be a member, see foundersLost
 			waitingFor = append(waitingFor,
 				fmt.Sprintf("the node at %s to finish joining cluster %s or to abandon it", addr, resp.Cluster))
 		case resp.Cluster != "":
 			// A node that the cluster does not know needs a majority, because one address may lead to another cluster.
 			foundersIn[resp.Cluster]++
-			known := slices.Contains(resp.Founders, id.Disk) || hasMemberAt(resp.Members, ownAddress)
+			known := slices.Contains(resp.FounderIDs, id.ServerID) || hasMemberAt(resp.Members, ownAddress)
 			if known || 2*foundersIn[resp.Cluster] > len(founders) {
 				return foundingDecision{identity: asJoiner(id, resp)}, nil
 			}
 			lastMember = resp
 			waitingFor = append(waitingFor,
 				fmt.Sprintf("more founders besides the node at %s to be in cluster %s", addr, resp.Cluster))
-		case !slices.Equal(resp.Addresses, founders):
+		case !slices.Equal(resp.FounderAddresses, founders):
 			return foundingDecision{}, fmt.Errorf("%w: node %q at %q has %s, this node has %s: give all nodes the same list",
-				ErrFounders, resp.From.Node, addr, strings.Join(resp.Addresses, ","), strings.Join(founders, ","))
+				ErrFounders, resp.From.Node, addr, strings.Join(resp.FounderAddresses, ","), strings.Join(founders, ","))
 		default:
 			s := resp.From
-			if same, seen := emptyServers[s.Disk]; seen {
+			if same, seen := emptyServers[s.ID]; seen {
 				waitingFor = append(waitingFor,
 					fmt.Sprintf("a different node at %s or at %s, which both reach node %q", same.Address, addr, s.Node))
 			}
 			s.Address = addr
-			emptyServers[s.Disk] = s
-			serverIDs = append(serverIDs, s.Disk)
+			emptyServers[s.ID] = s
+			serverIDs = append(serverIDs, s.ID)
 		}
 	}
 	switch {
-	case len(foundersIn) == 1 && !anySilent && sharesMajority(lastMember.Addresses, founders):
+	case len(foundersIn) == 1 && !anySilent && sharesMajority(lastMember.FounderAddresses, founders):
 		// The list has grown, and no founder knows another cluster.
 		return foundingDecision{identity: asJoiner(id, lastMember)}, nil
 	case len(waitingFor) > 0:
@@ -120,13 +120,13 @@ func hasMemberAt(members []Member, address string) bool {
 }
 
 // dropReplacedClusters deletes the responses of leaderless nodes whose cluster is being replaced by a restored one.
-func dropReplacedClusters(responses map[string]Greeting) {
+func dropReplacedClusters(responses map[string]ProbeResponse) {
 	var replaced []string
 	for _, resp := range responses {
-		replaced = append(replaced, resp.Follows...)
+		replaced = append(replaced, resp.Predecessors...)
 	}
-	maps.DeleteFunc(responses, func(_ string, resp Greeting) bool {
-		return !resp.Led && slices.Contains(replaced, resp.Cluster)
+	maps.DeleteFunc(responses, func(_ string, resp ProbeResponse) bool {
+		return !resp.KnowsLeader && slices.Contains(replaced, resp.Cluster)
 	})
 }
 
@@ -134,7 +134,7 @@ func dropReplacedClusters(responses map[string]Greeting) {
 // It is called while this node is in no cluster. It ignores other probes from founders that the last round reached,
 // because two waiting founders would otherwise wake each other continuously.
 func (rs *resolver) noticeFounder(probe Probe) {
-	from := probe.From.Disk
+	from := probe.From.ID
 	if len(rs.cfg.Cluster.Founders()) == 0 || from == "" || from == rs.ids.serverID() {
 		return
 	}
@@ -150,7 +150,7 @@ func (rs *resolver) checkSharedAddress(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		servers := rs.cfg.Calls.Survey(ctx, addr)
 		cancel()
-		if i := slices.IndexFunc(servers, func(s Server) bool { return s.Disk != servers[0].Disk }); i >= 0 {
+		if i := slices.IndexFunc(servers, func(s Server) bool { return s.ID != servers[0].ID }); i >= 0 {
 			return fmt.Errorf("%w: the address %q reaches more than one node (%q and %q): give each founder its own address, "+
 				"or use a registry (kube.Cluster or sqlstore.Cluster)", ErrFounders, addr, servers[0].Node, servers[i].Node)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-func emptyFounder(serverID string) Greeting {
-	return Greeting{From: Server{Disk: serverID}, Addresses: threeFounders.Founders(), Process: 1}
+func emptyFounder(serverID string) ProbeResponse {
+	return ProbeResponse{From: Server{ID: serverID}, FounderAddresses: threeFounders.Founders(), ProcessID: 1}
 }
 
 // G1: during a round, a founder that was empty may join a cluster, and another one may lose its disk. So the same
@@ -30,7 +30,7 @@ func TestResolveCluster_ProbesFoundersTwice(t *testing.T) {
 
 func TestDecideFounding(t *testing.T) {
 	b, c := emptyFounder("b"), emptyFounder("c")
-	inX := Greeting{Cluster: "x", Addresses: []string{"b:7400", "y:7400", "z:7400"}}
+	inX := ProbeResponse{Cluster: "x", FounderAddresses: []string{"b:7400", "y:7400", "z:7400"}}
 	for _, tc := range []struct {
 		name       string
 		ownAddress string
@@ -41,24 +41,24 @@ func TestDecideFounding(t *testing.T) {
 		{"only the first address forms", "b:7400", fakePeers{"a:7400": b, "c:7400": c}, "wait for a:7400 to bootstrap it"},
 		{"a founder is silent", "a:7400", fakePeers{"b:7400": b}, "wait for c:7400"},
 		{"two addresses reach one node", "a:7400", fakePeers{"b:7400": b, "c:7400": b}, "wait for a different node"},
-		{"the lists differ", "a:7400", fakePeers{"b:7400": {Addresses: []string{"b:7400"}}}, "founders differ"},
+		{"the lists differ", "a:7400", fakePeers{"b:7400": {FounderAddresses: []string{"b:7400"}}}, "founders differ"},
 		{"a founder is still joining", "a:7400",
-			fakePeers{"b:7400": {Cluster: "x", Joins: true}, "c:7400": c}, "wait for the node at b:7400 to finish joining"},
+			fakePeers{"b:7400": {Cluster: "x", Joining: true}, "c:7400": c}, "wait for the node at b:7400 to finish joining"},
 		{"the cluster was formed with this server", "a:7400",
-			fakePeers{"b:7400": {Cluster: "x", Founders: []string{"a", "b", "c"}}}, "join x, member: true"},
+			fakePeers{"b:7400": {Cluster: "x", FounderIDs: []string{"a", "b", "c"}}}, "join x, member: true"},
 		{"the cluster has a member at this address", "a:7400",
-			fakePeers{"b:7400": {Cluster: "x", Members: []Member{{Server: Server{Disk: "old", Address: "a:7400"}}}}},
+			fakePeers{"b:7400": {Cluster: "x", Members: []Member{{Server: Server{ID: "old", Address: "a:7400"}}}}},
 			"join x, member: false"},
 		{"a majority is in one cluster", "a:7400", fakePeers{"b:7400": inX, "c:7400": inX}, "join x"},
 		{"one address leads to another service", "a:7400", fakePeers{"b:7400": inX, "c:7400": c}, "wait for more founders"},
 		{"the founders are in two clusters", "a:7400",
-			fakePeers{"b:7400": inX, "c:7400": {Cluster: "y", Addresses: []string{"c:7400"}}}, "wait for more founders"},
+			fakePeers{"b:7400": inX, "c:7400": {Cluster: "y", FounderAddresses: []string{"c:7400"}}}, "wait for more founders"},
 		{"the list has grown", "a:7400",
-			fakePeers{"b:7400": {Cluster: "x", Addresses: []string{"b:7400"}}, "c:7400": c}, "join x"},
+			fakePeers{"b:7400": {Cluster: "x", FounderAddresses: []string{"b:7400"}}, "c:7400": c}, "join x"},
 		{"the list has grown, and a founder is silent", "a:7400",
-			fakePeers{"b:7400": {Cluster: "x", Addresses: []string{"b:7400"}}}, "wait for more founders"},
+			fakePeers{"b:7400": {Cluster: "x", FounderAddresses: []string{"b:7400"}}}, "wait for more founders"},
 	} {
-		d, err := decideFounding(raftstore.Identity{Disk: "a"}, tc.ownAddress, threeFounders.Founders(), tc.responses)
+		d, err := decideFounding(raftstore.Identity{ServerID: "a"}, tc.ownAddress, threeFounders.Founders(), tc.responses)
 		got := fmt.Sprintf("join %s, member: %t", d.identity.Cluster, d.identity.Member)
 		switch {
 		case err != nil:
@@ -76,9 +76,9 @@ func TestDecideFounding(t *testing.T) {
 
 func TestDropReplacedClusters_KeepsClusterWithLeader(t *testing.T) {
 	responses := fakePeers{
-		"new":        {Cluster: "y", Follows: []string{"x"}},
+		"new":        {Cluster: "y", Predecessors: []string{"x"}},
 		"leaderless": {Cluster: "x"},
-		"follower":   {Cluster: "x", Led: true},
+		"follower":   {Cluster: "x", KnowsLeader: true},
 	}
 	dropReplacedClusters(responses)
 	if got, want := slices.Sorted(maps.Keys(responses)), []string{"follower", "new"}; !slices.Equal(got, want) {

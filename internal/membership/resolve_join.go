@@ -19,7 +19,7 @@ func (rs *resolver) resolveFromJoinAddress(ctx context.Context, id raftstore.Ide
 	switch resp, ok := responses[addr]; {
 	case !ok:
 		rs.wait.set(fmt.Sprintf("no other node answers at the join address %s", addr))
-	case resp.Cluster == "" || resp.Joins:
+	case resp.Cluster == "" || resp.Joining:
 		rs.wait.set(fmt.Sprintf("node %q at the join address %s is not a cluster member yet", resp.From.Node, addr))
 	case resp.From.Place != "":
 		return id, false, fmt.Errorf("%w: node %q at the join address %s belongs to a cluster that uses a registry: "+

@@ -12,13 +12,13 @@ func TestResolveCluster_JoinAddress(t *testing.T) {
 	m := newTestMembership(t, cluster.Cluster{}, peers)
 	m.cfg.Join = "b:7400"
 	assertWaits(t, m, "no other node answers")
-	peers["b:7400"] = Greeting{Cluster: "x", Joins: true}
+	peers["b:7400"] = ProbeResponse{Cluster: "x", Joining: true}
 	assertWaits(t, m, "is not a cluster member yet")
-	peers["b:7400"] = Greeting{Cluster: "x", From: Server{Disk: "b", Place: "vol-b"}}
-	if _, err := m.Enter(t.Context()); !errors.Is(err, ErrFounders) {
+	peers["b:7400"] = ProbeResponse{Cluster: "x", From: Server{ID: "b", Place: "vol-b"}}
+	if _, err := m.ResolveCluster(t.Context()); !errors.Is(err, ErrFounders) {
 		t.Errorf("a cluster with a registry: got %v, want %v", err, ErrFounders)
 	}
-	peers["b:7400"] = Greeting{Cluster: "x", From: Server{Disk: "b"}}
+	peers["b:7400"] = ProbeResponse{Cluster: "x", From: Server{ID: "b"}}
 	assertResolves(t, m)
 	if id := m.Identity(); id.Cluster != "x" || id.Member {
 		t.Errorf("got %+v, want a server that is joining cluster x", id)

@@ -46,7 +46,7 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 	}
 	previousTTL := record.TTL
 	if record.Cluster != own.Cluster { // otherwise an earlier attempt wrote the record, and was interrupted
-		obstacle, absentPlaces := findObstacle(id.Disk, record, responses, rs.local.goneChecker(ctx, responses))
+		obstacle, absentPlaces := findObstacle(id.ServerID, record, responses, rs.local.goneChecker(ctx, responses))
 		// Only a cluster that is not lost is joined. A survivor of a lost one may still be waiting for the others.
 		if joined, ok := joinRecordedCluster(id, record, responses); ok && obstacle != "" {
 			return joined, true, nil
@@ -72,7 +72,7 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 // continues the wait for silent replicas that began at vacantSince, if that is not zero.
 func (rs *resolver) reasonNotToForm(
 	ctx context.Context, id raftstore.Identity, record cluster.Record, obstacle string,
-	responses map[string]Greeting, vacantSince time.Time,
+	responses map[string]ProbeResponse, vacantSince time.Time,
 ) string {
 	facts := formationFacts{restored: id.Restored, obstacle: obstacle}
 	if obstacle == "" {
@@ -124,14 +124,14 @@ func newClusterRecord(id raftstore.Identity, place string, previous cluster.Reco
 	if id.Restored { // the state may come from a cluster without a record, or its record may be lost too
 		lastGeneration = max(lastGeneration, id.Generation, generationOf(clockToken))
 	}
-	founder := asFounder(id, id.Disk)
+	founder := asFounder(id, id.ServerID)
 	return cluster.Record{
 		Cluster:    founder.Cluster,
 		Origin:     cmp.Or(previous.Origin, lineage(founder)[0]),
 		Generation: max(lastGeneration+1, generationOf(clockToken)),
 		Change:     previous.Change + 1,
-		Voters:     [][]cluster.Voter{{{Server: id.Disk, Place: place}}},
-		TTL:        max(previous.TTL, minRecordedTTL, id.Wait),
+		Voters:     [][]cluster.Voter{{{Server: id.ServerID, Place: place}}},
+		TTL:        max(previous.TTL, minRecordedTTL, id.GrantDelay),
 		Token:      tokenBound(previous),
 	}
 }
@@ -139,7 +139,7 @@ func newClusterRecord(id raftstore.Identity, place string, previous cluster.Reco
 // joinRecordedCluster returns id as a server in the cluster of record, if a node of that cluster responded. A restored
 // server never joins, because it holds the state for a new cluster.
 func joinRecordedCluster(
-	id raftstore.Identity, record cluster.Record, responses map[string]Greeting,
+	id raftstore.Identity, record cluster.Record, responses map[string]ProbeResponse,
 ) (raftstore.Identity, bool) {
 	if id.Restored || record.Cluster == "" {
 		return id, false
@@ -160,13 +160,13 @@ func joinRecordedCluster(
 func asRecordedFounder(
 	id raftstore.Identity, record cluster.Record, previousTTL time.Duration, anySilent bool,
 ) raftstore.Identity {
-	id = asFounder(id, id.Disk)
-	id.Generation, id.Origin, id.Token = record.Generation, record.Origin, record.Token
+	id = asFounder(id, id.ServerID)
+	id.Generation, id.Origin, id.MinToken = record.Generation, record.Origin, record.Token
 	switch {
 	case anySilent: // silent replicas may have had a cluster whose record was lost or rolled back
-		id.Wait = record.TTL
+		id.GrantDelay = record.TTL
 	case record.Origin != record.Cluster: // a predecessor existed; Generation cannot show that, as it rises with time
-		id.Wait = max(previousTTL, id.Wait)
+		id.GrantDelay = max(previousTTL, id.GrantDelay)
 	}
 	return id
 }

@@ -37,8 +37,8 @@ func TestFormationFacts_Decide(t *testing.T) {
 
 // G2, G3: a new record never falls below the previous one, the clock or a restored state.
 func TestNewClusterRecord(t *testing.T) {
-	empty, own := raftstore.Identity{Disk: "a"}, clusterID([]string{"a"})
-	restored := raftstore.Identity{Disk: "a", Restored: true, Follows: []string{"x"}, Generation: 4, Wait: time.Hour}
+	empty, own := raftstore.Identity{ServerID: "a"}, clusterID([]string{"a"})
+	restored := raftstore.Identity{ServerID: "a", Restored: true, Predecessors: []string{"x"}, Generation: 4, GrantDelay: time.Hour}
 	lost := cluster.Record{Cluster: "y", Origin: "x", Generation: 2, Change: 8, Term: 5, TTL: time.Minute, Token: 99}
 	for _, c := range []struct {
 		name       string
@@ -78,7 +78,7 @@ func TestAsRecordedFounder_GrantDelay(t *testing.T) {
 		{"the predecessor retired with a short lease", "x", time.Second, false, time.Second},
 	} {
 		record := cluster.Record{Cluster: "y", Origin: c.origin, TTL: minRecordedTTL}
-		if got := asRecordedFounder(raftstore.Identity{Disk: "a"}, record, c.previousTTL, c.anySilent).Wait; got != c.want {
+		if got := asRecordedFounder(raftstore.Identity{ServerID: "a"}, record, c.previousTTL, c.anySilent).GrantDelay; got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -90,7 +90,7 @@ func TestResolveCluster_ReplacesClusterOnlyWhenVolumeIsGone(t *testing.T) {
 		memory, recorded := newRegistry()
 		volume := memory.Start("b")
 		place, _ := volume.Place(t.Context(), cluster.Replica{})
-		record := recordWith([]Member{{Server: Server{Disk: "b", Place: place}}})
+		record := recordWith([]Member{{Server: Server{ID: "b", Place: place}}})
 		record.TTL = time.Minute
 		memory.SetRecord(record)
 		m := newTestMembership(t, recorded, nil)
@@ -100,7 +100,7 @@ func TestResolveCluster_ReplacesClusterOnlyWhenVolumeIsGone(t *testing.T) {
 		}
 		volume.End()
 		assertResolves(t, m)
-		if got := memory.Record(); got.Cluster != m.Cluster() || m.Origin() != "x" || m.Identity().Wait != time.Minute {
+		if got := memory.Record(); got.Cluster != m.Cluster() || m.Origin() != "x" || m.Identity().GrantDelay != time.Minute {
 			t.Errorf("record %+v, identity %+v; want a successor of x that waits a minute", got, m.Identity())
 		}
 	})
@@ -136,7 +136,7 @@ func TestResolveCluster_WaitsForSilentReplicas(t *testing.T) {
 			time.Sleep(recordRepairTime / 2)
 		}
 		assertResolves(t, m)
-		if got := m.Identity().Wait; got != minRecordedTTL {
+		if got := m.Identity().GrantDelay; got != minRecordedTTL {
 			t.Errorf("the cluster waits %v before it grants, want %v", got, minRecordedTTL)
 		}
 	})

@@ -42,11 +42,11 @@ func (rs *resolver) resolveAfterRestore(ctx context.Context, id raftstore.Identi
 
 // reasonNotToRestore returns why the restored server id, which has no registry, must not start its cluster yet. It
 // returns "" if the server may start.
-func reasonNotToRestore(id raftstore.Identity, responses map[string]Greeting, uptime time.Duration) string {
+func reasonNotToRestore(id raftstore.Identity, responses map[string]ProbeResponse, uptime time.Duration) string {
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {
 		resp := responses[addr]
 		inOtherCluster := resp.Cluster != "" && resp.Cluster != id.Cluster
-		if inOtherCluster && (resp.Led || !slices.Contains(id.Follows, resp.Cluster)) {
+		if inOtherCluster && (resp.KnowsLeader || !slices.Contains(id.Predecessors, resp.Cluster)) {
 			return fmt.Sprintf("this restored data directory starts a new cluster, but node %q at %s is still in cluster %s: "+
 				"start this node with an empty directory to join it, or stop that cluster and remove its data directories",
 				resp.From.Node, addr, resp.Cluster)

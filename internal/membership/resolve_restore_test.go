@@ -10,18 +10,18 @@ import (
 )
 
 func TestReasonNotToRestore(t *testing.T) {
-	id := Successor(Past{Clusters: []string{"x"}}, 1, 0)
+	id := NewSuccessorIdentity(Ancestry{Clusters: []string{"x"}}, 1, 0)
 	for _, c := range []struct {
 		name   string
-		resp   Greeting
+		resp   ProbeResponse
 		uptime time.Duration
 		want   string
 	}{
-		{"an empty node", Greeting{}, settleTime, ""},
-		{"the previous cluster has no leader", Greeting{Cluster: "x"}, settleTime, ""},
-		{"it may still elect one", Greeting{Cluster: "x"}, settleTime - 1, "checking whether"},
-		{"it has a leader", Greeting{Cluster: "x", Led: true}, settleTime, "still in cluster x"},
-		{"an unrelated cluster", Greeting{Cluster: "y"}, settleTime, "still in cluster y"},
+		{"an empty node", ProbeResponse{}, settleTime, ""},
+		{"the previous cluster has no leader", ProbeResponse{Cluster: "x"}, settleTime, ""},
+		{"it may still elect one", ProbeResponse{Cluster: "x"}, settleTime - 1, "checking whether"},
+		{"it has a leader", ProbeResponse{Cluster: "x", KnowsLeader: true}, settleTime, "still in cluster x"},
+		{"an unrelated cluster", ProbeResponse{Cluster: "y"}, settleTime, "still in cluster y"},
 	} {
 		if got := reasonNotToRestore(id, fakePeers{"b:7400": c.resp}, c.uptime); !matches(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
@@ -32,11 +32,11 @@ func TestReasonNotToRestore(t *testing.T) {
 func TestResolveCluster_RestoredStateKeepsItsOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMembership(t, threeFounders, nil)
-		m.ids.id = Successor(PastOf(raftstore.Identity{Cluster: "x", Origin: "first"}), 7, 0)
+		m.ids.id = NewSuccessorIdentity(AncestryOf(raftstore.Identity{Cluster: "x", Origin: "first"}), 7, 0)
 		assertWaits(t, m, "checking whether")
 		time.Sleep(settleTime)
 		assertResolves(t, m)
-		if f := m.Founding(); m.Identity().Restored || m.Origin() != "first" || f.Index != 7 || f.Wait != minRecordedTTL {
+		if f := m.Predecessor(); m.Identity().Restored || m.Origin() != "first" || f.Index != 7 || f.Wait != minRecordedTTL {
 			t.Errorf("identity %+v, origin %q", m.Identity(), m.Origin())
 		}
 	})
@@ -45,8 +45,8 @@ func TestResolveCluster_RestoredStateKeepsItsOrigin(t *testing.T) {
 // G2: only the record knows how far the tokens of the previous cluster had advanced.
 func TestResolveCluster_RestoredStateNeedsItsRegistry(t *testing.T) {
 	m := newTestMembership(t, threeFounders, nil)
-	m.ids.id = Successor(Past{Clusters: []string{"x"}, Generation: 1}, 1, 0)
-	if _, err := m.Enter(t.Context()); !errors.Is(err, raftstore.ErrDirectory) {
+	m.ids.id = NewSuccessorIdentity(Ancestry{Clusters: []string{"x"}, Generation: 1}, 1, 0)
+	if _, err := m.ResolveCluster(t.Context()); !errors.Is(err, raftstore.ErrDirectory) {
 		t.Errorf("got %v, want %v", err, raftstore.ErrDirectory)
 	}
 }

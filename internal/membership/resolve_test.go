@@ -14,7 +14,7 @@ import (
 func newRestartedVoter(t *testing.T, in cluster.Cluster, peers fakePeers) *Membership {
 	t.Helper()
 	m := newTestMembership(t, in, peers)
-	m.ids.id = asFounder(m.ids.id, m.Self(), "b", "c")
+	m.ids.id = asFounder(m.ids.id, m.ServerID(), "b", "c")
 	m.ids.id.Cluster = "x"
 	m.ids.id.Servers = map[string]Server{"b": running("b"), "c": running("c")}
 	return m
@@ -25,15 +25,15 @@ func TestResolveCluster_RestartedVoterWaitsForMajority(t *testing.T) {
 	peers := fakePeers{}
 	m := newRestartedVoter(t, threeFounders, peers)
 	assertWaits(t, m, "no majority of the voters is reachable, waiting for b at b:7400, c at c:7400")
-	peers["b:7400"] = Greeting{From: running("b"), Cluster: "other"}
+	peers["b:7400"] = ProbeResponse{From: running("b"), Cluster: "other"}
 	assertWaits(t, m, "no majority")
-	peers["b:7400"] = Greeting{From: running("b"), Cluster: "x"}
+	peers["b:7400"] = ProbeResponse{From: running("b"), Cluster: "x"}
 	assertResolves(t, m)
 }
 
 func TestResolveCluster_RejectsNewerFormatLevel(t *testing.T) {
-	m := newRestartedVoter(t, threeFounders, fakePeers{"b:7400": {From: running("b"), Cluster: "x", Uses: 1}})
-	if _, err := m.Enter(t.Context()); !errors.Is(err, raftstore.ErrVersion) {
+	m := newRestartedVoter(t, threeFounders, fakePeers{"b:7400": {From: running("b"), Cluster: "x", FormatLevel: 1}})
+	if _, err := m.ResolveCluster(t.Context()); !errors.Is(err, raftstore.ErrVersion) {
 		t.Errorf("got %v, want %v", err, raftstore.ErrVersion)
 	}
 }
@@ -42,10 +42,10 @@ func TestResolveCluster_RejectsNewerFormatLevel(t *testing.T) {
 func TestResolveCluster_UndoesRetirement(t *testing.T) {
 	memory, recorded := newRegistry()
 	m := newRestartedVoter(t, recorded, responsesFrom("b"))
-	m.ids.id.Retired = time.Hour
+	m.ids.id.RetiredTTL = time.Hour
 	memory.SetRecord(recordWith())
 	assertResolves(t, m)
-	if got := memory.Record(); got.TTL != time.Hour || got.Change != 2 || m.Identity().Retired != 0 {
+	if got := memory.Record(); got.TTL != time.Hour || got.Change != 2 || m.Identity().RetiredTTL != 0 {
 		t.Errorf("record %+v, identity %+v; want the TTL moved from the identity to the record", got, m.Identity())
 	}
 }

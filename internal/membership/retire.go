@@ -28,7 +28,7 @@ func (k *recordKeeper) retire(r *replica.Replica) {
 
 // recordRetirement lowers the recorded TTL and token to their final values if this server is the only voter.
 func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica) error {
-	longestTTL, nextToken, upToDate := r.Remains()
+	longestTTL, nextToken, upToDate := r.FinalState()
 	registry := k.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica)
 		return nil
 	}
 	err = k.ids.update(func(id *raftstore.Identity) bool {
-		id.Retired = max(record.TTL, minRecordedTTL)
+		id.RetiredTTL = max(record.TTL, minRecordedTTL)
 		return true
 	})
 	if err != nil {
@@ -54,7 +54,7 @@ func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica)
 // namesOnlyVoter reports whether record names the cluster of id, with that server as its only voter.
 func namesOnlyVoter(record cluster.Record, id raftstore.Identity) bool {
 	return record.Cluster == id.Cluster && len(record.Voters) == 1 && len(record.Voters[0]) == 1 &&
-		record.Voters[0][0].Server == id.Disk
+		record.Voters[0][0].Server == id.ServerID
 }
 
 // undoRetirement raises the recorded TTL and token again for a retired data directory that has returned. It reports
@@ -66,7 +66,7 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 	record, err := registry.Load(ctx)
 	if err == nil && record.Cluster == id.Cluster {
 		reopened := record
-		reopened.TTL = max(record.TTL, id.Retired)
+		reopened.TTL = max(record.TTL, id.RetiredTTL)
 		reopened.Token = reserveTokens(0, tokenBound(record), k.cfg.clockToken())
 		reopened.Change++
 		err = registry.Swap(ctx, record, reopened)
@@ -76,7 +76,7 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	return true, k.ids.update(func(id *raftstore.Identity) bool {
-		id.Retired = 0
+		id.RetiredTTL = 0
 		return true
 	})
 }

@@ -42,7 +42,7 @@ func (ro *roster) server(serverID string) Server {
 	}
 	s, ok := ro.ids.identity().Servers[serverID]
 	if !ok {
-		return Server{Disk: serverID, Node: serverID}
+		return Server{ID: serverID, Node: serverID}
 	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
@@ -63,7 +63,7 @@ func (ro *roster) members() []Member {
 	if r := ro.local.currentReplica(); r != nil {
 		config = r.Members()
 	} else {
-		config = replica.Stored(ro.cfg.Store, ro.ids.identity().Founders)
+		config = replica.StoredMembers(ro.cfg.Store, ro.ids.identity().Founders)
 	}
 	var all []Member
 	for _, serverID := range config.All() {
@@ -82,21 +82,21 @@ func (ro *roster) voters() []Member {
 func (ro *roster) learn(reports ...serverReport) {
 	isMember := map[string]bool{}
 	for _, s := range ro.members() {
-		isMember[s.Disk] = true
+		isMember[s.ID] = true
 	}
 	if len(isMember) > 0 { // a server that has yet to join knows no members, and accepts all reports
-		reports = slices.DeleteFunc(reports, func(s serverReport) bool { return !isMember[s.Disk] })
+		reports = slices.DeleteFunc(reports, func(s serverReport) bool { return !isMember[s.ID] })
 	}
 	for i, s := range reports {
-		if known := ro.nodeID(s.Disk); known != "" && known != s.Node && ro.cfg.certified() {
+		if known := ro.nodeID(s.ID); known != "" && known != s.Node && ro.cfg.certified() {
 			reports[i].Node = known
 		}
 	}
 	ro.mu.Lock()
 	for _, s := range reports {
-		ro.committed[s.Disk] = max(ro.committed[s.Disk], s.Committed)
+		ro.committed[s.ID] = max(ro.committed[s.ID], s.Committed)
 		if s.firstHand {
-			ro.problems[s.Disk] = s.Problem
+			ro.problems[s.ID] = s.Problem
 		}
 	}
 	ro.mu.Unlock()
@@ -140,20 +140,20 @@ func (ro *roster) lastFullRoundAt() time.Time {
 
 // recordUnprobed updates the standbys that a round skipped, from the outages in the leader's response. If leader is the
 // zero value because no leader responded, each of them stays as silent or responsive as it was.
-func (ro *roster) recordUnprobed(standbys []Member, leader Greeting) {
+func (ro *roster) recordUnprobed(standbys []Member, leader ProbeResponse) {
 	outages := map[string]Outage{}
 	for _, o := range leader.Outages {
-		outages[o.Disk] = o
+		outages[o.ServerID] = o
 	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
 	for _, s := range standbys {
 		switch {
-		case leader.Leads:
-			ro.lastHeard[s.Disk] = time.Now().Add(-outages[s.Disk].Silent)
-			ro.problems[s.Disk] = outages[s.Disk].Problem
-		case !ro.lastHeard[s.Disk].Before(ro.lastFullRound):
-			ro.lastHeard[s.Disk] = time.Now()
+		case leader.IsLeader:
+			ro.lastHeard[s.ID] = time.Now().Add(-outages[s.ID].SilentFor)
+			ro.problems[s.ID] = outages[s.ID].Problem
+		case !ro.lastHeard[s.ID].Before(ro.lastFullRound):
+			ro.lastHeard[s.ID] = time.Now()
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (ro *roster) silentFor(serverID string) time.Duration {
 	r, self := ro.local.currentReplica(), ro.ids.serverID()
 	var raftContact time.Time
 	if r != nil {
-		raftContact = r.Contact(serverID)
+		raftContact = r.LastResponse(serverID)
 		if serverID != self && serverID == r.Leader() {
 			raftContact = r.Stats().LastContact
 		}
@@ -174,7 +174,7 @@ func (ro *roster) silentFor(serverID string) time.Duration {
 	if raftContact.After(heard) {
 		heard = raftContact
 	}
-	if r != nil && r.Served() >= contactLimit {
+	if r != nil && r.ServingDuration() >= contactLimit {
 		expectedSince = time.Now().Add(-ro.cfg.extendTimeout(contactLimit))
 	}
 	if serverID == self || !heard.Before(expectedSince) {
@@ -186,8 +186,8 @@ func (ro *roster) silentFor(serverID string) time.Duration {
 func (ro *roster) silentMembers() []string {
 	var silent []string
 	for _, s := range ro.members() {
-		if ro.silentFor(s.Disk) > 0 {
-			silent = append(silent, s.Disk)
+		if ro.silentFor(s.ID) > 0 {
+			silent = append(silent, s.ID)
 		}
 	}
 	return silent
@@ -200,7 +200,7 @@ func (ro *roster) problem(serverID string) string {
 	if s.Problem != "" || serverID == ro.ids.serverID() || r == nil {
 		return s.Problem
 	}
-	if r.Served() >= contactLimit && time.Since(r.Contact(serverID)) > ro.cfg.extendTimeout(contactLimit) {
+	if r.ServingDuration() >= contactLimit && time.Since(r.LastResponse(serverID)) > ro.cfg.extendTimeout(contactLimit) {
 		return fmt.Sprintf("the leader cannot replicate to it at %q", s.Address)
 	}
 	return ""

@@ -22,7 +22,7 @@ const (
 // Run maintains this server's membership until ctx ends. It announces the server's address to the other members and,
 // while the server leads, decides which servers are members and which of them vote. An error means that the server must
 // stop.
-func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
+func (m *Membership) Run(ctx context.Context, r *replica.Replica) error {
 	m.local.setReplica(r)
 	var lastRound time.Time // zero if the next round is due at once
 	lastTTLCheck := time.Now()
@@ -36,7 +36,7 @@ func (m *Membership) Keep(ctx context.Context, r *replica.Replica) error {
 			}
 		}
 		if time.Since(lastTTLCheck) >= lowerTTLInterval {
-			r.LowerCeiling()
+			r.LowerTTLCeiling()
 			lastTTLCheck = time.Now()
 		}
 		m.cfg.logRetryable("store the member list", m.storeMembership(r))
@@ -176,7 +176,7 @@ func (m *Membership) storeMembership(r *replica.Replica) error {
 }
 
 // explainOutage keeps StallReason and the log up to date while a member knows no leader.
-func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
+func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]ProbeResponse) {
 	if r.Leader() != "" || m.local.timeWithoutLeader() < electionTime {
 		return
 	}

@@ -22,15 +22,15 @@ func TestRemoveIfLeader_RequestsAnotherPass(t *testing.T) {
 		leader, follower := nodetest.Parts(c.Leader()).Members, c.Follower()
 		c.Close(follower)
 		time.Sleep(10 * time.Second)
-		serverID := leader.Find(t.Context(), follower.ID())
-		if got := leader.Missing(); !slices.Equal(got, []string{serverID}) {
+		serverID := leader.FindServerID(t.Context(), follower.ID())
+		if got := leader.SilentMembers(); !slices.Equal(got, []string{serverID}) {
 			t.Errorf("the silent members are %v, want %s", got, serverID)
 		}
-		err := leader.RemoveHere(t.Context(), follower.ID())
+		err := leader.RemoveIfLeader(t.Context(), follower.ID())
 		if got := len(leader.Members()); !errors.Is(err, lease.ErrUnknownOutcome) || got != 2 {
 			t.Errorf("first pass: %v with %d members, want %v with 2", err, got, lease.ErrUnknownOutcome)
 		}
-		if err := leader.RemoveHere(t.Context(), follower.ID()); err != nil {
+		if err := leader.RemoveIfLeader(t.Context(), follower.ID()); err != nil {
 			t.Errorf("second pass: %v", err)
 		}
 	})
@@ -40,14 +40,14 @@ func TestRemoveIfLeader_RequestsAnotherPass(t *testing.T) {
 func TestRun_RecordFollowsVoters(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
 		for _, step := range []struct {
 			voters int
 			retire []string
 		}{{3, []string{"a"}}, {3, []string{"b", "c"}}, {1, []string{"d"}}} {
-			s.Votes(step.voters)
+			s.AwaitVoters(step.voters)
 			s.Eventually("the record has one set of voters", func() bool {
 				sets := s.Memory.Record().Voters
 				return len(sets) == 1 && len(sets[0]) == step.voters

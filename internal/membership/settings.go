@@ -25,9 +25,9 @@ func (c *Config) settings() Settings {
 }
 
 // asResponse returns the fields of this node's own probe response that policyOf and compareSettings read.
-func (c *Config) asResponse(self Server) Greeting {
+func (c *Config) asResponse(self Server) ProbeResponse {
 	settings := c.settings()
-	return Greeting{From: self, Addresses: c.Cluster.Founders(), Settings: &settings}
+	return ProbeResponse{From: self, FounderAddresses: c.Cluster.Founders(), Settings: &settings}
 }
 
 // ownPolicy returns how this node is configured to choose the voters.
@@ -40,10 +40,10 @@ func (c *Config) ownPolicy(self Server) votes.Policy {
 }
 
 // policyOf returns how the sender of resp is configured to choose the voters.
-func policyOf(resp Greeting) votes.Policy {
+func policyOf(resp ProbeResponse) votes.Policy {
 	switch {
-	case len(resp.Addresses) > 0:
-		return votes.Policy{Founders: resp.Addresses}
+	case len(resp.FounderAddresses) > 0:
+		return votes.Policy{Founders: resp.FounderAddresses}
 	case resp.Settings != nil:
 		return votes.Policy{Registry: resp.Settings.Voters > 0, Voters: resp.Settings.Voters}
 	}
@@ -52,14 +52,14 @@ func policyOf(resp Greeting) votes.Policy {
 
 // votePolicy returns the policy that a leader configured with own has to follow, or false if it must not change the
 // voters.
-func votePolicy(own votes.Policy, voters []Member, responses map[string]Greeting) (votes.Policy, bool) {
-	byServerID := map[string]Greeting{}
+func votePolicy(own votes.Policy, voters []Member, responses map[string]ProbeResponse) (votes.Policy, bool) {
+	byServerID := map[string]ProbeResponse{}
 	for _, resp := range responses {
-		byServerID[resp.From.Disk] = resp
+		byServerID[resp.From.ID] = resp
 	}
 	var others []votes.Policy
 	for _, s := range voters {
-		if resp, ok := byServerID[s.Disk]; ok {
+		if resp, ok := byServerID[s.ID]; ok {
 			others = append(others, policyOf(resp))
 		}
 	}
@@ -68,7 +68,7 @@ func votePolicy(own votes.Policy, voters []Member, responses map[string]Greeting
 
 // findMismatch describes the first node of the cluster whose settings differ from own. A rolling change of the
 // configuration causes a temporary mismatch.
-func findMismatch(own Greeting, clusterID string, responses map[string]Greeting) error {
+func findMismatch(own ProbeResponse, clusterID string, responses map[string]ProbeResponse) error {
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {
 		if resp := responses[addr]; resp.Cluster == clusterID {
 			if err := compareSettings(own, resp); err != nil {
@@ -80,14 +80,14 @@ func findMismatch(own Greeting, clusterID string, responses map[string]Greeting)
 }
 
 // compareSettings describes the first setting in which two nodes differ. It returns nil if there is none.
-func compareSettings(a, b Greeting) error {
+func compareSettings(a, b ProbeResponse) error {
 	mismatch := func(setting string, ofA, ofB any) error {
 		return fmt.Errorf("node %q has %s %v, but node %q has %v", b.From.Node, setting, ofB, a.From.Node, ofA)
 	}
 	orNone := func(values ...string) string { return cmp.Or(strings.Join(values, ","), "none") }
 	switch {
-	case !slices.Equal(a.Addresses, b.Addresses):
-		return mismatch("the founders", orNone(a.Addresses...), orNone(b.Addresses...))
+	case !slices.Equal(a.FounderAddresses, b.FounderAddresses):
+		return mismatch("the founders", orNone(a.FounderAddresses...), orNone(b.FounderAddresses...))
 	case a.Settings == nil || b.Settings == nil:
 		return nil
 	case a.Settings.Voters != b.Settings.Voters:

@@ -6,16 +6,16 @@ import (
 )
 
 func TestCompareSettings(t *testing.T) {
-	own := Greeting{From: Server{Node: "a"}, Settings: &Settings{Voters: 3, Rules: "1f"}}
+	own := ProbeResponse{From: Server{Node: "a"}, Settings: &Settings{Voters: 3, Rules: "1f"}}
 	for _, c := range []struct {
-		other Greeting
+		other ProbeResponse
 		want  string
 	}{
-		{Greeting{Settings: &Settings{Voters: 3, Rules: "1f"}}, "<nil>"},
-		{Greeting{}, "<nil>"}, // an earlier version
-		{Greeting{Addresses: []string{"b:1", "c:1"}}, `node "b" has the founders b:1,c:1, but node "a" has none`},
-		{Greeting{Settings: &Settings{Voters: 1, Rules: "1f"}}, `node "b" has the voter limit 1, but node "a" has 3`},
-		{Greeting{Settings: &Settings{Voters: 3}}, `node "b" has the access rules none, but node "a" has 1f`},
+		{ProbeResponse{Settings: &Settings{Voters: 3, Rules: "1f"}}, "<nil>"},
+		{ProbeResponse{}, "<nil>"}, // an earlier version
+		{ProbeResponse{FounderAddresses: []string{"b:1", "c:1"}}, `node "b" has the founders b:1,c:1, but node "a" has none`},
+		{ProbeResponse{Settings: &Settings{Voters: 1, Rules: "1f"}}, `node "b" has the voter limit 1, but node "a" has 3`},
+		{ProbeResponse{Settings: &Settings{Voters: 3}}, `node "b" has the access rules none, but node "a" has 1f`},
 	} {
 		c.other.From.Node = "b"
 		if got := fmt.Sprint(compareSettings(own, c.other)); got != c.want {

@@ -15,9 +15,9 @@ import (
 
 // Outage describes a member that is not healthy, as the leader sees it.
 type Outage struct {
-	Disk    string
-	Silent  time.Duration // 0 while it responds
-	Problem string
+	ServerID  string
+	SilentFor time.Duration // 0 while it responds
+	Problem   string
 }
 
 // digestMembers returns a hash of the stored fields of members, which is never 0. It omits the fields that change while
@@ -27,10 +27,10 @@ func digestMembers(members []Member) uint64 {
 	var b []byte
 	for _, s := range members {
 		b = b[:0]
-		for _, text := range [...]string{s.Disk, s.Node, s.Address, s.Place, s.Machine, s.Zone} {
+		for _, text := range [...]string{s.ID, s.Node, s.Address, s.Place, s.Machine, s.Zone} {
 			b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 		}
-		b = binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), uint64(s.Reads))
+		b = binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), uint64(s.MaxFormatLevel))
 		if s.Voter {
 			b = append(b, 1)
 		} else {
@@ -44,7 +44,7 @@ func digestMembers(members []Member) uint64 {
 // otherStandbys returns the standbys other than self, if self is a standby. It omits those at a voter's address, which
 // a later pod may have taken over.
 func otherStandbys(members []Member, self string) []Member {
-	if !slices.ContainsFunc(members, func(s Member) bool { return s.Disk == self && !s.Voter }) {
+	if !slices.ContainsFunc(members, func(s Member) bool { return s.ID == self && !s.Voter }) {
 		return nil
 	}
 	hasVoter := map[string]bool{}
@@ -52,7 +52,7 @@ func otherStandbys(members []Member, self string) []Member {
 		hasVoter[s.Address] = hasVoter[s.Address] || s.Voter
 	}
 	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool {
-		return s.Voter || s.Disk == self || s.Address != "" && hasVoter[s.Address]
+		return s.Voter || s.ID == self || s.Address != "" && hasVoter[s.Address]
 	})
 }
 
@@ -76,7 +76,7 @@ func (ro *roster) outages(members []Member) (all []Outage) {
 		if s.Voter { // standbys probe the voters themselves
 			continue
 		}
-		if o := (Outage{s.Disk, ro.silentFor(s.Disk), ro.problem(s.Disk)}); o.Silent > 0 || o.Problem != "" {
+		if o := (Outage{s.ID, ro.silentFor(s.ID), ro.problem(s.ID)}); o.SilentFor > 0 || o.Problem != "" {
 			all = append(all, o)
 		}
 	}
@@ -84,13 +84,13 @@ func (ro *roster) outages(members []Member) (all []Outage) {
 }
 
 // learnFromLeader treats the leader's report about the skipped standbys as their own responses.
-func (d *discovery) learnFromLeader(skipped []Member, responses map[string]Greeting) {
+func (d *discovery) learnFromLeader(skipped []Member, responses map[string]ProbeResponse) {
 	if len(skipped) == 0 {
 		return
 	}
-	var leader Greeting
+	var leader ProbeResponse
 	for _, resp := range responses {
-		if resp.Leads && resp.Cluster == d.ids.clusterID() && resp.Settings != nil && resp.Term >= leader.Term {
+		if resp.IsLeader && resp.Cluster == d.ids.clusterID() && resp.Settings != nil && resp.Term >= leader.Term {
 			leader = resp
 		}
 	}
@@ -98,7 +98,7 @@ func (d *discovery) learnFromLeader(skipped []Member, responses map[string]Greet
 	if !leader.SameMembers {
 		var reports []serverReport
 		for _, s := range leader.Members {
-			if hasMember(unprobed, s.Disk) {
+			if hasMember(unprobed, s.ID) {
 				reports = append(reports, serverReport{Server: s.Server, firstHand: true})
 			}
 		}

@@ -21,7 +21,7 @@ var errStarved = errors.New("starved")
 // shedLeadership transfers leadership from a leader that is starved of CPU to a voter that is clearly less loaded,
 // because every renewal in the cluster waits for the leader's scheduler. It first waits for several rounds, because a
 // load that starts on all nodes is not reported by all at once.
-func (rc *reconciler) shedLeadership(ctx context.Context, r *replica.Replica, responses map[string]Greeting) {
+func (rc *reconciler) shedLeadership(ctx context.Context, r *replica.Replica, responses map[string]ProbeResponse) {
 	delay := rc.cfg.Lag.Delay()
 	successor, ok := chooseSuccessor(delay, responses, voterCheck(r))
 	if !ok || !r.Serves() {
@@ -35,21 +35,21 @@ func (rc *reconciler) shedLeadership(ctx context.Context, r *replica.Replica, re
 	rc.overloaded.observe(nil)
 	rc.cfg.Logger.Info("transferring leadership to a less loaded voter",
 		"to", successor.Node, "scheduling_delay", delay.Round(time.Millisecond))
-	rc.cfg.logRetryable("transfer leadership", r.Yield(ctx, r.Stats().Term, successor.Disk))
+	rc.cfg.logRetryable("transfer leadership", r.Yield(ctx, r.Stats().Term, successor.ID))
 }
 
 // chooseSuccessor returns the voter that should take over from a leader with this scheduling delay, if there is one.
 func chooseSuccessor(
-	leaderDelay time.Duration, responses map[string]Greeting, isVoter func(serverID string) bool,
+	leaderDelay time.Duration, responses map[string]ProbeResponse, isVoter func(serverID string) bool,
 ) (best Server, ok bool) {
 	if leaderDelay < starvationDelay {
 		return Server{}, false
 	}
 	for _, resp := range responses {
 		s := resp.From
-		reportsDelay := s.Reads >= raftstore.LevelRecord // older builds report no delay
-		eligible := isVoter(s.Disk) && reportsDelay && !s.Leaving && s.Delay*loadFactor < leaderDelay
-		if eligible && (!ok || s.Delay < best.Delay) {
+		reportsDelay := s.MaxFormatLevel >= raftstore.LevelRecord // older builds report no delay
+		eligible := isVoter(s.ID) && reportsDelay && !s.Leaving && s.SchedulingDelay*loadFactor < leaderDelay
+		if eligible && (!ok || s.SchedulingDelay < best.SchedulingDelay) {
 			best, ok = s, true
 		}
 	}

@@ -10,7 +10,7 @@ import (
 func TestChooseSuccessor(t *testing.T) {
 	const ms = time.Millisecond
 	peer := func(id string, delay time.Duration) Server {
-		return Server{Disk: id, Delay: delay, Reads: raftstore.LevelRecord}
+		return Server{ID: id, SchedulingDelay: delay, MaxFormatLevel: raftstore.LevelRecord}
 	}
 	leaving := peer("b", 0)
 	leaving.Leaving = true
@@ -25,15 +25,15 @@ func TestChooseSuccessor(t *testing.T) {
 		{"no voter is clearly better", 400 * ms, []Server{peer("b", 100*ms)}, ""},
 		{"a standby", 400 * ms, []Server{peer("standby", 0)}, ""},
 		{"a leaving voter", 400 * ms, []Server{leaving}, ""},
-		{"a build that reports no delay", 400 * ms, []Server{{Disk: "b"}}, ""},
+		{"a build that reports no delay", 400 * ms, []Server{{ID: "b"}}, ""},
 	} {
 		responses := fakePeers{}
 		for _, s := range c.peers {
-			responses[s.Disk] = Greeting{From: s}
+			responses[s.ID] = ProbeResponse{From: s}
 		}
 		got, ok := chooseSuccessor(c.delay, responses, func(id string) bool { return id != "standby" })
-		if got.Disk != c.want || ok != (c.want != "") {
-			t.Errorf("%s: got %q, %t; want %q", c.name, got.Disk, ok, c.want)
+		if got.ID != c.want || ok != (c.want != "") {
+			t.Errorf("%s: got %q, %t; want %q", c.name, got.ID, ok, c.want)
 		}
 	}
 }

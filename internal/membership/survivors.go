@@ -55,7 +55,7 @@ func checkSurvivors(ctx context.Context, cfg Config, node string) error {
 	}
 	responses := probeAnonymously(ctx, cfg.Calls, addresses)
 	for _, resp := range responses {
-		if resp.Leads && (wantCluster == "" || resp.Cluster == wantCluster) && majorityResponded(resp, responses) {
+		if resp.IsLeader && (wantCluster == "" || resp.Cluster == wantCluster) && majorityResponded(resp, responses) {
 			return nil
 		}
 	}
@@ -95,7 +95,7 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 }
 
 // probeAnonymously returns the responses from addresses. The probes name no sender, so they change nothing.
-func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (responses []Greeting) {
+func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (responses []ProbeResponse) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -116,14 +116,14 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (res
 
 // majorityResponded reports whether most of the leader's voters have responded. The leader's own
 // response is not enough: it notices only after a while that it has lost its majority.
-func majorityResponded(leader Greeting, responses []Greeting) bool {
+func majorityResponded(leader ProbeResponse, responses []ProbeResponse) bool {
 	voters, responding := 0, 0
 	for _, s := range leader.Members {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if slices.ContainsFunc(responses, func(resp Greeting) bool { return resp.From.Disk == s.Disk && resp.Cluster == leader.Cluster }) {
+		if slices.ContainsFunc(responses, func(resp ProbeResponse) bool { return resp.From.ID == s.ID && resp.Cluster == leader.Cluster }) {
 			responding++
 		}
 	}

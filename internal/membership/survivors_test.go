@@ -8,7 +8,7 @@ import (
 )
 
 func TestAwaitSurvivors(t *testing.T) {
-	leader := Greeting{From: running("b"), Cluster: "x", Leads: true, Members: voting("a", "b", "d")}
+	leader := ProbeResponse{From: running("b"), Cluster: "x", IsLeader: true, Members: voting("a", "b", "d")}
 	withLeader := func(responses fakePeers) fakePeers {
 		responses["b:7400"] = leader
 		return responses

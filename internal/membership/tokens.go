@@ -72,8 +72,8 @@ func reserveTokens(recorded, next, clockToken uint64) uint64 {
 // chooseFirstToken returns the first token of the cluster of id, which is at least minimum. next is the counter of the
 // state that the cluster starts with.
 func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry bool) (uint64, error) {
-	first := max(minimum, id.Token)
-	if id.Token == 0 && id.Generation > 0 { // formed by an earlier release
+	first := max(minimum, id.MinToken)
+	if id.MinToken == 0 && id.Generation > 0 { // formed by an earlier release
 		first = max(first, firstTokenAfter(id.Generation-1))
 	}
 	if first >= next {
@@ -89,7 +89,7 @@ func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry b
 }
 
 // predecessor implements Membership.Predecessor.
-func (k *recordKeeper) predecessor() replica.Founding {
+func (k *recordKeeper) predecessor() replica.Predecessor {
 	id := k.ids.identity()
 	firstToken := func(ctx context.Context, term, next uint64) (uint64, error) {
 		first, err := k.reserveFirstToken(ctx, term, next)
@@ -108,7 +108,7 @@ func (k *recordKeeper) predecessor() replica.Founding {
 		}
 		return 0, err
 	}
-	return replica.Founding{Index: id.Begin, Wait: id.Wait, Token: firstToken}
+	return replica.Predecessor{Index: id.StartIndex, Wait: id.GrantDelay, FirstToken: firstToken}
 }
 
 // fatalError returns the error, if any, with which reserveFirstToken found that this server must stop.

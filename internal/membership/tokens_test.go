@@ -18,11 +18,11 @@ func TestChooseFirstToken(t *testing.T) {
 		hasRegistry   bool
 		want          uint64 // 0 for an error
 	}{
-		{"the clock is ahead", raftstore.Identity{Token: 50, Generation: 1}, 100, 1, true, 100},
-		{"the record is ahead", raftstore.Identity{Token: 500, Generation: 1}, 100, 1, true, 500},
+		{"the clock is ahead", raftstore.Identity{MinToken: 50, Generation: 1}, 100, 1, true, 100},
+		{"the record is ahead", raftstore.Identity{MinToken: 500, Generation: 1}, 100, 1, true, 500},
 		{"the record has no token", raftstore.Identity{Generation: 3}, 100, 1, true, 2<<40 + 1},
 		{"a restored state is behind the clock", raftstore.Identity{}, 100, 100, false, 100},
-		{"a restored state is ahead", raftstore.Identity{Token: 1, Generation: 1}, 100, 101, true, 1<<40 + 1},
+		{"a restored state is ahead", raftstore.Identity{MinToken: 1, Generation: 1}, 100, 101, true, 1<<40 + 1},
 		{"a restored state is ahead, without a registry", raftstore.Identity{}, 100, 101, false, 0},
 	} {
 		got, err := chooseFirstToken(c.id, c.minimum, c.next, c.hasRegistry)
@@ -52,12 +52,12 @@ func TestPredecessor_ReservesFirstToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, memory := newRecordWriter(t)
 		m.cfg.FirstToken = 5000
-		first, err := m.Founding().Token(t.Context(), 1, 1)
+		first, err := m.Predecessor().FirstToken(t.Context(), 1, 1)
 		if got := memory.Record().Token; err != nil || first != 5000 || got != first+tokenMargin {
 			t.Errorf("first token %d, %v, recorded %d; want 5000 and a margin", first, err, got)
 		}
 		memory.SetRecord(cluster.Record{Cluster: "y", Origin: "x", Generation: 2, Change: 9})
-		if _, err := m.Founding().Token(t.Context(), 1, 1); err == nil || !errors.Is(m.record.fatalError(), ErrRemoved) {
+		if _, err := m.Predecessor().FirstToken(t.Context(), 1, 1); err == nil || !errors.Is(m.record.fatalError(), ErrRemoved) {
 			t.Errorf("after the cluster was replaced: got %v, and the fatal error %v", err, m.record.fatalError())
 		}
 	})

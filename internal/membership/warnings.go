@@ -33,24 +33,24 @@ type warningReporter struct {
 	record    *recordKeeper
 
 	mu                sync.Mutex
-	foundersMismatch  condition // set while another member has different founders or Settings
+	settingsMismatch  condition // set while another member has different founders or Settings
 	certificateExpiry condition // set while the certificate has expired or is about to
 }
 
 // observe checks the members' settings and this node's certificate after a round of probes.
-func (w *warningReporter) observe(self Server, responses map[string]Greeting) {
+func (w *warningReporter) observe(self Server, responses map[string]ProbeResponse) {
 	mismatch := findMismatch(w.cfg.asResponse(self), w.ids.clusterID(), responses)
 	expiry := checkExpiry(w.cfg.Credentials(), time.Now())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.foundersMismatch.observe(mismatch)
+	w.settingsMismatch.observe(mismatch)
 	w.certificateExpiry.observe(expiry)
 }
 
 func (w *warningReporter) conditions() (mismatch, expiry condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.foundersMismatch, w.certificateExpiry
+	return w.settingsMismatch, w.certificateExpiry
 }
 
 // checkExpiry returns an error if the certificate has expired at now, or is about to. A short-lived certificate causes

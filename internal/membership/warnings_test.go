@@ -45,7 +45,7 @@ func TestMergeWarnings_ReportsSettingsOnce(t *testing.T) {
 func TestWarnings_MismatchCountsOnlyIfItLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMembership(t, threeFounders, nil)
-		m.warnings.observe(m.local.describe(), fakePeers{"b:7400": {Addresses: []string{"b:7400"}}})
+		m.warnings.observe(m.local.describe(), fakePeers{"b:7400": {FounderAddresses: []string{"b:7400"}}})
 		if got := m.Warnings(); len(got) != 0 {
 			t.Errorf("at once: got %v, want no warning", got)
 		}

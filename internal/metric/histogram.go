@@ -21,7 +21,7 @@ func NewHistogram(bounds ...float64) *Histogram {
 }
 
 // NewDurationHistogram returns a histogram of seconds, with bounds from half a millisecond to 16 seconds.
-func Times() *Histogram {
+func NewDurationHistogram() *Histogram {
 	var bounds []float64
 	for s := 0.0005; s < 20; s *= 2 {
 		bounds = append(bounds, s)
@@ -41,7 +41,7 @@ func (h *Histogram) Observe(v float64) {
 }
 
 // ObserveSince counts the time since began, in seconds.
-func (h *Histogram) Since(began time.Time) { h.Observe(time.Since(began).Seconds()) }
+func (h *Histogram) ObserveSince(began time.Time) { h.Observe(time.Since(began).Seconds()) }
 
 // Snapshot returns the cumulative count for each bound, the total count, and the sum of the values.
 func (h *Histogram) Snapshot() (upTo map[float64]uint64, count uint64, sum float64) {

@@ -17,7 +17,7 @@ const (
 
 // QueryLeader implements web.Node. Only one request to the leader is in flight, so that the views arrive
 // in order. Without names, a recent view is reused.
-func (o *Monitor) Look(ctx context.Context, names []string) (map[string]time.Duration, error) {
+func (o *Monitor) QueryLeader(ctx context.Context, names []string) (map[string]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	o.mu.Lock()
@@ -44,8 +44,8 @@ func (o *Monitor) Look(ctx context.Context, names []string) (map[string]time.Dur
 	if err != nil {
 		return nil, err
 	}
-	if r.Leader() == o.cfg.Members.Self() {
-		p.Missing = o.cfg.Members.Missing()
+	if r.Leader() == o.cfg.Members.ServerID() {
+		p.Unresponsive = o.cfg.Members.SilentMembers()
 	}
 	o.storeView(p)
 	remaining := make(map[string]time.Duration, len(names))
@@ -58,24 +58,24 @@ func (o *Monitor) Look(ctx context.Context, names []string) (map[string]time.Dur
 }
 
 // Present implements web.Node. It reports no leases before the node has joined a cluster.
-func (o *Monitor) Present() history.Present {
+func (o *Monitor) Present() history.CurrentState {
 	if o.cfg.Calls.ReplicaIfJoined() == nil {
-		return history.Present{Past: o.cfg.History.Past(), Leases: func(func(history.Lease) bool) {}}
+		return history.CurrentState{Snapshot: o.cfg.History.Snapshot(), Leases: func(func(history.Lease) bool) {}}
 	}
 	view, past := o.cfg.View()
 	o.mu.Lock()
 	statuses := maps.Clone(o.statuses)
 	o.mu.Unlock()
-	return history.Present{Past: past, Index: view.Index(), Leases: func(yield func(history.Lease) bool) {
+	return history.CurrentState{Snapshot: past, Index: view.Index(), Leases: func(yield func(history.Lease) bool) {
 		for l := range view.All("") {
 			if l.Token == 0 {
 				continue // the name has data but no grant
 			}
 			s := statuses[l.Name]
-			since, _ := past.Live.Of(l.Token)
+			since, _ := past.Live.Lookup(l.Token)
 			if !yield(history.Lease{
 				Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Since: since,
-				Line: s.Line, WantedBy: s.WantedBy, Silent: s.Silent && s.Token == l.Token, Remaining: s.Remaining,
+				Waiters: s.Waiters, HandoverTarget: s.WantedBy, Silent: s.Silent && s.Token == l.Token, Remaining: s.Remaining,
 			}) {
 				return
 			}
@@ -84,20 +84,20 @@ func (o *Monitor) Present() history.Present {
 }
 
 // storeView stores the leader's view, and records what has changed since the last one.
-func (o *Monitor) storeView(p granter.Picture) {
+func (o *Monitor) storeView(p granter.LeaderView) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.viewTerm, o.viewNumber, o.reportedMissing, o.reportedAt = p.Term, p.Number, p.Missing, time.Now()
+	o.viewTerm, o.viewNumber, o.reportedMissing, o.reportedAt = p.Term, p.Sequence, p.Unresponsive, time.Now()
 	var events []history.Event
 	reported := make(map[string]bool, len(p.Leases))
 	for _, s := range p.Leases {
 		reported[s.Name] = true
 		events = append(events, o.updateStatus(s)...)
 	}
-	if p.Whole {
+	if p.Complete {
 		for _, name := range slices.Sorted(maps.Keys(o.statuses)) {
 			if !reported[name] {
-				events = append(events, o.updateStatus(granter.Standing{Name: name})...)
+				events = append(events, o.updateStatus(granter.LeaseStatus{Name: name})...)
 			}
 		}
 	}
@@ -105,22 +105,22 @@ func (o *Monitor) storeView(p granter.Picture) {
 }
 
 // updateStatus stores the status of one lease, and returns its changes as events. o.mu is held.
-func (o *Monitor) updateStatus(s granter.Standing) (events []history.Event) {
+func (o *Monitor) updateStatus(s granter.LeaseStatus) (events []history.Event) {
 	old := o.statuses[s.Name]
-	if !slices.Equal(old.Line, s.Line) {
-		events = append(events, history.Event{Kind: history.Waits, Name: s.Name, Line: s.Line})
+	if !slices.Equal(old.Waiters, s.Waiters) {
+		events = append(events, history.Event{Kind: history.WaitersChanged, Name: s.Name, Waiters: s.Waiters})
 	}
 	if old.WantedBy != s.WantedBy {
-		events = append(events, history.Event{Kind: history.Wanted, Name: s.Name, Owner: s.WantedBy})
+		events = append(events, history.Event{Kind: history.HandoverChanged, Name: s.Name, Owner: s.WantedBy})
 	}
 	if old.Silent != s.Silent || s.Silent && old.Token != s.Token {
-		kind := history.Heard
+		kind := history.HolderResumed
 		if s.Silent {
-			kind = history.Silent
+			kind = history.HolderSilent
 		}
 		events = append(events, history.Event{Kind: kind, Name: s.Name, TTL: s.Remaining})
 	}
-	if len(s.Line) == 0 && s.WantedBy == "" && !s.Silent {
+	if len(s.Waiters) == 0 && s.WantedBy == "" && !s.Silent {
 		delete(o.statuses, s.Name)
 	} else {
 		o.statuses[s.Name] = s

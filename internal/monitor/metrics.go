@@ -64,7 +64,7 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		return all
 	}
 	m := r.Metrics()
-	use, serves := r.Use()
+	use, serves := r.Usage()
 	leads := 0.0
 	if serves {
 		leads = 1
@@ -80,9 +80,9 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		labelled(counter(ended, endedHelp, float64(m.Expired.Load())), "reason", "expired"),
 		labelled(counter(ended, endedHelp, float64(m.Broken.Load())), "reason", "broken"),
 		histogram("raftlease_renewal_seconds", "Duration of a renewal at the leader.", m.Renewal),
-		histogram("raftlease_renewal_left_ratio", "Fraction of the TTL that remained at a renewal; 0.67 is typical.", m.Left),
-		histogram("raftlease_confirm_seconds", "Duration of a quorum check, in which a majority confirms the leader.", m.Confirmation),
-		histogram("raftlease_expiry_lag_seconds", "Time from the end of an expired grant until its name was free.", m.Late),
+		histogram("raftlease_renewal_left_ratio", "Fraction of the TTL that remained at a renewal; 0.67 is typical.", m.TTLLeft),
+		histogram("raftlease_confirm_seconds", "Duration of a quorum check, in which a majority confirms the leader.", m.QuorumCheck),
+		histogram("raftlease_expiry_lag_seconds", "Time from the end of an expired grant until its name was free.", m.ExpiryDelay),
 	)
 }
 

@@ -55,7 +55,7 @@ type Config struct {
 
 	// View returns the state and the history at the same log index. It is called only after the node
 	// has joined a cluster.
-	View func() (*state.Snapshot, history.Past)
+	View func() (*state.Snapshot, history.Snapshot)
 }
 
 // Monitor observes one node, and implements web.Node. It is safe for concurrent use.
@@ -67,18 +67,18 @@ type Monitor struct {
 	mu              sync.Mutex
 	viewTerm        uint64 // term and number identify the latest leader view
 	viewNumber      uint64
-	viewRequestedAt time.Time                   // when that view was requested
-	statuses        map[string]granter.Standing // leases with waiters, a handover or a silent holder, by name
-	reportedMissing []string                    // server IDs that do not respond to the leader
-	reportedAt      time.Time                   // when the leader reported them
-	missingSince    map[string]time.Time        // since when each missing server has been silent
+	viewRequestedAt time.Time                      // when that view was requested
+	statuses        map[string]granter.LeaseStatus // leases with waiters, a handover or a silent holder, by name
+	reportedMissing []string                       // server IDs that do not respond to the leader
+	reportedAt      time.Time                      // when the leader reported them
+	missingSince    map[string]time.Time           // since when each missing server has been silent
 }
 
 // New returns a Monitor. It records changes of leader and members only while Run runs.
 func New(cfg Config) *Monitor {
 	return &Monitor{
 		Node: cfg.Node, cfg: cfg, viewRequestSlot: make(chan struct{}, 1),
-		statuses: map[string]granter.Standing{}, missingSince: map[string]time.Time{},
+		statuses: map[string]granter.LeaseStatus{}, missingSince: map[string]time.Time{},
 	}
 }
 
@@ -90,17 +90,17 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 	for ctx.Err() == nil {
 		change := r.Change()
 		if id := r.Leader(); id != leader {
-			e := history.Event{Kind: history.Leader, Was: o.cfg.Members.Server(lastLeader).Node, Term: r.Stats().Term}
+			e := history.Event{Kind: history.LeaderChanged, PreviousLeader: o.cfg.Members.Server(lastLeader).Node, Term: r.Stats().Term}
 			if id == "" {
 				leaderLostAt = time.Now()
-				if heard := r.Stats().LastContact; lastLeader != o.cfg.Members.Self() && !heard.IsZero() {
+				if heard := r.Stats().LastContact; lastLeader != o.cfg.Members.ServerID() && !heard.IsZero() {
 					leaderLostAt = heard
 				}
 				e.At = leaderLostAt
 			} else {
 				e.Node = o.cfg.Members.Server(id).Node
 				if leader == "" && lastLeader != "" {
-					e.Gap = time.Since(leaderLostAt)
+					e.LeaderlessFor = time.Since(leaderLostAt)
 				}
 				lastLeader = id
 			}
@@ -127,23 +127,23 @@ func (o *Monitor) checkMembers(ledUntil map[string]time.Time) {
 	defer o.mu.Unlock()
 	isMember := map[string]bool{}
 	for _, m := range members {
-		isMember[m.Disk] = true
-		silent := o.cfg.Members.Silent(m.Disk)
-		if silent == 0 && now.Sub(o.reportedAt) < missingReportMaxAge && slices.Contains(o.reportedMissing, m.Disk) && m.Disk != o.cfg.Members.Self() {
+		isMember[m.ID] = true
+		silent := o.cfg.Members.SilentFor(m.ID)
+		if silent == 0 && now.Sub(o.reportedAt) < missingReportMaxAge && slices.Contains(o.reportedMissing, m.ID) && m.ID != o.cfg.Members.ServerID() {
 			silent = missingThreshold + now.Sub(o.reportedAt)
 		}
-		_, lost := o.missingSince[m.Disk]
+		_, lost := o.missingSince[m.ID]
 		switch {
 		case silent >= missingThreshold && !lost:
 			since := now.Add(-silent)
-			if ledUntil[m.Disk].After(since) {
-				since = ledUntil[m.Disk]
+			if ledUntil[m.ID].After(since) {
+				since = ledUntil[m.ID]
 			}
-			o.missingSince[m.Disk] = since
-			o.cfg.History.Add(history.Event{Kind: history.Lost, At: since, Node: m.Node})
+			o.missingSince[m.ID] = since
+			o.cfg.History.Add(history.Event{Kind: history.MemberLost, At: since, Node: m.Node})
 		case silent == 0 && lost:
-			delete(o.missingSince, m.Disk)
-			o.cfg.History.Add(history.Event{Kind: history.Back, Node: m.Node})
+			delete(o.missingSince, m.ID)
+			o.cfg.History.Add(history.Event{Kind: history.MemberBack, Node: m.Node})
 		}
 	}
 	removed := func(serverID string, _ time.Time) bool { return !isMember[serverID] }

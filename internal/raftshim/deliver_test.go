@@ -38,7 +38,7 @@ func TestTransport_ContinuesAfterASnapshot(t *testing.T) {
 			case !leader.sendAppend(3, snapshot-5, 3, snapshot+2)():
 				t.Error("the follower rejected the entries after the snapshot")
 			}
-			if term, index := trans.cfg.Store.Last(); term != 3 || index != snapshot+2 || trans.raft.AppliedIndex() != index {
+			if term, index := trans.cfg.Store.LastEntry(); term != 3 || index != snapshot+2 || trans.raft.AppliedIndex() != index {
 				t.Errorf("the log ends with entry %d of term %d, %d are applied; want %d of term 3", index, term, trans.raft.AppliedIndex(), snapshot+2)
 			}
 		})

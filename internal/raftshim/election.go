@@ -46,7 +46,7 @@ func (l localRaft) View() failover.View {
 	}
 	slices.Sort(v.Voters)
 	v.Leads = leads && t.leadsIn(v.Term)
-	v.Log.Term, v.Log.Index = t.cfg.Store.Last()
+	v.Log.Term, v.Log.Index = t.cfg.Store.LastEntry()
 	return v
 }
 

@@ -27,7 +27,7 @@ func (p remotePeers) Heartbeat(id string, term uint64) (peerTerm uint64, err err
 
 func (p remotePeers) PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error) {
 	req := &raft.RequestPreVoteRequest{RPCHeader: p.t.header(), Term: term}
-	req.LastLogTerm, req.LastLogIndex = p.t.cfg.Store.Last()
+	req.LastLogTerm, req.LastLogIndex = p.t.cfg.Store.LastEntry()
 	var res raft.RequestPreVoteResponse
 	sent := time.Now()
 	if err := p.t.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), req, &res); err != nil {

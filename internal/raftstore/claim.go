@@ -86,7 +86,7 @@ func (v claimedVolume) Write(r Records) error {
 
 // CheckClaimable returns an error while a process on another host may still hold a claim on the disk, which is for at
 // most ten seconds after Open.
-func (s *Store) Claimable() error {
+func (s *Store) CheckClaimable() error {
 	if time.Now().Before(s.claim.notBefore) {
 		return fmt.Errorf("the data directory was not closed by its last process, which may still be running on another host: "+
 			"the node continues %v after its start", claimWait)
@@ -97,7 +97,7 @@ func (s *Store) Claimable() error {
 // Claim records that this process uses the disk, until Close. It must succeed before raft starts, and fails as long as
 // CheckClaimable does.
 func (s *Store) Claim() error {
-	if err := s.Claimable(); err != nil {
+	if err := s.CheckClaimable(); err != nil {
 		return err
 	}
 	if err := s.watchdog.write("claim the data directory", s.writeClaim); err != nil {
@@ -109,7 +109,7 @@ func (s *Store) Claim() error {
 
 // HoldsClaim reports whether it is certain that no later process has run raft on this disk. It does not wait for the
 // disk.
-func (s *Store) Claimed() bool { return s.watchdog.failure() == nil && s.claim.valid() }
+func (s *Store) HoldsClaim() bool { return s.watchdog.failure() == nil && s.claim.valid() }
 
 func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte(s.vol.Lock())}) }
 

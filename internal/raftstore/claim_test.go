@@ -23,14 +23,14 @@ func (m *memoryDisk) movedTo(lock string) *memoryDisk {
 func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &memoryDisk{lock: "a"}
-		old := mustOpen(t, disk, Options{WriteLimit: time.Hour})
-		if old.Claimed() {
+		old := mustOpen(t, disk, Options{WriteTimeout: time.Hour})
+		if old.HoldsClaim() {
 			t.Error("claimed before Claim")
 		}
 		must(t, old.Claim())
 		for range 60 {
 			time.Sleep(time.Second)
-			if !old.Claimed() {
+			if !old.HoldsClaim() {
 				t.Fatal("an idle process has lost its claim")
 			}
 		}
@@ -52,8 +52,8 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 		for next.Claim() != nil {
 			time.Sleep(time.Millisecond)
 		}
-		if old.Claimed() || !next.Claimed() {
-			t.Errorf("claimed by the old process: %v, by the next: %v", old.Claimed(), next.Claimed())
+		if old.HoldsClaim() || !next.HoldsClaim() {
+			t.Errorf("claimed by the old process: %v, by the next: %v", old.HoldsClaim(), next.HoldsClaim())
 		}
 	})
 }
@@ -92,10 +92,10 @@ func TestClaim_IdleProcessDetectsWriteFailure(t *testing.T) {
 			return nil
 		}}
 		failed := make(chan error, 1)
-		s := mustOpen(t, disk, Options{Failed: func(err error) { failed <- err }})
+		s := mustOpen(t, disk, Options{OnFailure: func(err error) { failed <- err }})
 		must(t, s.Claim())
-		if err := <-failed; !errors.Is(err, ErrDisk) || s.Claimed() || time.Since(began) > claimRenewAfter+checkInterval {
-			t.Errorf("got %v after %v, claimed: %v", err, time.Since(began), s.Claimed())
+		if err := <-failed; !errors.Is(err, ErrDisk) || s.HoldsClaim() || time.Since(began) > claimRenewAfter+checkInterval {
+			t.Errorf("got %v after %v, claimed: %v", err, time.Since(began), s.HoldsClaim())
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestClaim_StaysValidOnSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openSlowClaimed(t)
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
-			if !s.Claimed() {
+			if !s.HoldsClaim() {
 				t.Fatalf("no claim after %v", time.Since(began))
 			}
 		}
@@ -177,7 +177,7 @@ func TestClaim_StallFailsEarlyOnlyWithQueuedWrite(t *testing.T) {
 			}}, Options{})
 			must(t, s.Claim())
 			time.Sleep(claimDuration)
-			if s.Claimed() {
+			if s.HoldsClaim() {
 				t.Errorf("%+v: claimed during the stall", c)
 			}
 			if c.writes {
@@ -186,8 +186,8 @@ func TestClaim_StallFailsEarlyOnlyWithQueuedWrite(t *testing.T) {
 				}
 			}
 			time.Sleep(c.stall + time.Second - time.Since(began))
-			if s.Claimed() == c.fails {
-				t.Errorf("%+v: claimed after the stall: %v", c, s.Claimed())
+			if s.HoldsClaim() == c.fails {
+				t.Errorf("%+v: claimed after the stall: %v", c, s.HoldsClaim())
 			}
 		})
 	}

@@ -161,7 +161,7 @@ func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, failures := filepath.Join(t.TempDir(), "data"), make(chan error, 1)
-			s := mustOpen(t, Directory(dir), Options{Failed: func(err error) { failures <- err }})
+			s := mustOpen(t, Directory(dir), Options{OnFailure: func(err error) { failures <- err }})
 			must(t, change(dir))
 			select {
 			case err := <-failures:

@@ -26,7 +26,7 @@ const (
 type Identity struct {
 	Format      int    `json:"Format"`      // version of the directory's content
 	Node        string `json:"Node"`        // the node's configured ID, a display name
-	Disk        string `json:"Disk"`        // random and permanent; created with the directory
+	ServerID    string `json:"Disk"`        // random and permanent; created with the directory
 	Incarnation uint64 `json:"Incarnation"` // increases at every start
 
 	// Cluster is set when the server joins a cluster, before its first vote.
@@ -41,16 +41,16 @@ type Identity struct {
 	// Generation is the generation of the cluster record, or 0 without a registry.
 	Generation uint64 `json:"Generation,omitempty"`
 	// GrantDelay is how long the first leader waits before it grants any lease.
-	Wait time.Duration `json:"Wait,omitempty"`
+	GrantDelay time.Duration `json:"Wait,omitempty"`
 	// MinToken is the lowest token that the first leader may start with, from the cluster record.
-	Token uint64 `json:"Token,omitempty"`
+	MinToken uint64 `json:"Token,omitempty"`
 	// RetiredTTL is the TTL that must be restored in the cluster record before this server takes part, or 0 if none
 	// must.
-	Retired time.Duration `json:"Retired,omitempty"`
+	RetiredTTL time.Duration `json:"Retired,omitempty"`
 	// Predecessors lists the clusters from which this one inherited its state, oldest first.
-	Follows []string `json:"Follows,omitempty"`
+	Predecessors []string `json:"Follows,omitempty"`
 	// StartIndex is the log index of the state with which this server founded its cluster.
-	Begin uint64 `json:"Begin,omitempty"`
+	StartIndex uint64 `json:"Begin,omitempty"`
 	// Restored reports that the cluster has a restored state and has not started yet.
 	Restored bool `json:"Restored,omitempty"`
 	// Place identifies the directory's volume; see cluster.Registry. It is stored for starts at which the registry is
@@ -59,41 +59,41 @@ type Identity struct {
 	// Servers holds the known servers by server ID.
 	Servers map[string]Server `json:"Servers,omitempty"`
 	// FormatLevel is the highest level that any server of the cluster may have written. It never decreases.
-	Uses Level `json:"Uses,omitempty"`
+	FormatLevel FormatLevel `json:"Uses,omitempty"`
 	// ResetOnStart makes the next start discard the directory's content.
-	GivenUp bool `json:"GivenUp,omitempty"`
+	ResetOnStart bool `json:"GivenUp,omitempty"`
 }
 
 // Server describes a Raft server and the address of its process.
 type Server struct {
-	Disk        string        `json:"Disk"`
-	Node        string        `json:"Node"` // the node's configured ID
-	Address     string        `json:"Address"`
-	Incarnation uint64        `json:"Incarnation"`       // of the process that had this address
-	Committed   uint64        `json:"Committed"`         // a log index that the process knew to be committed
-	Place       string        `json:"Place,omitempty"`   // cluster.Registry.Place; empty without a registry
-	Reads       Level         `json:"Reads,omitempty"`   // the newest level that the process reads
-	Machine     string        `json:"Machine,omitempty"` // cluster.Location
-	Zone        string        `json:"Zone,omitempty"`
-	Problem     string        `json:"-"` // why it cannot serve its own jobs
-	Delay       time.Duration `json:"-"` // its scheduling delay
-	Leaving     bool          `json:"-"` // it has asked to give up its vote
-	LastTerm    uint64        `json:"-"` // of the last entry in its log
-	LastIndex   uint64        `json:"-"`
+	ID              string        `json:"Disk"`
+	Node            string        `json:"Node"` // the node's configured ID
+	Address         string        `json:"Address"`
+	Incarnation     uint64        `json:"Incarnation"`       // of the process that had this address
+	Committed       uint64        `json:"Committed"`         // a log index that the process knew to be committed
+	Place           string        `json:"Place,omitempty"`   // cluster.Registry.Place; empty without a registry
+	MaxFormatLevel  FormatLevel   `json:"Reads,omitempty"`   // the newest level that the process reads
+	Machine         string        `json:"Machine,omitempty"` // cluster.Location
+	Zone            string        `json:"Zone,omitempty"`
+	Problem         string        `json:"-"` // why it cannot serve its own jobs
+	SchedulingDelay time.Duration `json:"-"` // its scheduling delay
+	Leaving         bool          `json:"-"` // it has asked to give up its vote
+	LastTerm        uint64        `json:"-"` // of the last entry in its log
+	LastIndex       uint64        `json:"-"`
 }
 
 // Session identifies this run of the node in lease records. Unlike the incarnation alone, it also changes when the node
 // gets a new data directory.
-func (i Identity) Session() string { return fmt.Sprintf("%d-%.6s", i.Incarnation, i.Disk) }
+func (i Identity) Session() string { return fmt.Sprintf("%d-%.6s", i.Incarnation, i.ServerID) }
 
 // NewIdentity returns the identity of a new data directory, with a random server ID.
 func NewIdentity(node string) Identity {
-	return Identity{Format: currentFormat, Node: node, Disk: randomID()}
+	return Identity{Format: currentFormat, Node: node, ServerID: randomID()}
 }
 
 // clone returns a deep copy.
 func (i Identity) clone() Identity {
-	i.Founders, i.Follows, i.Servers = slices.Clone(i.Founders), slices.Clone(i.Follows), maps.Clone(i.Servers)
+	i.Founders, i.Predecessors, i.Servers = slices.Clone(i.Founders), slices.Clone(i.Predecessors), maps.Clone(i.Servers)
 	return i
 }
 

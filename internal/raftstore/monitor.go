@@ -21,8 +21,8 @@ func (s *Store) startMonitors(o Options) {
 	s.background.Go(func() {
 		select {
 		case <-s.watchdog.failed:
-			if o.Failed != nil {
-				o.Failed(s.watchdog.failure())
+			if o.OnFailure != nil {
+				o.OnFailure(s.watchdog.failure())
 			}
 		case <-s.closed:
 		}
@@ -34,12 +34,12 @@ func (s *Store) startMonitors(o Options) {
 		s.renewClaim()
 		s.snaps.checkNewestExists()
 	})
-	if o.Slow != nil {
+	if o.OnSlow != nil {
 		s.background.Go(func() {
 			for {
 				select {
 				case <-s.watchdog.slowed:
-					o.Slow()
+					o.OnSlow()
 				case <-s.watchdog.failed:
 					return
 				case <-s.closed:
@@ -48,7 +48,7 @@ func (s *Store) startMonitors(o Options) {
 			}
 		})
 	}
-	if o.Snapshot != nil {
+	if o.TakeSnapshot != nil {
 		var retryAt time.Time
 		s.runPeriodically(s.log.grown, func() {
 			trailing, due := s.snapshotDue()
@@ -56,7 +56,7 @@ func (s *Store) startMonitors(o Options) {
 				return
 			}
 			last := s.snaps.newest().ID
-			o.Snapshot(trailing)
+			o.TakeSnapshot(trailing)
 			if s.snaps.newest().ID == last { // the disk may be too full, so back off
 				retryAt = time.Now().Add(snapshotRetryDelay)
 			}

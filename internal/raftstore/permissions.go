@@ -63,7 +63,7 @@ func isUnshared(dir string) bool {
 
 // IsWorldWritable reports whether every user may remove or replace the files in dir, and this process could change
 // that. The mode of a directory with another owner, such as the root of a Kubernetes volume, is that owner's decision.
-func OpenToAll(dir string) bool {
+func IsWorldWritable(dir string) bool {
 	var s syscall.Stat_t
 	return syscall.Stat(dir, &s) == nil && int(s.Uid) == os.Geteuid() && s.Mode&0o002 != 0 && s.Mode&syscall.S_ISVTX == 0
 }

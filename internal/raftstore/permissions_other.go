@@ -6,4 +6,4 @@ package raftstore
 func keepPrivate(string) error { return nil }
 
 // IsWorldWritable returns false on a system without Unix file modes.
-func OpenToAll(string) bool { return false }
+func IsWorldWritable(string) bool { return false }

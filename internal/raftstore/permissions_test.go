@@ -43,7 +43,7 @@ func TestDirectory_IsPrivate(t *testing.T) {
 
 	for mode, want := range map[fs.FileMode]bool{0o755: false, 0o777: true, 0o777 | fs.ModeSticky: false} {
 		must(t, os.Chmod(dir, mode))
-		if got := OpenToAll(dir); got != want {
+		if got := IsWorldWritable(dir); got != want {
 			t.Errorf("mode %v: world-writable is %v, want %v", mode, got, want)
 		}
 	}

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 func writeForever(dir string) {
-	s, err := Open(Directory(dir), Options{Node: "n1", WriteLimit: time.Second, Failed: func(err error) {
+	s, err := Open(Directory(dir), Options{Node: "n1", WriteTimeout: time.Second, OnFailure: func(err error) {
 		fmt.Println("failed:", err)
 		os.Exit(1)
 	}})

@@ -115,7 +115,7 @@ func TestStore_RaftSurvivesDiskFailureDuringVote(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, o, failures := &memoryDisk{}, newFakePeer(), make(chan error, 9)
-				s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+				s := mustOpen(t, disk, Options{OnFailure: func(err error) { failures <- err }})
 				r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
 				wake := func() {}
 				if what == "hangs" {
@@ -191,7 +191,7 @@ func TestStore_RaftStartsFromTheOlderSnapshotAndTheLog(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
 	var r atomic.Pointer[raft.Raft]
-	s := mustOpen(t, disk, Options{Snapshot: func(trailing uint64) {
+	s := mustOpen(t, disk, Options{TakeSnapshot: func(trailing uint64) {
 		rc := r.Load().ReloadableConfig()
 		rc.TrailingLogs = trailing
 		if err := errors.Join(r.Load().ReloadConfig(rc), r.Load().Snapshot().Error()); err != nil {

@@ -13,7 +13,7 @@ import (
 // so an error or a crash before it leaves the disk unchanged. raft must not be running, and only Close may be called
 // afterwards.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
-	if _, last := s.Last(); index <= last {
+	if _, last := s.LastEntry(); index <= last {
 		return errors.New("the state is not newer than the one in the data directory")
 	}
 	created, err := s.Snapshots.Create(1, index, 1, members, index, nil)

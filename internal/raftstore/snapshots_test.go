@@ -153,7 +153,7 @@ func TestSnapshots_FailedOrCanceledFileIsRemoved(t *testing.T) {
 // not replace one that this build can read.
 func TestSnapshots_UnreadableStateReplacesNothing(t *testing.T) {
 	disk := &memoryDisk{}
-	s := mustOpen(t, disk, Options{Readable: func(r io.Reader) error {
+	s := mustOpen(t, disk, Options{CheckReadable: func(r io.Reader) error {
 		if b, err := io.ReadAll(r); err != nil || !bytes.HasPrefix(b, []byte("v1")) {
 			return errors.New("unknown version")
 		}
@@ -224,7 +224,7 @@ func TestSnapshots_Damage(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := &memoryDisk{}
 				var s *Store
-				s = mustOpen(t, disk, Options{Snapshot: func(uint64) { takeSnapshot(t, s, 8, "again") }})
+				s = mustOpen(t, disk, Options{TakeSnapshot: func(uint64) { takeSnapshot(t, s, 8, "again") }})
 				takeSnapshot(t, s, 4, "older")
 				takeSnapshot(t, s, 8, "newer")
 				id := s.snaps.newest().ID
@@ -260,7 +260,7 @@ func TestSnapshots_DeletedUnderARunningNode(t *testing.T) {
 			dir, taken := t.TempDir(), make(chan bool, 99)
 			var s *Store
 			ready := make(chan bool)
-			s = mustOpen(t, Directory(dir), Options{Snapshot: func(uint64) {
+			s = mustOpen(t, Directory(dir), Options{TakeSnapshot: func(uint64) {
 				<-ready
 				takeSnapshot(t, s, 9, "again")
 				taken <- true
@@ -357,7 +357,7 @@ func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
 	must(t, s.Logs.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 2}, {Index: 3, Term: 2}}))
 	takeSnapshot(t, s, 2, "of term 1")
 	mustClose(t, s)
-	if term, index := mustOpen(t, disk, Options{}).Last(); term != 1 || index != 2 {
+	if term, index := mustOpen(t, disk, Options{}).LastEntry(); term != 1 || index != 2 {
 		t.Errorf("the disk ends with entry %d of term %d, want the snapshot's", index, term)
 	}
 }

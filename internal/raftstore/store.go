@@ -27,28 +27,28 @@ const (
 // Options configures Open. The callbacks may be nil. Each runs on a goroutine that Close waits for, so none may wait
 // for Close.
 type Options struct {
-	Node       string        // the node's configured ID, which may change; "" keeps the stored one
-	WriteLimit time.Duration // maximum duration of one write; defaults to 4 s
+	Node         string        // the node's configured ID, which may change; "" keeps the stored one
+	WriteTimeout time.Duration // maximum duration of one write; defaults to 4 s
 	// ExtraTimeout returns how much longer a write may take because of this process's scheduling delay.
-	Extra  func() time.Duration
-	Logger hclog.Logger // defaults to no logging
-	Clock  clock.Holder // times the claim on the disk; defaults to the system clock
+	ExtraTimeout func() time.Duration
+	Logger       hclog.Logger // defaults to no logging
+	Clock        clock.Holder // times the claim on the disk; defaults to the system clock
 
 	// OnFailure is called once, when the disk has failed, hung or disappeared. The node must stop.
-	Failed func(error)
+	OnFailure func(error)
 
 	// OnSlow is called when consecutive writes took longer than half a second. A leader should then transfer
 	// leadership.
-	Slow func()
+	OnSlow func()
 
 	// TakeSnapshot is called when the log has grown or the newest snapshot is damaged, and again later if that is still
 	// so. It must take a snapshot that leaves the given number of entries in the log. They reach back to the previous
 	// snapshot, which can then replace a damaged one.
-	Snapshot func(trailing uint64)
+	TakeSnapshot func(trailing uint64)
 
 	// CheckReadable returns an error if this build cannot read a state. It is called for a received snapshot, before
 	// that replaces the last good one.
-	Readable func(io.Reader) error
+	CheckReadable func(io.Reader) error
 }
 
 // Store is an open Disk. Its methods are safe for concurrent use.
@@ -80,16 +80,16 @@ func Open(disk Disk, o Options) (*Store, error) {
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
 	}
-	if o.WriteLimit == 0 {
-		o.WriteLimit = defaultWriteTimeout
+	if o.WriteTimeout == 0 {
+		o.WriteTimeout = defaultWriteTimeout
 	}
 	if o.Clock == nil {
 		o.Clock = clock.System()
 	}
-	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o.WriteLimit, o.Extra), closed: make(chan struct{})}
+	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o.WriteTimeout, o.ExtraTimeout), closed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.open(o) }()
-	limit := openTimeouts * o.WriteLimit
+	limit := openTimeouts * o.WriteTimeout
 	err := waitWithTimeout(done, limit)
 	for read := int64(0); err == errTimeout && s.watchdog.snapshotBytesRead.Load() > read; { // a large state on a slow disk
 		read = s.watchdog.snapshotBytesRead.Load()
@@ -120,7 +120,7 @@ func (s *Store) open(o Options) error {
 		return err
 	}
 	s.vol = claimedVolume{vol, &s.claim}
-	if id, err := decodeIdentity(records); err == nil && id.GivenUp {
+	if id, err := decodeIdentity(records); err == nil && id.ResetOnStart {
 		records, err = replaceRecords(vol, records, fresh)
 		if err != nil {
 			return errors.Join(err, vol.Close())
@@ -152,7 +152,7 @@ func (s *Store) load(records Records, o Options) error {
 	if err != nil {
 		return withDamageAdvice(err)
 	}
-	s.snaps = &snapshotStore{vol: s.vol, watchdog: s.watchdog, entries: s.log, checkReadable: o.Readable, logger: o.Logger.Named("snapshot")}
+	s.snaps = &snapshotStore{vol: s.vol, watchdog: s.watchdog, entries: s.log, checkReadable: o.CheckReadable, logger: o.Logger.Named("snapshot")}
 	if err := s.snaps.load(records); err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func replaceRecords(vol Volume, records, fresh Records) (Records, error) {
 }
 
 // LastEntry returns the term and index of the last entry in the log or in a snapshot.
-func (s *Store) Last() (term, index uint64) {
+func (s *Store) LastEntry() (term, index uint64) {
 	newest := s.snaps.newest()
 	term, index = newest.Term, newest.Index
 	var e raft.Log
@@ -220,7 +220,7 @@ func (s *Store) HasState() (bool, error) {
 
 // AbortSnapshots aborts the snapshots that are being written or sent to another member, and rejects later ones. raft
 // does not shut down until they have ended, which could otherwise take minutes.
-func (s *Store) EndSnapshots() { s.snaps.aborted.Store(true) }
+func (s *Store) AbortSnapshots() { s.snaps.aborted.Store(true) }
 
 // Close unlocks the disk after the writes in flight have ended. If they hang, the disk stays locked until it responds
 // or the process exits. Close is idempotent.

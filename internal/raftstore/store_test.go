@@ -18,25 +18,25 @@ func TestStore_KeepsIdentityAndIncrementsIncarnation(t *testing.T) {
 		id := s.Identity()
 		if start == 0 {
 			first = id
-			id.Cluster, id.Founders, id.Servers = "c", []string{id.Disk}, map[string]Server{"d2": {Address: "a:1"}}
+			id.Cluster, id.Founders, id.Servers = "c", []string{id.ServerID}, map[string]Server{"d2": {Address: "a:1"}}
 			must(t, s.SetIdentity(id))
 			id.Founders[0] = "changed by the caller"
 			s.Identity().Founders[0] = "changed by a reader"
-			if got := s.Identity().Founders[0]; got != first.Disk {
-				t.Errorf("founder: got %q, want %q: callers must get copies", got, first.Disk)
+			if got := s.Identity().Founders[0]; got != first.ServerID {
+				t.Errorf("founder: got %q, want %q: callers must get copies", got, first.ServerID)
 			}
-		} else if id.Cluster != "c" || id.Founders[0] != first.Disk || id.Servers["d2"].Address != "a:1" {
+		} else if id.Cluster != "c" || id.Founders[0] != first.ServerID || id.Servers["d2"].Address != "a:1" {
 			t.Errorf("identity: got %+v, want what was stored", id)
 		}
-		if id.Node != "n1" || id.Disk != first.Disk || len(id.Disk) != 16 || id.Incarnation != start+1 {
-			t.Errorf("identity: got %+v, want disk %q in incarnation %d", id, first.Disk, start+1)
+		if id.Node != "n1" || id.ServerID != first.ServerID || len(id.ServerID) != 16 || id.Incarnation != start+1 {
+			t.Errorf("identity: got %+v, want disk %q in incarnation %d", id, first.ServerID, start+1)
 		}
 		must(t, s.SetIdentity(s.Identity()))
 		mustClose(t, s)
 	}
 	other := mustOpen(t, Directory(t.TempDir()), Options{}).Identity()
-	if other.Disk == first.Disk || other.Session() == first.Session() {
-		t.Errorf("two directories: got disk %q and session %q twice, want different ones", other.Disk, other.Session())
+	if other.ServerID == first.ServerID || other.Session() == first.Session() {
+		t.Errorf("two directories: got disk %q and session %q twice, want different ones", other.ServerID, other.Session())
 	}
 }
 
@@ -70,13 +70,13 @@ func TestStore_RefusedDisks(t *testing.T) {
 func TestStore_ResetOnStart(t *testing.T) {
 	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
-	id, old := s.Identity(), s.Identity().Disk
-	id.GivenUp = true
+	id, old := s.Identity(), s.Identity().ServerID
+	id.ResetOnStart = true
 	must(t, s.Logs.StoreLogs(entries(1, 3)), s.Stable.SetUint64([]byte("CurrentTerm"), 7), s.SetIdentity(id), s.Close())
 	s = mustOpen(t, disk, Options{})
 	defer s.Close()
 	has, err := s.HasState()
-	if id := s.Identity(); err != nil || has || id.Disk == old || id.GivenUp || s.Stable.Promised() != 0 {
+	if id := s.Identity(); err != nil || has || id.ServerID == old || id.ResetOnStart || s.Stable.Promised() != 0 {
 		t.Errorf("after server %s was reset: %+v, has state: %t, %v", old, id, has, err)
 	}
 }
@@ -121,7 +121,7 @@ func TestStore_OpenGivesUpOnADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: make(chan struct{}), close: closedChan()}
 		begin := time.Now()
-		_, err := Open(disk, Options{Node: "n1", WriteLimit: time.Second})
+		_, err := Open(disk, Options{Node: "n1", WriteTimeout: time.Second})
 		if !errors.Is(err, ErrDisk) || time.Since(begin) != openTimeouts*time.Second {
 			t.Errorf("got %v after %v, want %v after %v", err, time.Since(begin), ErrDisk, openTimeouts*time.Second)
 		}
@@ -136,7 +136,7 @@ func TestStore_OpenGivesUpOnADiskThatHangs(t *testing.T) {
 func TestStore_CloseGivesUpOnADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: closedChan(), close: make(chan struct{})}
-		s := mustOpen(t, disk, Options{WriteLimit: time.Second})
+		s := mustOpen(t, disk, Options{WriteTimeout: time.Second})
 		begin := time.Now()
 		if err := s.Close(); !errors.Is(err, ErrDisk) || time.Since(begin) != time.Second {
 			t.Errorf("got %v after %v, want %v after 1s", err, time.Since(begin), ErrDisk)

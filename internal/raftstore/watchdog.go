@@ -45,7 +45,7 @@ func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeW
 	tick.Stop()
 	return &writeWatchdog{
 		timeout: timeout, extraTimeout: extra, writing: make(chan struct{}, 1), done: make(chan error, 1), tick: tick,
-		failed: make(chan struct{}), slowed: make(chan struct{}, 1), durations: metric.Times(),
+		failed: make(chan struct{}), slowed: make(chan struct{}, 1), durations: metric.NewDurationHistogram(),
 	}
 }
 
@@ -53,7 +53,7 @@ func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeW
 // because lease requests wait for both.
 func (w *writeWatchdog) write(operation string, f func() error) error {
 	begin := time.Now()
-	defer func() { w.durations.Since(begin) }()
+	defer func() { w.durations.ObserveSince(begin) }()
 	if err := w.try(operation, f); err != nil {
 		return w.fail(fmt.Errorf("%s: %w", operation, err))
 	}

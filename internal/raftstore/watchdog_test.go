@@ -43,7 +43,7 @@ func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, failures := &memoryDisk{}, make(chan error, 9)
-				s := mustOpen(t, disk, Options{WriteLimit: time.Second, Failed: func(err error) { failures <- err }})
+				s := mustOpen(t, disk, Options{WriteTimeout: time.Second, OnFailure: func(err error) { failures <- err }})
 				must(t, s.Logs.StoreLog(entry(1)))
 				before := slices.Clone(disk.wrote)
 				gate, begin := blockWrites(disk), time.Now()
@@ -69,7 +69,7 @@ func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 func TestStore_FailedWriteStopsAllWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, failures := &memoryDisk{}, make(chan error, 9)
-		s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+		s := mustOpen(t, disk, Options{OnFailure: func(err error) { failures <- err }})
 		disk.beforeWrite = func(string) error { return errIO }
 		if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) || !errors.Is(err, errIO) {
 			t.Errorf("got %v, want %v with %v", err, ErrDisk, errIO)
@@ -121,7 +121,7 @@ func TestStore_SlowWritesAreReported(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, slow := &memoryDisk{}, 0
-				s := mustOpen(t, disk, Options{Slow: func() { slow++ }})
+				s := mustOpen(t, disk, Options{OnSlow: func() { slow++ }})
 				for i, d := range c.takes {
 					disk.beforeWrite = func(key string) error {
 						if key != voteKey {
@@ -145,7 +145,7 @@ func TestStore_SlowWritesAreReported(t *testing.T) {
 func TestStore_TimeoutExcludesQueueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, failures := &memoryDisk{}, make(chan error, 1)
-		s := mustOpen(t, disk, Options{Failed: func(err error) { failures <- err }})
+		s := mustOpen(t, disk, Options{OnFailure: func(err error) { failures <- err }})
 		disk.beforeWrite = func(string) error {
 			time.Sleep(1300 * time.Millisecond)
 			return nil
@@ -168,7 +168,7 @@ func TestStore_TimeoutExcludesQueueTime(t *testing.T) {
 func TestStore_CloseWaitsForEveryWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: closedChan(), close: closedChan()}
-		s := mustOpen(t, disk, Options{WriteLimit: time.Second})
+		s := mustOpen(t, disk, Options{WriteTimeout: time.Second})
 		gate := blockWrites(disk.memoryDisk)
 		sink := createSink(t, s, 1)
 		if err := sink.Close(); !errors.Is(err, ErrDisk) {

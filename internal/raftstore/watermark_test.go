@@ -54,7 +54,7 @@ func opensWith(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
 		return false
 	}
 	defer mustClose(t, s)
-	if _, last := s.Last(); last != 200 {
+	if _, last := s.LastEntry(); last != 200 {
 		t.Errorf("zeroed %v: the store opened with %d of 200 entries", zeroed, last)
 	}
 	return true

@@ -10,20 +10,20 @@ import (
 
 // StartIfLeader executes req if this server serves as the leader, and otherwise fails with granter.ErrNotExecuted. It
 // follows the rules of package async.
-func (r *Replica) StartIfLeader(t *async.Task, req granter.Request, done func(granter.Answer, error)) {
+func (r *Replica) StartIfLeader(t *async.Task, req granter.Request, done func(granter.Response, error)) {
 	r.startAt(t, r.cfg.Self, req, done)
 }
 
 // startAt makes one attempt to execute req on the server id.
-func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done func(granter.Answer, error)) {
+func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done func(granter.Response, error)) {
 	var g *granter.Granter
 	if id == r.cfg.Self {
 		g = r.servingGranter()
 	}
 	switch {
 	case id == "", id == r.cfg.Self && g == nil:
-		done(granter.Answer{}, granter.ErrNotLeader)
-	case g != nil && r.cfg.TTLBound.Cover != nil && req.TTL > r.cfg.TTLBound.Above:
+		done(granter.Response{}, granter.ErrNotExecuted)
+	case g != nil && r.cfg.TTLBound.Raise != nil && req.TTL > r.cfg.TTLBound.Exempt:
 		r.raiseBoundAndSend(t, g, req, done)
 	default:
 		r.checkFormatAndSend(t, id, g, req, done)
@@ -31,13 +31,13 @@ func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done fu
 }
 
 // raiseBoundAndSend passes req to g once the cluster record allows its TTL.
-func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
 	c := r.ceiling.Load()
 	if c.term != g.Term() {
-		done(granter.Answer{}, granter.ErrNotLeader)
+		done(granter.Response{}, granter.ErrNotExecuted)
 		return
 	}
-	finish := func(a granter.Answer, err error) {
+	finish := func(a granter.Response, err error) {
 		c.unregister(req.TTL, err)
 		done(a, err)
 	}
@@ -46,8 +46,8 @@ func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req grant
 		return
 	}
 	t.Go(func(ctx context.Context) {
-		if err := r.cfg.TTLBound.Cover(ctx, c.term, req.TTL); err != nil {
-			finish(granter.Answer{}, err)
+		if err := r.cfg.TTLBound.Raise(ctx, c.term, req.TTL); err != nil {
+			finish(granter.Response{}, err)
 			return
 		}
 		c.raise(req.TTL)
@@ -56,7 +56,7 @@ func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req grant
 }
 
 // checkFormatAndSend is send, but for an AcquireAll it first checks that all members can read the entry.
-func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
 	if req.Verb != granter.AcquireAll {
 		r.send(t, id, g, req, done)
 		return
@@ -64,7 +64,7 @@ func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Grante
 	reqCopy := req // only this copy moves to the heap
 	t.Go(func(ctx context.Context) {
 		if err := r.cfg.RequireFormatLevel(ctx, raftstore.LevelTogether); err != nil {
-			done(granter.Answer{}, err)
+			done(granter.Response{}, err)
 			return
 		}
 		r.send(t, id, g, reqCopy, done)
@@ -72,7 +72,7 @@ func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Grante
 }
 
 // send passes req to g, or to the server id if g is nil.
-func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Answer, error)) {
+func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
 	if g != nil {
 		g.Start(t, req, done)
 		return
@@ -84,10 +84,10 @@ func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter
 func (r *Replica) NextToken() uint64 { return r.cfg.Machine.NextToken() }
 
 // LeaderView fetches the leader's view of the leases; see Granter.LeaderView. It does not retry.
-func (r *Replica) LeaderView(ctx context.Context, term, after uint64, names []string) (granter.Picture, error) {
+func (r *Replica) LeaderView(ctx context.Context, term, after uint64, names []string) (granter.LeaderView, error) {
 	switch id := r.Leader(); id {
 	case "":
-		return granter.Picture{}, granter.ErrNotLeader
+		return granter.LeaderView{}, granter.ErrNotExecuted
 	case r.cfg.Self:
 		return r.LeaderViewIfLeader(term, after, names)
 	default:
@@ -96,10 +96,10 @@ func (r *Replica) LeaderView(ctx context.Context, term, after uint64, names []st
 }
 
 // LeaderViewIfLeader is LeaderView if this server serves as the leader, and otherwise returns granter.ErrNotExecuted.
-func (r *Replica) LeaderViewIfLeader(term, after uint64, names []string) (granter.Picture, error) {
+func (r *Replica) LeaderViewIfLeader(term, after uint64, names []string) (granter.LeaderView, error) {
 	g := r.servingGranter()
 	if g == nil {
-		return granter.Picture{}, granter.ErrNotLeader
+		return granter.LeaderView{}, granter.ErrNotExecuted
 	}
-	return g.Picture(term, after, names), nil
+	return g.LeaderView(term, after, names), nil
 }

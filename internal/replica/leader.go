@@ -106,7 +106,7 @@ func (r *Replica) Leader() string {
 func (r *Replica) Serves() bool { return r.servingGranter() != nil }
 
 // ServingDuration returns how long this server has been serving as the leader, or 0 if it is not serving.
-func (r *Replica) Served() time.Duration {
+func (r *Replica) ServingDuration() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.servingSince.IsZero() || !r.Serves() {
@@ -120,7 +120,7 @@ func (r *Replica) Metrics() *granter.Metrics { return r.metrics }
 
 // LastResponse returns when a member last responded to this server as its leader, or the zero time. A leader sends
 // several heartbeats per second.
-func (r *Replica) Contact(id string) time.Time { return r.detector.LastResponse(id) }
+func (r *Replica) LastResponse(id string) time.Time { return r.detector.LastResponse(id) }
 
 // UnreachableLeader returns the ID of the leader if its heartbeats arrive but calls to it fail, and ""
 // otherwise.

@@ -24,7 +24,7 @@ type Members struct {
 
 // StoredMembers returns the latest configuration in a store on which raft is not running. If the store has none, it
 // returns the founders.
-func Stored(disk *raftstore.Store, founders []string) Members {
+func StoredMembers(disk *raftstore.Store, founders []string) Members {
 	first, _ := disk.Logs.FirstIndex()
 	last, _ := disk.Logs.LastIndex()
 	for i := last; i > 0 && i >= first; i-- {
@@ -187,11 +187,11 @@ func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
 // cachedServers.
 func (r *Replica) changeConfiguration(ctx context.Context, propose func() raft.IndexFuture) error {
 	if !r.Serves() || !r.shim.BeginProposal() {
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	if n := r.configChanges.Load(); n%2 == 1 || !r.configChanges.CompareAndSwap(n, n+1) {
 		r.shim.EndProposal()
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {

@@ -14,7 +14,7 @@ import (
 
 // Result is the result of an operation.
 type Result struct {
-	granter.Answer
+	granter.Response
 	// Sent is the send time of the attempt that produced the result. The holder's lease time starts there (rule 6). It
 	// is zero for a Remote caller, which records its own.
 	Sent lease.Anchor
@@ -107,14 +107,14 @@ func (o *operation) startAttempt() {
 }
 
 // handleAttempt retries or finishes the operation, depending on the outcome of an attempt.
-func (o *operation) handleAttempt(a granter.Answer, err error) {
+func (o *operation) handleAttempt(a granter.Response, err error) {
 	switch verb := o.req.Verb; {
-	case errors.Is(err, granter.ErrNotLeader):
+	case errors.Is(err, granter.ErrNotExecuted):
 		o.retry()
 	case errors.Is(err, lease.ErrUnknownOutcome) && verb != granter.Break: // a retry could break a new grant
 		o.outcomeUnknown = true
 		o.retry()
-	case err != nil && o.outcomeUnknown && (verb == granter.Put || verb == granter.Handover || !verb.Reads() && errors.Is(err, lease.ErrUnavailable)):
+	case err != nil && o.outcomeUnknown && (verb == granter.Put || verb == granter.Handover || !verb.ReadOnly() && errors.Is(err, lease.ErrUnavailable)):
 		// The refusal may be the effect of an earlier attempt, or may not apply to it: that attempt may have written
 		// the data, handed over a lease that was released since, or fitted within the quota (G6).
 		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have taken effect, and the last one was refused: %v", lease.ErrUnknownOutcome, err))
@@ -122,7 +122,7 @@ func (o *operation) handleAttempt(a granter.Answer, err error) {
 		// A client counts from the moment it sent its request, but the leader reports only the queue time of the last
 		// attempt. The time before that attempt is not lease time either, because the attempt starts or restarts the
 		// TTL. It is measured on a clock that never runs fast, so the client still stops first (G4).
-		a.Parked += o.attemptDelay
+		a.QueueTime += o.attemptDelay
 		if o.forwarded {
 			o.r.detector.RecordCallResponse()
 		}
@@ -155,7 +155,7 @@ func (o *operation) retry() {
 // finishCancelled finishes an operation whose task was cancelled.
 func (o *operation) finishCancelled() {
 	kind := lease.ErrUnavailable
-	if o.outcomeUnknown && !o.req.Verb.Reads() {
+	if o.outcomeUnknown && !o.req.Verb.ReadOnly() {
 		kind = lease.ErrUnknownOutcome
 	}
 	o.finish(Result{}, fmt.Errorf("%w: %s: %w", kind, o.r.unavailableReason(), o.task.Err()))

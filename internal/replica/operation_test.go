@@ -22,14 +22,14 @@ type fakeLeader struct {
 	attempts int
 }
 
-func (l *fakeLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
+func (l *fakeLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Response, error)) {
 	l.attempts++
 	time.AfterFunc(l.latency, func() {
 		if l.attempts <= len(l.errs) {
-			done(granter.Answer{}, l.errs[l.attempts-1])
+			done(granter.Response{}, l.errs[l.attempts-1])
 			return
 		}
-		done(granter.Answer{Token: 7, TTL: r.TTL}, nil)
+		done(granter.Response{Token: 7, TTL: r.TTL}, nil)
 	})
 }
 
@@ -49,7 +49,7 @@ func newFollower(leader *fakeLeader) *Replica {
 // that must not run twice is not retried.
 func TestReplica_RetriesOperations(t *testing.T) {
 	lost := &lease.LostError{Name: "x", Reason: lease.ReasonGone}
-	notExecuted, unknown := granter.ErrNotLeader, lease.ErrUnknownOutcome
+	notExecuted, unknown := granter.ErrNotExecuted, lease.ErrUnknownOutcome
 	noWaiter := invalidArgument("to", "b", "a waiting owner")
 	for _, c := range []struct {
 		name  string
@@ -109,7 +109,7 @@ func TestReplica_OperationWithoutAResponse(t *testing.T) {
 func TestReplica_ReportsTheSendTimeOfTheLastAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const takes = 3 * time.Second
-		leader := &fakeLeader{errs: []error{granter.ErrNotLeader}, latency: takes}
+		leader := &fakeLeader{errs: []error{granter.ErrNotExecuted}, latency: takes}
 		res, err := newFollower(leader).do(t.Context(), granter.Request{Verb: granter.Acquire, TTL: time.Minute})
 		if err != nil {
 			t.Fatal(err)

@@ -58,7 +58,7 @@ func (h shimHost) Leadership() (string, context.Context) {
 // Ping sends the request of a quorum check, and ignores the term in the response.
 func (h shimHost) Ping(ctx context.Context, id string) error {
 	_, err := h.r.cfg.Peers.Confirm(ctx, id)
-	if errors.Is(err, granter.ErrNotLeader) && ctx.Err() == nil { // the request was not sent
+	if errors.Is(err, granter.ErrNotExecuted) && ctx.Err() == nil { // the request was not sent
 		return fmt.Errorf("%w: %w", failover.ErrRefused, err)
 	}
 	return err

@@ -29,11 +29,11 @@ func (noopFSM) Restore(io.ReadCloser) error         { return nil }
 type unreachablePeers struct{ Peers }
 
 func (unreachablePeers) Confirm(context.Context, string) (uint64, error) {
-	return 0, granter.ErrNotLeader
+	return 0, granter.ErrNotExecuted
 }
 
 func (unreachablePeers) Confirmer(done func(uint64, error)) func(*async.Task, string) {
-	return func(*async.Task, string) { done(0, granter.ErrNotLeader) }
+	return func(*async.Task, string) { done(0, granter.ErrNotExecuted) }
 }
 
 // startLeader returns the replica "a", which is the only voter and the Raft leader of the non-voter "n1". It runs no

@@ -38,7 +38,7 @@ func (r *Replica) serveTerms() {
 			return
 		}
 		leads := r.raft.State() == raft.Leader
-		if g != nil && !g.Over() && leads && r.raft.CurrentTerm() == g.Term() {
+		if g != nil && !g.TermOver() && leads && r.raft.CurrentTerm() == g.Term() {
 			continue
 		}
 		r.stopGranter(g)
@@ -63,14 +63,14 @@ func (r *Replica) startGranter() (*granter.Granter, error) {
 		return nil, fmt.Errorf("propose epoch: %w", err)
 	}
 	g := granter.New(granter.Config{
-		Term:    term,
-		Clock:   r.cfg.Granter,
-		Confirm: r.newQuorumCheck(term),
-		Log:     raftLog{r.shim},
-		Quota:   r.cfg.Quota,
-		Ended:   r.cfg.Machine.EndReason,
-		Metrics: r.metrics,
-		Logger:  r.log.Named("granter"),
+		Term:        term,
+		Clock:       r.cfg.Granter,
+		CheckQuorum: r.newQuorumCheck(term),
+		Log:         raftLog{r.shim},
+		Quota:       r.cfg.Quota,
+		EndReason:   r.cfg.Machine.EndReason,
+		Metrics:     r.metrics,
+		Logger:      r.log.Named("granter"),
 	})
 	r.cfg.Machine.AttachGranter(g)
 	r.ceiling.Store(&ttlCeiling{term: term, ttl: r.cfg.Machine.LongestTTL(), pending: map[time.Duration]int{}})
@@ -92,8 +92,8 @@ func (r *Replica) applyEpoch() (term uint64, err error) {
 		}
 	}
 	var firstToken uint64
-	if !r.hasEpoch() && r.cfg.Predecessor.Token != nil {
-		firstToken, err = r.cfg.Predecessor.Token(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken())
+	if !r.hasEpoch() && r.cfg.Predecessor.FirstToken != nil {
+		firstToken, err = r.cfg.Predecessor.FirstToken(r.ctx, r.raft.CurrentTerm(), r.cfg.Machine.NextToken())
 		if err != nil {
 			return 0, err
 		}
@@ -144,18 +144,18 @@ func (r *Replica) setServing(g *granter.Granter) {
 
 // servingGranter returns the granter while this server serves as the leader, and otherwise nil.
 func (r *Replica) servingGranter() *granter.Granter {
-	if g := r.activeGranter.Load(); g != nil && !g.Over() {
+	if g := r.activeGranter.Load(); g != nil && !g.TermOver() {
 		return g
 	}
 	return nil
 }
 
 // Usage returns the use of the resources that a leader limits. leads is false if this server is not serving.
-func (r *Replica) Use() (use granter.Use, leads bool) {
+func (r *Replica) Usage() (use granter.Usage, leads bool) {
 	if g := r.servingGranter(); g != nil {
-		return g.Use(), true
+		return g.Usage(), true
 	}
-	return granter.Use{}, false
+	return granter.Usage{}, false
 }
 
 // raftLog lets a granter append to raft's log.

@@ -62,7 +62,7 @@ func (r *Replica) transferToAny(ctx context.Context, term uint64, voters []strin
 	case err == nil:
 		return nil
 	case errors.Is(err, raftshim.ErrTransferNotStarted):
-		return granter.ErrNotLeader
+		return granter.ErrNotExecuted
 	default:
 		return lease.ErrUnknownOutcome
 	}

@@ -11,10 +11,10 @@ import (
 
 // TTLBound connects a leader to the longest TTL in the cluster record, which determines how long a replacement cluster
 // waits for the grants of this one. The zero value is for a cluster without a record.
-type Covering struct {
-	Above time.Duration // a TTL up to this needs no call of Raise
+type TTLBound struct {
+	Exempt time.Duration // a TTL up to this needs no call of Raise
 	// Raise returns nil once the cluster record allows the leader of term to grant ttl.
-	Cover func(ctx context.Context, term uint64, ttl time.Duration) error
+	Raise func(ctx context.Context, term uint64, ttl time.Duration) error
 }
 
 // ttlCeiling is the longest TTL that the leader of one term may grant without calling TTLBound.Raise. It starts at the
@@ -79,7 +79,7 @@ func (c *ttlCeiling) withPending(ttl time.Duration) time.Duration {
 
 // TTLCeiling returns a TTL that no grant exceeds, except for those up to TTLBound.Exempt, until TTLBound.Raise is
 // called again. Unless this server serves as the leader of term, leads is false and the TTL may be too short.
-func (r *Replica) Ceiling(term uint64) (ttl time.Duration, leads bool) {
+func (r *Replica) TTLCeiling(term uint64) (ttl time.Duration, leads bool) {
 	g, c := r.servingGranter(), r.ceiling.Load()
 	if c == nil {
 		return 0, false
@@ -88,8 +88,8 @@ func (r *Replica) Ceiling(term uint64) (ttl time.Duration, leads bool) {
 }
 
 // LowerTTLCeiling reduces TTLCeiling to the longest TTL in use. It reads every lease.
-func (r *Replica) LowerCeiling() {
-	if c := r.ceiling.Load(); c != nil && r.cfg.TTLBound.Cover != nil && r.Serves() && c.get() > r.cfg.TTLBound.Above {
+func (r *Replica) LowerTTLCeiling() {
+	if c := r.ceiling.Load(); c != nil && r.cfg.TTLBound.Raise != nil && r.Serves() && c.get() > r.cfg.TTLBound.Exempt {
 		c.lower(r.cfg.Machine.LongestTTL)
 	}
 }
@@ -97,7 +97,7 @@ func (r *Replica) LowerCeiling() {
 // FinalState returns the longest TTL of the live grants and the next token. After Close they are final if this server
 // was the only voter. current is false if the state may lack acknowledged entries, because this process has not served
 // as the leader of the last term that it knows.
-func (r *Replica) Remains() (longest time.Duration, next uint64, current bool) {
+func (r *Replica) FinalState() (longest time.Duration, next uint64, current bool) {
 	c := r.ceiling.Load()
 	return r.cfg.Machine.LongestTTL(), r.cfg.Machine.NextToken(), c != nil && c.term == r.raft.CurrentTerm()
 }

@@ -87,7 +87,7 @@ func (r *Replica) awaitLeader() {
 		ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout+2*r.cfg.Lag.Extra())
 		defer cancel()
 		r.detector.RecordCallSent()
-		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { r.startAt(t, id, ReadIndexRequest(), done) })
+		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Response, error)) { r.startAt(t, id, ReadIndexRequest(), done) })
 		if err == nil {
 			r.detector.RecordCallResponse()
 		}

@@ -31,8 +31,8 @@ type instantLeader struct {
 	respond func(granter.Request) error
 }
 
-func (l instantLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Answer, error)) {
-	done(granter.Answer{}, l.respond(r))
+func (l instantLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Response, error)) {
+	done(granter.Response{}, l.respond(r))
 }
 
 var blockingAcquire = granter.Request{Verb: granter.Acquire, Name: "x", Owner: "next", Wait: true}
@@ -68,7 +68,7 @@ func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
 				return nil
 			}
 			attempts.Add(1)
-			return granter.ErrNotLeader
+			return granter.ErrNotExecuted
 		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -85,7 +85,7 @@ func TestReplica_WaitersReturnSoonAfterALongElection(t *testing.T) {
 		serves := time.Now().Add(election + time.Millisecond)
 		r := startAdmitting(t, instantLeader{respond: func(granter.Request) error {
 			if time.Now().Before(serves) {
-				return granter.ErrNotLeader
+				return granter.ErrNotExecuted
 			}
 			return nil
 		}})

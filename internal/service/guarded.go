@@ -17,33 +17,33 @@ import (
 type guardedBackend struct{ Backend }
 
 // start authorizes r and executes it at the leader, following the rules of package async.
-func (s *guardedBackend) start(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+func (s *guardedBackend) start(t *async.Task, r granter.Request, done func(granter.Response, error)) {
 	if r.Verb == granter.List {
 		s.startList(t, r, done)
 		return
 	}
 	if r.Verb == granter.Acquire && r.Wait {
-		done = s.Guard.WhileAllowed(t, r.Name, done) // before the check, so that no change of the rules is missed
+		done = s.Guard.CancelIfRevoked(t, r.Name, done) // before the check, so that no change of the rules is missed
 	}
 	if err := s.Guard.CheckRequest(t.Context(), r); err != nil {
-		done(granter.Answer{}, err)
+		done(granter.Response{}, err)
 		return
 	}
 	s.startAuthorized(t, r, done)
 }
 
 // startList responds with a page of the leases that the caller may read.
-func (s *guardedBackend) startList(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
+func (s *guardedBackend) startList(t *async.Task, r granter.Request, done func(granter.Response, error)) {
 	t.Go(func(ctx context.Context) {
-		done(s.Guard.Page(ctx, r, func(r granter.Request) (granter.Answer, error) {
-			return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { s.startAuthorized(t, r, done) })
+		done(s.Guard.ReadablePage(ctx, r, func(r granter.Request) (granter.Response, error) {
+			return async.Wait(ctx, func(t *async.Task, done func(granter.Response, error)) { s.startAuthorized(t, r, done) })
 		}))
 	})
 }
 
 // startAuthorized executes a request that has been authorized.
-func (s *guardedBackend) startAuthorized(t *async.Task, r granter.Request, done func(granter.Answer, error)) {
-	s.Calls.Start(t, r, replica.Remote, func(res replica.Result, err error) { done(res.Answer, err) })
+func (s *guardedBackend) startAuthorized(t *async.Task, r granter.Request, done func(granter.Response, error)) {
+	s.Calls.Start(t, r, replica.Remote, func(res replica.Result, err error) { done(res.Response, err) })
 }
 
 func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Record, uint64, error) {
@@ -54,16 +54,16 @@ func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Recor
 }
 
 // pageStale returns a page of this node's own state.
-func (s *guardedBackend) pageStale(ctx context.Context, prefix, after string) (granter.Answer, error) {
+func (s *guardedBackend) pageStale(ctx context.Context, prefix, after string) (granter.Response, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
-		return granter.Answer{}, err
+		return granter.Response{}, err
 	}
 	view, err := s.State(ctx)
 	if err != nil {
-		return granter.Answer{}, fmt.Errorf("list leases: %w", err)
+		return granter.Response{}, fmt.Errorf("list leases: %w", err)
 	}
 	list := granter.Request{Verb: granter.List, Name: prefix, After: after}
-	return s.Guard.Page(ctx, list, func(r granter.Request) (granter.Answer, error) {
+	return s.Guard.ReadablePage(ctx, list, func(r granter.Request) (granter.Response, error) {
 		return granter.Page(view, r), dispatch.ContextError(ctx)
 	})
 }

@@ -9,15 +9,15 @@ import (
 )
 
 // LeaderView implements replica.Peers.
-func (p *Peers) LeaderView(ctx context.Context, server string, term, after uint64, names []string) (granter.Picture, error) {
+func (p *Peers) LeaderView(ctx context.Context, server string, term, after uint64, names []string) (granter.LeaderView, error) {
 	a, err := p.call(ctx, server, &pb.PeerCall{Call: &pb.PeerCall_Picture{Picture: &pb.Picture{Term: term, After: after, Names: names}}})
 	if err != nil {
-		return granter.Picture{}, err
+		return granter.LeaderView{}, err
 	}
-	got := granter.Picture{Term: a.Term, Number: a.Number, Whole: a.Whole, Missing: a.Silent}
+	got := granter.LeaderView{Term: a.Term, Sequence: a.Number, Complete: a.Whole, Unresponsive: a.Silent}
 	for _, s := range a.Standings {
-		got.Leases = append(got.Leases, granter.Standing{
-			Name: s.Name, Token: s.Token, Remaining: time.Duration(s.Remaining), Line: s.Line, Waiting: int(s.Waiting), WantedBy: s.WantedBy, Silent: s.Silent,
+		got.Leases = append(got.Leases, granter.LeaseStatus{
+			Name: s.Name, Token: s.Token, Remaining: time.Duration(s.Remaining), Waiters: s.Line, WaiterCount: int(s.Waiting), WantedBy: s.WantedBy, Silent: s.Silent,
 		})
 	}
 	return got, nil
@@ -29,10 +29,10 @@ func (a *peerHandler) leaderView(c *pb.Picture) (*pb.PeerAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.PeerAnswer{Term: p.Term, Number: p.Number, Whole: p.Whole, Silent: a.members.Missing()}
+	answer := &pb.PeerAnswer{Term: p.Term, Number: p.Sequence, Whole: p.Complete, Silent: a.members.SilentMembers()}
 	for _, s := range p.Leases {
 		answer.Standings = append(answer.Standings, &pb.Standing{
-			Name: s.Name, Token: s.Token, Remaining: int64(s.Remaining), Line: s.Line, Waiting: uint32(s.Waiting), WantedBy: s.WantedBy, Silent: s.Silent,
+			Name: s.Name, Token: s.Token, Remaining: int64(s.Remaining), Line: s.Waiters, Waiting: uint32(s.WaiterCount), WantedBy: s.WantedBy, Silent: s.Silent,
 		})
 	}
 	return answer, nil

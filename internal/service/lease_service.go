@@ -16,7 +16,7 @@ import (
 type leaseService struct{ backend *guardedBackend }
 
 // do executes r, within defaultCallTimeout unless ctx has a deadline.
-func (s leaseService) do(ctx context.Context, r granter.Request) (granter.Answer, error) {
+func (s leaseService) do(ctx context.Context, r granter.Request) (granter.Response, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	a, err := execute(ctx, s.backend, r)
@@ -49,7 +49,7 @@ func (s leaseService) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetRespo
 }
 
 func (s leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
-	var a granter.Answer
+	var a granter.Response
 	var err error
 	if req.Stale {
 		a, err = s.backend.pageStale(ctx, req.Prefix, req.After)

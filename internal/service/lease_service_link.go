@@ -47,14 +47,14 @@ func (s leaseService) start(t *async.Task, timeout time.Duration, request proto.
 		if r.Wait {
 			start = s.startBlockingAcquire
 		}
-		start(t, timeout, r, func(a granter.Answer, err error) {
-			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.Parked)}, toRPCError(err))
+		start(t, timeout, r, func(a granter.Response, err error) {
+			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.QueueTime)}, toRPCError(err))
 		})
 	case *pb.RenewRequest:
 		s.startRenew(t, timeout, req, done)
 	case *pb.ReleaseRequest:
 		r := granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: []byte(req.Outcome)}
-		s.startWithTimeout(t, timeout, r, func(_ granter.Answer, err error) { done(&pb.ReleaseResponse{}, toRPCError(err)) })
+		s.startWithTimeout(t, timeout, r, func(_ granter.Response, err error) { done(&pb.ReleaseResponse{}, toRPCError(err)) })
 	default:
 		panic(fmt.Sprintf("service: a link carries no %T", request))
 	}
@@ -66,7 +66,7 @@ var plainRenewResponse = &pb.RenewResponse{}
 // startRenew is startWithTimeout for a renewal. Renewals that arrive together share a timer.
 func (s leaseService) startRenew(t *async.Task, timeout time.Duration, req *pb.RenewRequest, done func(proto.Message, error)) {
 	timer := s.backend.Calls.LimitRenewal(t, cmp.Or(timeout, defaultCallTimeout))
-	s.backend.start(t, renewalRequest(req), func(a granter.Answer, err error) {
+	s.backend.start(t, renewalRequest(req), func(a granter.Response, err error) {
 		timer.Stop()
 		res := plainRenewResponse
 		if a.WantedBy != "" {
@@ -77,9 +77,9 @@ func (s leaseService) startRenew(t *async.Task, timeout time.Duration, req *pb.R
 }
 
 // startWithTimeout starts r, and cancels t after timeout. A timeout of 0 means defaultCallTimeout.
-func (s leaseService) startWithTimeout(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
+func (s leaseService) startWithTimeout(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Response, error)) {
 	timer := time.AfterFunc(cmp.Or(timeout, defaultCallTimeout), func() { t.Cancel(context.DeadlineExceeded) })
-	s.backend.start(t, r, func(a granter.Answer, err error) {
+	s.backend.start(t, r, func(a granter.Response, err error) {
 		timer.Stop()
 		done(a, err)
 	})
@@ -90,24 +90,24 @@ const maxHolderLookup = 500 * time.Millisecond
 
 // startBlockingAcquire waits in the queue for as long as timeout allows, or without limit if it is 0. If the time runs
 // out, the error names the holder. That does not mean that the acquire had no effect: its grant may be about to commit.
-func (s leaseService) startBlockingAcquire(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Answer, error)) {
+func (s leaseService) startBlockingAcquire(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Response, error)) {
 	if timeout == 0 {
 		s.backend.start(t, r, done)
 		return
 	}
 	lookupTime := min(timeout/4+1, maxHolderLookup)
 	queueDeadline, name, owner := time.Now().Add(timeout-lookupTime), r.Name, r.Owner
-	s.startWithTimeout(t.Child(), max(timeout-lookupTime, 1), r, func(a granter.Answer, err error) {
+	s.startWithTimeout(t.Child(), max(timeout-lookupTime, 1), r, func(a granter.Response, err error) {
 		if err == nil || time.Now().Before(queueDeadline) || t.Err() != nil {
 			done(a, err)
 			return
 		}
-		s.startWithTimeout(t, lookupTime, granter.Request{Verb: granter.Get, Name: name}, func(current granter.Answer, lookupErr error) {
+		s.startWithTimeout(t, lookupTime, granter.Request{Verb: granter.Get, Name: name}, func(current granter.Response, lookupErr error) {
 			if lookupErr == nil && current.Records[0].Held() && current.Records[0].Owner != owner {
 				l := current.Records[0]
 				err = &lease.HeldError{Name: l.Name, Owner: l.Owner, Token: l.Token, Remaining: l.Remaining}
 			}
-			done(granter.Answer{}, err)
+			done(granter.Response{}, err)
 		})
 	})
 }
@@ -139,7 +139,7 @@ func (s leaseService) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (
 			time.Sleep(time.Millisecond)
 		}
 		tasks[i] = async.New(ctx)
-		s.backend.start(tasks[i], renewalRequest(r), func(a granter.Answer, err error) {
+		s.backend.start(tasks[i], renewalRequest(r), func(a granter.Response, err error) {
 			defer pending.Done()
 			res.Results[i] = &pb.RenewResult{Renewed: &pb.RenewResponse{WantedBy: a.WantedBy}}
 			if err != nil {

@@ -35,12 +35,12 @@ func (p *Peers) respondToConfirm(request []byte) []byte {
 func (p *Peers) handle(t *async.Task, _ string, request []byte, respond func([]byte)) {
 	handler := p.handler.Load()
 	if r, ok := decodeRenewal(request); ok && handler != nil {
-		handler.replica.StartIfLeader(t, r, func(a granter.Answer, err error) { respond(renewalResponse(a.WantedBy, err)) })
+		handler.replica.StartIfLeader(t, r, func(a granter.Response, err error) { respond(renewalResponse(a.WantedBy, err)) })
 		return
 	}
 	c := &pb.PeerCall{}
 	if err := proto.Unmarshal(request, c); handler == nil || err != nil {
-		respond(encodeResponse(nil, granter.ErrNotLeader))
+		respond(encodeResponse(nil, granter.ErrNotExecuted))
 		return
 	}
 	o := c.GetOperation()
@@ -48,9 +48,9 @@ func (p *Peers) handle(t *async.Task, _ string, request []byte, respond func([]b
 		t.Go(func(ctx context.Context) { respond(encodeResponse(handler.execute(ctx, c))) })
 		return
 	}
-	handler.replica.StartIfLeader(t, operationRequest(o), func(a granter.Answer, err error) {
+	handler.replica.StartIfLeader(t, operationRequest(o), func(a granter.Response, err error) {
 		respond(encodeResponse(&pb.PeerAnswer{
-			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.Parked), WantedBy: a.WantedBy,
+			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.QueueTime), WantedBy: a.WantedBy,
 			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
 		}, err))
 	})
@@ -61,7 +61,7 @@ func encodeResponse(a *pb.PeerAnswer, err error) []byte {
 	switch {
 	case err == nil:
 		a.Outcome = pb.Outcome_OUTCOME_DONE
-	case errors.Is(err, granter.ErrNotLeader):
+	case errors.Is(err, granter.ErrNotExecuted):
 		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_NOT_LEADER}
 	case errors.Is(err, lease.ErrUnknownOutcome):
 		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN}
@@ -81,7 +81,7 @@ func (a *peerHandler) execute(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnsw
 	case *pb.PeerCall_Confirm:
 		return &pb.PeerAnswer{Promised: a.replica.Promised()}, nil
 	case *pb.PeerCall_Remove:
-		return &pb.PeerAnswer{}, a.members.RemoveHere(ctx, c.Remove.Id)
+		return &pb.PeerAnswer{}, a.members.RemoveIfLeader(ctx, c.Remove.Id)
 	case *pb.PeerCall_Yield:
 		return &pb.PeerAnswer{}, a.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
 	case *pb.PeerCall_Picture:
@@ -89,5 +89,5 @@ func (a *peerHandler) execute(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnsw
 	case *pb.PeerCall_Record:
 		return a.record(ctx, c.Record)
 	}
-	return nil, granter.ErrNotLeader // a request of a later version
+	return nil, granter.ErrNotExecuted // a request of a later version
 }

@@ -120,19 +120,19 @@ func (p *Peers) Remove(ctx context.Context, server, node string) error {
 }
 
 // Start implements replica.Peers.
-func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func(granter.Answer, error)) {
+func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func(granter.Response, error)) {
 	onResponse := func(response []byte, err error) {
 		if err == nil && bytes.Equal(response, emptyResponse) {
-			done(granter.Answer{}, nil)
+			done(granter.Response{}, nil)
 			return
 		}
 		a, err := decodeResponse(response, err)
 		if err != nil {
-			done(granter.Answer{}, err)
+			done(granter.Response{}, err)
 			return
 		}
-		done(granter.Answer{
-			Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), Parked: time.Duration(a.Parked), WantedBy: a.WantedBy,
+		done(granter.Response{
+			Token: a.Token, Tokens: a.Tokens, TTL: time.Duration(a.Ttl), QueueTime: time.Duration(a.Parked), WantedBy: a.WantedBy,
 			Records: wire.Records(a.Leases), Waiting: wire.Waiting(a.Waiting), More: a.More, Index: a.Index,
 		}, nil)
 	}
@@ -190,7 +190,7 @@ func (p *Peers) send(t *async.Task, server string, request []byte, done func([]b
 func decodeResponse(response []byte, err error) (*pb.PeerAnswer, error) {
 	switch {
 	case transport.NotSent(err):
-		return nil, fmt.Errorf("%w: %w", granter.ErrNotLeader, err)
+		return nil, fmt.Errorf("%w: %w", granter.ErrNotExecuted, err)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", lease.ErrUnknownOutcome, err)
 	}
@@ -202,7 +202,7 @@ func decodeResponse(response []byte, err error) (*pb.PeerAnswer, error) {
 	case pb.Outcome_OUTCOME_DONE:
 		return a, wire.Err(a.Error)
 	case pb.Outcome_OUTCOME_NOT_LEADER:
-		return nil, granter.ErrNotLeader
+		return nil, granter.ErrNotExecuted
 	}
 	return nil, lease.ErrUnknownOutcome
 }

@@ -48,15 +48,15 @@ func (p *Peers) Survey(ctx context.Context, address string) []membership.Server 
 }
 
 // Hello implements membership.Calls.
-func (p *Peers) Hello(ctx context.Context, address string, probe membership.Probe) (membership.Greeting, error) {
+func (p *Peers) Hello(ctx context.Context, address string, probe membership.Probe) (membership.ProbeResponse, error) {
 	a, err := p.clients.Peer(address).Hello(ctx, &pb.HelloRequest{From: serverToProto(probe.From), ClusterId: probe.Cluster, MembersDigest: probe.Digest})
 	if err != nil {
-		return membership.Greeting{}, err
+		return membership.ProbeResponse{}, err
 	}
-	g := membership.Greeting{
-		From: serverFromProto(a.From), Cluster: a.ClusterId, Addresses: a.Addresses, Founders: a.Founders, Follows: a.Follows, Joins: a.Joins,
-		Leads: a.Leads, Term: a.Term, Process: a.Process, Callers: a.Callers, Caller: a.Caller, Standby: a.Standby, Led: a.Led,
-		Uses: membership.Level(a.Uses), SameMembers: a.SameMembers,
+	g := membership.ProbeResponse{
+		From: serverFromProto(a.From), Cluster: a.ClusterId, FounderAddresses: a.Addresses, FounderIDs: a.Founders, Predecessors: a.Follows, Joining: a.Joins,
+		IsLeader: a.Leads, Term: a.Term, ProcessID: a.Process, Callers: a.Callers, SeenAddress: a.Caller, Standby: a.Standby, KnowsLeader: a.Led,
+		FormatLevel: membership.Level(a.Uses), SameMembers: a.SameMembers,
 	}
 	if a.Settings != nil {
 		g.Settings = &membership.Settings{Voters: int(a.Settings.Voters), Rules: a.Settings.Rules}
@@ -65,7 +65,7 @@ func (p *Peers) Hello(ctx context.Context, address string, probe membership.Prob
 		g.Warnings = append(g.Warnings, cluster.Warning{Kind: w.Kind, Node: w.Node, Text: w.Text})
 	}
 	for _, o := range a.Outages {
-		g.Outages = append(g.Outages, membership.Outage{Disk: o.Disk, Silent: time.Duration(o.Silent), Problem: o.Problem})
+		g.Outages = append(g.Outages, membership.Outage{ServerID: o.Disk, SilentFor: time.Duration(o.Silent), Problem: o.Problem})
 	}
 	for _, s := range a.Members {
 		g.Members = append(g.Members, membership.Member{Server: serverFromProto(s), Voter: s.GetVoter()})
@@ -82,15 +82,15 @@ func (g peerService) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.Hello
 
 // respondToProbe is the receiver's side of Hello.
 func respondToProbe(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
-	g := m.Greet(membership.Probe{From: serverFromProto(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
+	g := m.HandleProbe(membership.Probe{From: serverFromProto(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
 	res := &pb.HelloResponse{
-		From: serverToProto(g.From), ClusterId: g.Cluster, Addresses: g.Addresses, Founders: g.Founders, Follows: g.Follows, Joins: g.Joins,
-		Leads: g.Leads, Term: g.Term, Process: g.Process, Callers: g.Callers, Caller: g.Caller, Standby: g.Standby, Led: g.Led,
-		Uses: uint32(g.Uses), SameMembers: g.SameMembers, Warnings: warningsToProto(g.Warnings),
+		From: serverToProto(g.From), ClusterId: g.Cluster, Addresses: g.FounderAddresses, Founders: g.FounderIDs, Follows: g.Predecessors, Joins: g.Joining,
+		Leads: g.IsLeader, Term: g.Term, Process: g.ProcessID, Callers: g.Callers, Caller: g.SeenAddress, Standby: g.Standby, Led: g.KnowsLeader,
+		Uses: uint32(g.FormatLevel), SameMembers: g.SameMembers, Warnings: warningsToProto(g.Warnings),
 		Settings: &pb.Settings{Voters: uint32(g.Settings.Voters), Rules: g.Settings.Rules},
 	}
 	for _, o := range g.Outages {
-		res.Outages = append(res.Outages, &pb.Outage{Disk: o.Disk, Silent: int64(o.Silent), Problem: o.Problem})
+		res.Outages = append(res.Outages, &pb.Outage{Disk: o.ServerID, Silent: int64(o.SilentFor), Problem: o.Problem})
 	}
 	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && res.Caller == "" {
 		res.Caller, _, _ = net.SplitHostPort(call.Peer().Addr)
@@ -111,15 +111,15 @@ func warningsToProto(all []cluster.Warning) (messages []*pb.Warning) {
 }
 
 func serverToProto(s membership.Server) *pb.Server {
-	return &pb.Server{Disk: s.Disk, Id: s.Node, Address: s.Address, Incarnation: s.Incarnation, Committed: s.Committed,
-		Place: s.Place, Leaving: s.Leaving, LastTerm: s.LastTerm, LastIndex: s.LastIndex, Reads: uint32(s.Reads),
-		Machine: s.Machine, Zone: s.Zone, Problem: s.Problem, Delay: int64(s.Delay)}
+	return &pb.Server{Disk: s.ID, Id: s.Node, Address: s.Address, Incarnation: s.Incarnation, Committed: s.Committed,
+		Place: s.Place, Leaving: s.Leaving, LastTerm: s.LastTerm, LastIndex: s.LastIndex, Reads: uint32(s.MaxFormatLevel),
+		Machine: s.Machine, Zone: s.Zone, Problem: s.Problem, Delay: int64(s.SchedulingDelay)}
 }
 
 func serverFromProto(s *pb.Server) membership.Server {
 	return membership.Server{
-		Disk: s.GetDisk(), Node: s.GetId(), Address: s.GetAddress(), Incarnation: s.GetIncarnation(), Committed: s.GetCommitted(),
-		Place: s.GetPlace(), Leaving: s.GetLeaving(), LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex(), Reads: membership.Level(s.GetReads()),
-		Machine: s.GetMachine(), Zone: s.GetZone(), Problem: s.GetProblem(), Delay: time.Duration(s.GetDelay()),
+		ID: s.GetDisk(), Node: s.GetId(), Address: s.GetAddress(), Incarnation: s.GetIncarnation(), Committed: s.GetCommitted(),
+		Place: s.GetPlace(), Leaving: s.GetLeaving(), LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex(), MaxFormatLevel: membership.Level(s.GetReads()),
+		Machine: s.GetMachine(), Zone: s.GetZone(), Problem: s.GetProblem(), SchedulingDelay: time.Duration(s.GetDelay()),
 	}
 }

@@ -35,7 +35,7 @@ func (a *peerHandler) record(ctx context.Context, call *pb.ClusterRecord) (*pb.P
 			return nil, lease.ErrUnknownOutcome
 		}
 	}
-	record, err := a.members.Record(ctx, swap)
+	record, err := a.members.RelayRecord(ctx, swap)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", lease.ErrUnknownOutcome, err)
 	}

@@ -95,7 +95,7 @@ func TestRenewal_ResponseKeepsHandoverAndError(t *testing.T) {
 	if _, err := decodeResponse(renewalResponse("", &lease.LostError{Name: "job"}), nil); !errors.Is(err, lease.ErrLost) {
 		t.Errorf("got %v, want ErrLost", err)
 	}
-	for _, want := range []error{lease.ErrUnknownOutcome, granter.ErrNotLeader} {
+	for _, want := range []error{lease.ErrUnknownOutcome, granter.ErrNotExecuted} {
 		if _, err := decodeResponse(renewalResponse("", want), nil); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

@@ -71,6 +71,6 @@ func toRPCError(err error) error {
 }
 
 // execute executes r, and waits for the result or until ctx ends.
-func execute(ctx context.Context, n *guardedBackend, r granter.Request) (granter.Answer, error) {
-	return async.Wait(ctx, func(t *async.Task, done func(granter.Answer, error)) { n.start(t, r, done) })
+func execute(ctx context.Context, n *guardedBackend, r granter.Request) (granter.Response, error) {
+	return async.Wait(ctx, func(t *async.Task, done func(granter.Response, error)) { n.start(t, r, done) })
 }

@@ -134,7 +134,7 @@ func (m *Machine) release(index uint64, c Command) Result {
 // expire ends each named grant that has been neither ended nor renewed since the command was decided.
 func (m *Machine) expire(index uint64, c Command) Result {
 	var ended []Lease
-	for _, e := range c.Ends {
+	for _, e := range c.ExpireTargets {
 		l := m.get(e.Name)
 		if l.hasToken(e.Token) && l.Revision == e.Revision {
 			ended = append(ended, m.free(index, l))
@@ -152,11 +152,11 @@ func (m *Machine) put(c Command) Result {
 	if !old.hasToken(c.Token) {
 		return notLive(old)
 	}
-	if c.Order.before(old.Written) {
+	if c.Order.before(old.LastWrite) {
 		return Result{Code: OK, Lease: *old}
 	}
 	l := *old
-	l.Data, l.DataToken, l.Written = nil, 0, c.Order
+	l.Data, l.DataToken, l.LastWrite = nil, 0, c.Order
 	if len(c.Data) > 0 {
 		l.Data, l.DataToken = c.Data, c.Token
 	}

@@ -21,7 +21,7 @@ const (
 )
 
 // ExpireTarget names a grant that the granter wants to expire. The grant ends only if its revision is unchanged.
-type End struct {
+type ExpireTarget struct {
 	Name     string
 	Token    uint64
 	Revision uint64 // log index of the grant or of its last recorded renewal
@@ -29,14 +29,14 @@ type End struct {
 
 // Command is one change of the state. Only the fields listed at its Kind are meaningful.
 type Command struct {
-	Kind  Kind
-	Name  string
-	Owner string
-	Token uint64
-	TTL   time.Duration // whole milliseconds
-	Data  []byte
-	Order Order
-	Ends  []End
+	Kind          Kind
+	Name          string
+	Owner         string
+	Token         uint64
+	TTL           time.Duration // whole milliseconds
+	Data          []byte
+	Order         Order
+	ExpireTargets []ExpireTarget
 }
 
 // Entry is the content of one log entry.
@@ -86,7 +86,7 @@ type Lease struct {
 	Token     uint64        // of the live grant; 0 when free
 	TTL       time.Duration // the longest TTL granted or recorded since the grant began
 	Revision  uint64        // log index of the grant or its last recorded renewal; when free, of the grant's end
-	Written   Order         // order of the live grant's last put
+	LastWrite Order         // order of the live grant's last put
 	Data      []byte        // outlives the grant
 	DataToken uint64        // the token that wrote Data
 }

@@ -46,8 +46,8 @@ func appendCommand(b []byte, c Command) []byte {
 	if !c.Kind.known() {
 		panic(fmt.Sprintf("state.EncodeEntry: kind %d, want %d to %d", c.Kind, KindAcquire, kindEnd-1))
 	}
-	if len(c.Ends) > maxExpireTargets {
-		panic(fmt.Sprintf("state.EncodeEntry: %d ends, want at most %d", len(c.Ends), maxExpireTargets))
+	if len(c.ExpireTargets) > maxExpireTargets {
+		panic(fmt.Sprintf("state.EncodeEntry: %d ends, want at most %d", len(c.ExpireTargets), maxExpireTargets))
 	}
 	b = appendString(append(b, byte(c.Kind)), c.Name, maxEncodedName)
 	b = appendString(b, c.Owner, maxEncodedName)
@@ -55,8 +55,8 @@ func appendCommand(b []byte, c Command) []byte {
 	b = binary.AppendUvarint(b, uint64(c.TTL))
 	b = appendOrder(b, c.Order)
 	b = appendString(b, c.Data, maxEncodedData)
-	b = binary.AppendUvarint(b, uint64(len(c.Ends)))
-	for _, e := range c.Ends {
+	b = binary.AppendUvarint(b, uint64(len(c.ExpireTargets)))
+	for _, e := range c.ExpireTargets {
 		b = appendString(b, e.Name, maxEncodedName)
 		b = binary.AppendUvarint(b, e.Token)
 		b = binary.AppendUvarint(b, e.Revision)
@@ -67,7 +67,7 @@ func appendCommand(b []byte, c Command) []byte {
 // Size returns a slight overestimate of the encoded size of c in bytes.
 func (c Command) Size() int {
 	size := len(c.Name) + len(c.Owner) + len(c.Data) + 64
-	for _, e := range c.Ends {
+	for _, e := range c.ExpireTargets {
 		size += len(e.Name) + 24
 	}
 	return size
@@ -102,8 +102,8 @@ func (d *decoder) command() Command {
 	c.Token, c.TTL = d.uvarint("token"), time.Duration(d.uvarint("ttl"))
 	c.Order = d.order()
 	c.Data = append(c.Data, d.bytes("data", maxEncodedData)...) // nil when it is empty
-	for n := d.number("number of ends", maxExpireTargets); len(c.Ends) < n && d.err == nil; {
-		c.Ends = append(c.Ends, End{Name: d.string("name", maxEncodedName), Token: d.uvarint("token"), Revision: d.uvarint("revision")})
+	for n := d.number("number of ends", maxExpireTargets); len(c.ExpireTargets) < n && d.err == nil; {
+		c.ExpireTargets = append(c.ExpireTargets, ExpireTarget{Name: d.string("name", maxEncodedName), Token: d.uvarint("token"), Revision: d.uvarint("revision")})
 	}
 	return c
 }

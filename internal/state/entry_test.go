@@ -100,7 +100,7 @@ func anyCommand(t *rapid.T) state.Command {
 		c.Name, c.Owner, c.Token = name, owner, token
 	case state.KindExpire:
 		for range rapid.IntRange(0, 3).Draw(t, "ends") {
-			c.Ends = append(c.Ends, state.End{Name: str.Draw(t, "name"), Token: num.Draw(t, "token"), Revision: num.Draw(t, "revision")})
+			c.ExpireTargets = append(c.ExpireTargets, state.ExpireTarget{Name: str.Draw(t, "name"), Token: num.Draw(t, "token"), Revision: num.Draw(t, "revision")})
 		}
 	case state.KindPut:
 		c.Name, c.Token = name, token
@@ -204,7 +204,7 @@ func TestEncodeEntry_PanicsOnInvalidEntry(t *testing.T) {
 	if e, err := state.DecodeEntry(encode(full...)); err != nil || len(e.Commands) != len(full) {
 		t.Fatalf("16384 commands: got %d, %v", len(e.Commands), err)
 	}
-	ends := state.Command{Kind: state.KindExpire, Ends: make([]state.End, 1<<14)}
+	ends := state.Command{Kind: state.KindExpire, ExpireTargets: make([]state.ExpireTarget, 1<<14)}
 	if _, err := state.DecodeEntry(encode(ends)); err != nil {
 		t.Fatalf("16384 ends: %v", err)
 	}
@@ -212,7 +212,7 @@ func TestEncodeEntry_PanicsOnInvalidEntry(t *testing.T) {
 		"too many commands": append(full, full[0]),
 		"kind 0":            {{}},
 		"unknown kind":      {{Kind: state.KindTogether + 1}},
-		"too many ends":     {{Kind: state.KindExpire, Ends: make([]state.End, 1<<14+1)}},
+		"too many ends":     {{Kind: state.KindExpire, ExpireTargets: make([]state.ExpireTarget, 1<<14+1)}},
 	} {
 		func() {
 			defer func() {

@@ -85,7 +85,7 @@ func release(l state.Lease) state.Command {
 func expire(ls ...state.Lease) state.Command {
 	c := state.Command{Kind: state.KindExpire}
 	for _, l := range ls {
-		c.Ends = append(c.Ends, state.End{Name: l.Name, Token: l.Token, Revision: l.Revision})
+		c.ExpireTargets = append(c.ExpireTargets, state.ExpireTarget{Name: l.Name, Token: l.Token, Revision: l.Revision})
 	}
 	return c
 }

@@ -108,7 +108,7 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 		return state.Result{Code: state.OK, Lease: l, Ended: r.free(index, l)}
 	case state.KindExpire:
 		var ended []state.Lease
-		for _, e := range c.Ends {
+		for _, e := range c.ExpireTargets {
 			if l := r.leases[e.Name]; l.Owner != "" && l.Token == e.Token && l.Revision == e.Revision {
 				ended = append(ended, r.free(index, l)...)
 			}
@@ -296,7 +296,7 @@ func randomCommand(d randomSource, m *state.Machine, term uint64) state.Command 
 	case state.KindExpire:
 		c = expire(l)
 		for range d.IntN(3) {
-			c.Ends = append(c.Ends, expire(pickLease()).Ends...)
+			c.ExpireTargets = append(c.ExpireTargets, expire(pickLease()).ExpireTargets...)
 		}
 		return c
 	}

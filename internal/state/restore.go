@@ -101,7 +101,7 @@ func (d *decoder) record(index, next uint64) *Lease {
 			f.add("ttl", fmt.Sprint(ms, " ms"), "1 ms to 10 years")
 		}
 		l.TTL = time.Duration(ms) * time.Millisecond
-		l.Written = d.order()
+		l.LastWrite = d.order()
 	}
 	if flags&flagData != 0 {
 		l.Data = bytes.Clone(d.bytes("data", maxData))

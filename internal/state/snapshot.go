@@ -74,7 +74,7 @@ func (s *Snapshot) After(prefix, last string) iter.Seq[Lease] {
 }
 
 // LongestTTL returns the longest TTL of all live grants, or 0 if there are none.
-func (s *Snapshot) Longest() (ttl time.Duration) {
+func (s *Snapshot) LongestTTL() (ttl time.Duration) {
 	s.leases.Ascend(func(l *Lease) bool {
 		if l.held() {
 			ttl = max(ttl, l.TTL)
@@ -143,7 +143,7 @@ func appendRecord(b []byte, l *Lease) []byte {
 	if flags&flagHeld != 0 {
 		b = appendString(b, l.Owner, maxName)
 		b = binary.AppendUvarint(b, l.Token)
-		b = appendOrder(binary.AppendUvarint(b, uint64(l.TTL/time.Millisecond)), l.Written)
+		b = appendOrder(binary.AppendUvarint(b, uint64(l.TTL/time.Millisecond)), l.LastWrite)
 	}
 	if flags&flagData != 0 {
 		b = appendString(b, l.Data, maxData)

@@ -30,11 +30,11 @@ type Parts struct {
 	Replica *replica.Replica
 	State   *state.Machine
 
-	Running  context.Context       // ends when the node begins to stop
-	Cancel   func(error)           // ends Running
-	Fail     func(error)           // stops the node as a fatal error would
-	Readable func(io.Reader) error // checks that this build can read a snapshot
-	Waits    func() time.Duration  // how much longer the cluster waits for the leases of a lost one
+	Running               context.Context       // ends when the node begins to stop
+	Cancel                func(error)           // ends Running
+	Fail                  func(error)           // stops the node as a fatal error would
+	CheckSnapshotReadable func(io.Reader) error // checks that this build can read a snapshot
+	RemainingGrantDelay   func() time.Duration  // how much longer the cluster waits for the leases of a lost one
 }
 
 // Of returns the parts of a *raftlease.Node. The root package sets it.

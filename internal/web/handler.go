@@ -31,10 +31,10 @@ type Node interface {
 	// the next event. ok is false if some of those events have been discarded.
 	Since(after uint64) (events []history.Event, changed <-chan struct{}, ok bool)
 	// Present returns the current leases and all retained events.
-	Present() history.Present
+	Present() history.CurrentState
 	// QueryLeader fetches state that is not replicated, such as waiters, and records changes
 	// as events. It returns the remaining time of each named lease that is held.
-	Look(ctx context.Context, names []string) (left map[string]time.Duration, err error)
+	QueryLeader(ctx context.Context, names []string) (left map[string]time.Duration, err error)
 	// Jobs returns the status of the jobs of package jobs, sorted by name. The caller may change the slice.
 	Jobs() []jobrecord.Status
 }
@@ -109,7 +109,7 @@ func (h *handler) serveRemaining(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf(`invalid request body: want {"names": […]} with at most %d names and %d bytes`, maxNames, maxBody), http.StatusBadRequest)
 		return
 	}
-	left, err := h.node.Look(r.Context(), request.Names)
+	left, err := h.node.QueryLeader(r.Context(), request.Names)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return

@@ -37,13 +37,13 @@ func (n *fakeNode) Health() error         { return n.health }
 func (n *fakeNode) Started() error        { return n.health }
 func (n *fakeNode) Done() <-chan struct{} { return n.done }
 func (n *fakeNode) Err() error            { return errors.New("its disk failed") }
-func (n *fakeNode) Present() history.Present {
-	return history.Present{Past: n.Past(), Leases: slices.Values([]history.Lease{
+func (n *fakeNode) Present() history.CurrentState {
+	return history.CurrentState{Snapshot: n.Snapshot(), Leases: slices.Values([]history.Lease{
 		{Name: "quiet", Owner: "x/1", Token: 1 << 52, TTL: time.Second, Silent: true, Remaining: 400 * time.Millisecond},
-		{Name: "wanted", Owner: "x/1", Token: 2, TTL: time.Second, Since: time.Now(), Line: []string{"y"}, WantedBy: "y"},
+		{Name: "wanted", Owner: "x/1", Token: 2, TTL: time.Second, Since: time.Now(), Waiters: []string{"y"}, HandoverTarget: "y"},
 	})}
 }
-func (n *fakeNode) Look(_ context.Context, names []string) (map[string]time.Duration, error) {
+func (n *fakeNode) QueryLeader(_ context.Context, names []string) (map[string]time.Duration, error) {
 	left := map[string]time.Duration{}
 	for _, name := range names {
 		left[name] = 1500 * time.Microsecond
@@ -179,7 +179,7 @@ func openStream(t *testing.T, url, after string) func() message {
 
 func TestHandler_StreamResumes(t *testing.T) {
 	n := newFakeNode()
-	n.Add(history.Event{Kind: history.Lost, Node: "b"})
+	n.Add(history.Event{Kind: history.MemberLost, Node: "b"})
 	s := httptest.NewServer(Handler(n))
 	t.Cleanup(s.Close)
 	next := openStream(t, s.URL, "")
@@ -191,7 +191,7 @@ func TestHandler_StreamResumes(t *testing.T) {
 		t.Errorf("leases: %s", got)
 	}
 	seen := m.id
-	n.Add(history.Event{Kind: history.Back, Node: "b"})
+	n.Add(history.Event{Kind: history.MemberBack, Node: "b"})
 	for m = next(); len(m.Events) == 0; m = next() {
 	}
 	if len(m.Events) != 1 || m.Events[0].Kind != "back" || m.Leases != nil {

@@ -61,7 +61,7 @@ func newUpdate(s cluster.Status, events []history.Event) update {
 	for _, e := range events {
 		u.Events = append(u.Events, event{
 			Index: e.Index, At: e.At.UnixMilli(), Kind: e.Kind, Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL.Milliseconds(),
-			Held: e.Held.Milliseconds(), Waiters: e.Line, ID: e.Node, Was: e.Was, Term: e.Term, Gap: e.Gap.Milliseconds(), Outcome: e.Outcome,
+			Held: e.Held.Milliseconds(), Waiters: e.Waiters, ID: e.Node, Was: e.PreviousLeader, Term: e.Term, Gap: e.LeaderlessFor.Milliseconds(), Outcome: e.Outcome,
 		})
 	}
 	return u
@@ -81,8 +81,8 @@ type snapshot struct {
 }
 
 // writeSnapshot writes the first message. There may be 100,000 leases, so it encodes them one at a time.
-func writeSnapshot(to io.Writer, s cluster.Status, p history.Present) error {
-	head, err := json.Marshal(snapshot{Self: s.ID, Began: p.Began.UnixMilli(), Full: p.Full.UnixMilli(), update: newUpdate(s, p.Events)})
+func writeSnapshot(to io.Writer, s cluster.Status, p history.CurrentState) error {
+	head, err := json.Marshal(snapshot{Self: s.ID, Began: p.Started.UnixMilli(), Full: p.CompleteSince.UnixMilli(), update: newUpdate(s, p.Events)})
 	if err != nil {
 		return err
 	}
@@ -96,11 +96,11 @@ func writeSnapshot(to io.Writer, s cluster.Status, p history.Present) error {
 			held = max(time.Since(l.Since).Milliseconds(), 0)
 		}
 		fields := []any{l.Name, l.Owner, l.Token, l.TTL.Milliseconds(), held}
-		if len(l.Line) > 0 || l.WantedBy != "" {
-			fields = append(fields, append([]string{}, l.Line...))
+		if len(l.Waiters) > 0 || l.HandoverTarget != "" {
+			fields = append(fields, append([]string{}, l.Waiters...))
 		}
-		if l.WantedBy != "" {
-			fields = append(fields, l.WantedBy)
+		if l.HandoverTarget != "" {
+			fields = append(fields, l.HandoverTarget)
 		}
 		if l.Silent {
 			silent = append(silent, []any{l.Name, l.Remaining.Milliseconds()})

@@ -48,7 +48,7 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 		canResume = true
 		// The leader's response goes into the next message, so that an unreachable leader does not delay this
 		// one. Without a leader there is nothing to add.
-		_, _ = h.node.Look(ctx, nil)
+		_, _ = h.node.QueryLeader(ctx, nil)
 		next := time.NewTimer(heartbeatInterval - min(time.Since(began), heartbeatInterval/2))
 		select {
 		case <-changed:

@@ -32,7 +32,7 @@ func secretFor(t testing.TB, r secure.Role, member string) string {
 func TestSecret_AuthorizesByRole(t *testing.T) {
 	t.Parallel()
 	member := secure.New()
-	c := nodetest.OpenWith(t, member, "a")
+	c := nodetest.OpenWithSecret(t, member, "a")
 	addr, ctx := c.Nodes["a"].Addr(), nodetest.Context(t)
 	for role, may := range map[secure.Role]struct{ leases, cluster bool }{
 		secure.Client: {leases: true}, secure.Operator: {true, true}, secure.Member: {true, true},
@@ -62,7 +62,7 @@ func TestSecret_AuthorizesByRole(t *testing.T) {
 // A client reports a wrong or missing secret immediately, and the call is not executed (G6).
 func TestSecret_WrongOrMissing(t *testing.T) {
 	t.Parallel()
-	withSecret, withoutSecret := nodetest.OpenWith(t, secure.New(), "a"), nodetest.OpenWith(t, "", "a")
+	withSecret, withoutSecret := nodetest.OpenWithSecret(t, secure.New(), "a"), nodetest.OpenWithSecret(t, "", "a")
 	for what, c := range map[string]struct {
 		secret   string
 		to       *nodetest.Cluster

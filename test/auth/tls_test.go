@@ -206,9 +206,9 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 			c.Start(id)
 		}
 		c.Ready()
-		a, serverOfB := c.Nodes["a"], nodetest.Parts(c.Nodes["b"]).Members.Self()
+		a, serverOfB := c.Nodes["a"], nodetest.Parts(c.Nodes["b"]).Members.ServerID()
 		c.Eventually("all know b", func() bool {
-			return nodetest.Parts(a).Members.Node(serverOfB) == "b" && nodetest.Parts(c.Nodes["c"]).Members.Node(serverOfB) == "b"
+			return nodetest.Parts(a).Members.NodeID(serverOfB) == "b" && nodetest.Parts(c.Nodes["c"]).Members.NodeID(serverOfB) == "b"
 		})
 		expect := func(id, server string, want bool) {
 			t.Helper()
@@ -221,7 +221,7 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 				check(err)
 				defer conn.Close()
 				hello := []byte{protocol, 1}
-				for _, field := range []string{nodetest.Parts(a).Members.Cluster(), server, nodetest.Parts(a).Members.Self()} {
+				for _, field := range []string{nodetest.Parts(a).Members.Cluster(), server, nodetest.Parts(a).Members.ServerID()} {
 					hello = append(append(hello, byte(len(field))), field...)
 				}
 				_, err = conn.Write(hello)
@@ -242,7 +242,7 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 		c.Close(c.Nodes["b"])
 		impostor := c.Config("b")
 		impostor.TLS = configFor("c")
-		if _, err := c.OpenAs(impostor); !errors.Is(err, lease.ErrInvalid) {
+		if _, err := c.OpenConfig(impostor); !errors.Is(err, lease.ErrInvalid) {
 			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
 		}
 		// With the directory and the address of b, the impostor announces that this server is now node c. Callbacks
@@ -254,7 +254,7 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 		hidden.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
 		hidden.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 		impostor.ID, impostor.TLS = "c", func() (*tls.Config, error) { return hidden, nil }
-		n, err := c.OpenAs(impostor)
+		n, err := c.OpenConfig(impostor)
 		check(err)
 		defer n.Close()
 		c.Eventually("a learns of the restart", func() bool {
@@ -322,7 +322,7 @@ func TestTLS_DirectoryOfAnotherNode(t *testing.T) {
 		c.Close(c.Nodes["a"])
 		renamed := c.Config("a")
 		renamed.ID, renamed.TLS = "x", configFor("x")
-		n, err := c.OpenAs(renamed)
+		n, err := c.OpenConfig(renamed)
 		if err == nil {
 			n.Close()
 		}

@@ -38,7 +38,7 @@ func TestOutcomes_Raft(t *testing.T) {
 			defer store.Close()
 			Run(t, seed, 12, store, func() {
 				leader := c.Leader()
-				c.Lose(c.Network, leader)
+				c.Crash(c.Network, leader)
 				time.Sleep(5 * time.Second)
 				c.Start(leader.ID())
 				c.Ready()

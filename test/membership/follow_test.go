@@ -21,10 +21,10 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		cl, err := client.Open(client.Config{Addrs: []string{"a:7400"}, Dial: s.Network.Host("client").Dial})
 		if err != nil {
 			t.Fatal(err)
@@ -45,12 +45,12 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 		}
 		for _, replace := range []struct{ old, next string }{{"b", "d"}, {"c", "e"}, {"a", "f"}} {
 			time.Sleep(10 * time.Second)
-			if err := s.Begin(replace.next).Ready(nodetest.Context(t)); err != nil {
+			if err := s.StartReplica(replace.next).Ready(nodetest.Context(t)); err != nil {
 				t.Fatal(err)
 			}
 			s.Retire(replace.old)
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		time.Sleep(20 * time.Second) // longer than a TTL
 		cancel()
 		jobs.Wait()

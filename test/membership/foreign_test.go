@@ -26,7 +26,7 @@ func startOtherService(s *nodetest.Replicas, in *clustertest.Memory) (id string)
 			s.T.Fatal(err)
 		}
 		if id == "s1" {
-			s.Lose(id)
+			s.Destroy(id)
 		}
 	}
 	return id
@@ -40,15 +40,15 @@ func TestRecord_NotOverwrittenByAnotherService(t *testing.T) {
 		s.Close(s.Nodes[staging])
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
-			s.Begin(id)
+			s.StartReplica(id)
 			s.Network.SetLink(id, staging, memnet.Link{Cut: true})
 			s.Network.SetLink(staging, id, memnet.Link{Cut: true})
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		was := s.Memory.Record().Cluster
 		delete(s.Places, staging)
-		own := s.Begin(staging).Status().Cluster
+		own := s.StartReplica(staging).Status().Cluster
 		time.Sleep(time.Minute)
 		if got := s.Memory.Record().Cluster; got != was {
 			t.Errorf("the record names cluster %s, want %s", got, was)
@@ -72,7 +72,7 @@ func TestRecord_RollingUpdateWithWrongRegistryStops(t *testing.T) {
 		staging := startOtherService(s, other)
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		ctx := nodetest.Context(t)
 		for _, id := range ids {
@@ -80,14 +80,14 @@ func TestRecord_RollingUpdateWithWrongRegistryStops(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		serverID := nodetest.Parts(s.Nodes["a"]).Members.Self()
+		serverID := nodetest.Parts(s.Nodes["a"]).Members.ServerID()
 		s.Close(s.Nodes["a"])
 		wrong, err := s.OpenAt("a", "a", cluster.Recorded(other.Start("a")))
 		if err == nil {
 			wrong.Close()
 		}
-		nodetest.Says(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the Cluster setting")
-		if got := nodetest.Parts(s.Begin("a")).Members.Self(); got != serverID {
+		nodetest.AssertError(t, err, raftlease.ErrDirectory, s.Nodes["b"].Status().Cluster, s.Nodes[staging].Status().Cluster, "correct the Cluster setting")
+		if got := nodetest.Parts(s.StartReplica("a")).Members.ServerID(); got != serverID {
 			t.Errorf("with the right record it is server %s, and was %s", got, serverID)
 		}
 	})
@@ -99,16 +99,16 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 	for _, deleted := range []bool{true, false} {
 		t.Run(fmt.Sprint("deleted ", deleted), func(t *testing.T) {
 			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-				s.Begin("old")
+				s.StartReplica("old")
 				s.Ready()
 				record := s.Memory.Record()
 				ids := []string{"a", "b", "c"}
 				for _, id := range ids {
-					s.Begin(id)
+					s.StartReplica(id)
 				}
 				s.Ready()
 				s.Retire("old")
-				s.Votes(3)
+				s.AwaitVoters(3)
 				was, g := s.Leader().Status().Cluster, nodetest.Acquire(t, s.Leader(), "job", "owner")
 				for _, id := range ids {
 					s.Close(s.Nodes[id])
@@ -118,7 +118,7 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 				}
 				s.Memory.SetRecord(record)
 				for _, id := range append([]string{"new"}, ids...) {
-					s.Begin(id)
+					s.StartReplica(id)
 					time.Sleep(time.Second)
 				}
 				s.Ready()
@@ -137,13 +137,13 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 func TestReady_WaitsUntilLostVoterIsReplaced(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for _, id := range []string{"a", "b", "c"} {
 			s.Close(s.Nodes[id])
-			n := s.Begin("next-" + id)
+			n := s.StartReplica("next-" + id)
 			if err := n.Ready(nodetest.Context(t)); err != nil || !nodetest.IsVoter(n, n.ID()) {
 				t.Fatalf("node %s is ready, and has a vote: %t; %v", n.ID(), nodetest.IsVoter(n, n.ID()), err)
 			}

@@ -29,14 +29,16 @@ func assertOpenFails(t testing.TB, cfg raftlease.Config, want ...any) {
 		n.Close()
 		t.Fatalf("node %s opened, want an error with %q", cfg.ID, want)
 	}
-	nodetest.Says(t, err, want...)
+	nodetest.AssertError(t, err, want...)
 }
 
 func TestNode_FormsOnceAllFoundersAreUp(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		a := c.Start("a")
 		c.Start("b")
-		c.Eventually("a names the missing founder", func() bool { return strings.Contains(nodetest.Parts(a).Members.Waiting(), "waiting for "+c.Peers["c"]) })
+		c.Eventually("a names the missing founder", func() bool {
+			return strings.Contains(nodetest.Parts(a).Members.WaitReason(), "waiting for "+c.Peers["c"])
+		})
 		if s := a.Status(); s.State != "forming" || s.Cluster != "" || !strings.Contains(s.Waiting, c.Peers["c"]) {
 			t.Errorf("status %+v", s)
 		}
@@ -73,7 +75,7 @@ func TestNode_LateFounderJoins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := raftstore.Identity{Node: "c", Disk: store.Identity().Disk, Incarnation: 1}
+		before := raftstore.Identity{Node: "c", ServerID: store.Identity().ServerID, Incarnation: 1}
 		if err := errors.Join(store.Close(), os.RemoveAll(filepath.Join(c.Dir, "c"))); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +100,7 @@ func TestNode_FinishesBootstrapAfterCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := store.Identity()
-	id.Founders, id.Cluster = []string{id.Disk}, "x"
+	id.Founders, id.Cluster = []string{id.ServerID}, "x"
 	if err := errors.Join(store.SetIdentity(id), store.Stable.SetUint64([]byte("CurrentTerm"), 1), store.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +118,7 @@ func TestNode_FinishesBootstrapAfterCrash(t *testing.T) {
 func TestNode_WipedDiskIsAnotherServer(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
-		old := nodetest.Parts(n).Store.Identity().Disk
+		old := nodetest.Parts(n).Store.Identity().ServerID
 		c.Close(n)
 		if err := os.RemoveAll(filepath.Join(c.Dir, n.ID())); err != nil {
 			t.Fatal(err)
@@ -126,7 +128,7 @@ func TestNode_WipedDiskIsAnotherServer(t *testing.T) {
 			return len(c.Leader().Status().Members) == 3 && nodetest.IsVoter(again, n.ID())
 		})
 		for _, s := range nodetest.Parts(c.Leader()).Members.Members() {
-			if s.Disk == old {
+			if s.ID == old {
 				t.Errorf("the lost disk is still a member: %+v", s)
 			}
 		}
@@ -139,14 +141,14 @@ func TestNode_TwoNodesWithOneID(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		cfg := c.Config(c.Follower().ID())
 		cfg.Dir, cfg.Listen = t.TempDir(), c.Addr("twin")
-		twin, err := c.OpenAs(cfg)
+		twin, err := c.OpenConfig(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer twin.Close()
 		c.Eventually("the twin is a member without a vote", func() bool {
 			m := nodetest.Parts(c.Leader()).Members.Members()
-			at := slices.IndexFunc(m, func(m membership.Member) bool { return m.Disk == nodetest.Parts(twin).Store.Identity().Disk })
+			at := slices.IndexFunc(m, func(m membership.Member) bool { return m.ID == nodetest.Parts(twin).Store.Identity().ServerID })
 			return len(m) == 4 && at >= 0 && !m[at].Voter
 		})
 		nodetest.Acquire(t, twin, "job", "owner")
@@ -233,7 +235,7 @@ func TestNode_RejectsConflictingFounders(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(store.SetIdentity(raftstore.Identity{Node: id, Disk: "copied"}), store.Close()); err != nil {
+			if err := errors.Join(store.SetIdentity(raftstore.Identity{Node: id, ServerID: "copied"}), store.Close()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -247,7 +249,7 @@ func TestNode_AnotherClusterAtAnAddress(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
 		c.Close(n)
-		foreign, err := c.OpenAs(raftlease.Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: raftlease.Alone()})
+		foreign, err := c.OpenConfig(raftlease.Config{ID: n.ID(), Dir: t.TempDir(), Listen: n.Addr(), Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -267,14 +269,14 @@ func TestNode_AnotherClusterAtAnAddress(t *testing.T) {
 // missing peer, and do not join that service.
 func TestNode_DoesNotFormWithAnotherService(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		foreign, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: c.Peers["c"], Cluster: raftlease.Alone()})
+		foreign, err := c.OpenConfig(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: c.Peers["c"], Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer foreign.Close()
 		for _, id := range []string{"a", "b"} {
 			n := c.Start(id)
-			c.Eventually(id+" waits", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), foreign.Status().Cluster) })
+			c.Eventually(id+" waits", func() bool { return strings.Contains(nodetest.Parts(n).Members.WaitReason(), foreign.Status().Cluster) })
 		}
 		if err := foreign.Close(); err != nil {
 			t.Fatal(err)
@@ -348,7 +350,7 @@ func TestNode_TwoFounderAddressesForOneNode(t *testing.T) {
 	}
 	c.Eventually("the first founder says what is wrong", func() bool {
 		return slices.ContainsFunc(slices.Collect(maps.Values(c.Nodes)), func(n *raftlease.Node) bool {
-			return strings.Contains(nodetest.Parts(n).Members.Waiting(), "both reach")
+			return strings.Contains(nodetest.Parts(n).Members.WaitReason(), "both reach")
 		})
 	})
 	for _, n := range maps.Clone(c.Nodes) {
@@ -385,7 +387,7 @@ func TestClient_StaysWithItsCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Close(down)
-		foreign, err := c.OpenAs(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: raftlease.Alone()})
+		foreign, err := c.OpenConfig(raftlease.Config{ID: "x", Dir: t.TempDir(), Listen: down.Addr(), Cluster: raftlease.Alone()})
 		if err != nil {
 			t.Fatal(err)
 		}

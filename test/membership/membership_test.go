@@ -26,7 +26,7 @@ func startStandby(c *nodetest.Cluster, id string) *raftlease.Node {
 	c.T.Helper()
 	cfg := c.Config(id)
 	cfg.Listen = c.Addr(id)
-	n, err := c.OpenAs(cfg)
+	n, err := c.OpenConfig(cfg)
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		delete(c.Nodes, n.ID())
-		nodetest.Stopped(t, n, raftlease.ErrRemoved)
+		nodetest.AwaitStop(t, n, raftlease.ErrRemoved)
 		if err := g.Check(); err != nil {
 			t.Errorf("the removed member's grant: %v", err)
 		}
@@ -132,7 +132,7 @@ func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 		if err := c.Leader().RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		nodetest.Stopped(t, d, raftlease.ErrRemoved)
+		nodetest.AwaitStop(t, d, raftlease.ErrRemoved)
 	})
 }
 
@@ -140,14 +140,14 @@ func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 func TestNode_RemovedWhileItWasDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
-		old := nodetest.Parts(n).Store.Identity().Disk
+		old := nodetest.Parts(n).Store.Identity().ServerID
 		c.Close(n)
 		if err := c.Leader().RemoveMember(nodetest.Context(t), n.ID()); err != nil {
 			t.Fatal(err)
 		}
 		again := c.Start(n.ID())
 		c.Ready()
-		if nodetest.Parts(again).Store.Identity().Disk == old {
+		if nodetest.Parts(again).Store.Identity().ServerID == old {
 			t.Error("it is a member again with a disk that was removed")
 		}
 		nodetest.Acquire(t, again, "job", "owner")
@@ -259,9 +259,9 @@ func TestNode_OldCopyNeverJoins(t *testing.T) {
 		moved := c.Start(n.ID())
 		c.Ready()
 		for range 5 {
-			_, err := c.OpenAs(old)
-			nodetest.Says(t, err, raftlease.ErrDirectory, "copy")
-			if s := nodetest.Parts(c.Leader()).Members.Server(nodetest.Parts(moved).Store.Identity().Disk); s.Address != moved.Addr() {
+			_, err := c.OpenConfig(old)
+			nodetest.AssertError(t, err, raftlease.ErrDirectory, "copy")
+			if s := nodetest.Parts(c.Leader()).Members.Server(nodetest.Parts(moved).Store.Identity().ServerID); s.Address != moved.Addr() {
 				t.Errorf("the leader has %s at %s, want %s", moved.ID(), s.Address, moved.Addr())
 			}
 		}
@@ -288,9 +288,9 @@ func TestNode_RejectsRolledBackDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		n = c.Start(n.ID())
-		c.Eventually("it waits for a majority", func() bool { return strings.Contains(nodetest.Parts(n).Members.Waiting(), "majority") })
+		c.Eventually("it waits for a majority", func() bool { return strings.Contains(nodetest.Parts(n).Members.WaitReason(), "majority") })
 		c.Start(lead.ID())
-		nodetest.Stopped(t, n, raftlease.ErrDirectory, "outdated copy", "empty")
+		nodetest.AwaitStop(t, n, raftlease.ErrDirectory, "outdated copy", "empty")
 	})
 }
 
@@ -376,7 +376,7 @@ func TestNode_RemovedLeaderStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		delete(c.Nodes, n.ID())
-		nodetest.Stopped(t, n, raftlease.ErrRemoved)
+		nodetest.AwaitStop(t, n, raftlease.ErrRemoved)
 		nodetest.Acquire(t, c.Leader(), "job", "owner")
 	})
 }

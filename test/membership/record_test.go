@@ -16,10 +16,10 @@ import (
 // replaceAllReplicas destroys every replica with its disk, and starts three new ones.
 func replaceAllReplicas(s *nodetest.Replicas) {
 	for id := range s.Nodes {
-		s.Lose(id)
+		s.Destroy(id)
 	}
 	for _, id := range []string{"next1", "next2", "next3"} {
-		s.Begin(id)
+		s.StartReplica(id)
 	}
 }
 
@@ -28,10 +28,10 @@ func replaceAllReplicas(s *nodetest.Replicas) {
 func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		g, err := s.Leader().Acquire(nodetest.Context(t), "job", "owner", 2*time.Minute)
 		if err != nil {
 			t.Fatal(err)
@@ -58,15 +58,15 @@ func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 func TestRecord_SurvivorCannotReachRegistry(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})
-		s.Lose("b")
-		s.Lose("c")
+		s.Destroy("b")
+		s.Destroy("c")
 		for _, id := range []string{"d", "e"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		for _, id := range []string{"d", "e"} {
 			if err := s.Nodes[id].Ready(nodetest.Context(t)); err != nil {
@@ -81,19 +81,19 @@ func TestRecord_SurvivorCannotReachRegistry(t *testing.T) {
 func TestRecord_RolledBackToPreviousCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		old := s.Memory.Record()
 		replaceAllReplicas(s)
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		now := s.Memory.Record()
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		old.Term = now.Term + 10 // terms of different clusters are not comparable
 		s.Memory.SetRecord(old)
-		late := s.Begin("late")
+		late := s.StartReplica("late")
 		s.Ready()
 		if got := late.Status().Cluster; got != now.Cluster {
 			t.Errorf("the new replica is in cluster %s, want %s", got, now.Cluster)
@@ -110,16 +110,16 @@ func TestRecord_SlowRegistryStillReplacesCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		all := []string{"a", "b", "c", "d", "e"}
 		for _, id := range all {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for _, id := range all {
-			s.Lose(id)
+			s.Destroy(id)
 		}
 		s.Places["next"] = s.Memory.Start("next")
 		s.Places["next"].SetLink(clustertest.Link{Delay: 1500 * time.Millisecond})
-		if err := s.Begin("next").Ready(nodetest.Context(t)); err != nil {
+		if err := s.StartReplica("next").Ready(nodetest.Context(t)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -129,11 +129,11 @@ func TestRecord_SlowRegistryStillReplacesCluster(t *testing.T) {
 func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for i := range 7 {
-			s.Begin(fmt.Sprint("replica", i))
+			s.StartReplica(fmt.Sprint("replica", i))
 			time.Sleep(400 * time.Millisecond)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		time.Sleep(10 * time.Second)
 		before := s.Loads.Load()
 		time.Sleep(30 * time.Second)
@@ -148,16 +148,16 @@ func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for _, p := range s.Places {
 			p.SetLink(clustertest.Link{Cut: true})
 		}
 		for _, id := range []string{"a", "b", "c"} {
 			s.Close(s.Nodes[id])
-			s.Begin(id)
+			s.StartReplica(id)
 			s.Ready()
 		}
 		for _, p := range s.Places {
@@ -170,7 +170,7 @@ func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 			}
 		}
 		replaceAllReplicas(s)
-		s.Votes(3)
+		s.AwaitVoters(3)
 	})
 }
 
@@ -178,22 +178,22 @@ func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 func TestRecord_RolledBackToBeforeAnUpdate(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		old := s.Memory.Record()
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id + "2")
+			s.StartReplica(id + "2")
 			s.Nodes[id+"2"].Ready(nodetest.Context(t))
 			s.Retire(id)
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		time.Sleep(7 * time.Second)
 		now := s.Memory.Record()
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		s.Memory.SetRecord(old)
-		late := s.Begin("late")
+		late := s.StartReplica("late")
 		s.Ready()
 		if got := late.Status().Cluster; got != now.Cluster {
 			t.Errorf("the new replica is in cluster %s, want %s", got, now.Cluster)
@@ -219,10 +219,10 @@ func TestRecord_AfterSwitchFromFounders(t *testing.T) {
 		s.Ready()
 		for _, id := range ids {
 			s.Close(s.Nodes[id])
-			s.Begin(id)
+			s.StartReplica(id)
 			s.Ready()
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		time.Sleep(10 * time.Second)
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		began := time.Now()
@@ -241,10 +241,10 @@ func TestRecord_AfterSwitchFromFounders(t *testing.T) {
 // continues, and no disk is reset in favor of the cluster that no longer exists.
 func TestRecord_LeftOverFromEarlierCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		s.Begin("trial")
+		s.StartReplica("trial")
 		s.Ready()
 		trial := s.Memory.Record()
-		s.Lose("trial")
+		s.Destroy("trial")
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC))) // tokens start at the wall-clock time
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
@@ -258,7 +258,7 @@ func TestRecord_LeftOverFromEarlierCluster(t *testing.T) {
 		was := s.Leader().Status().Cluster
 		for _, id := range ids {
 			s.Close(s.Nodes[id])
-			s.Begin(id)
+			s.StartReplica(id)
 			s.Ready()
 			time.Sleep(10 * time.Second)
 			for _, n := range s.Nodes {
@@ -293,7 +293,7 @@ func TestRecord_SlowLookupStillFormsCluster(t *testing.T) {
 			startWithSlowFinder(s, id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 	})
 }
 
@@ -305,10 +305,10 @@ func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for i := range 5 { // the leader checks the record every 5 s
 			time.Sleep(11 * time.Second)
 			s.Memory.SetRecord(cluster.Record{})
@@ -337,13 +337,13 @@ func startWithSlowFinder(s *nodetest.Replicas, id string) {
 func TestRecord_LostWithAllDisks(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
-		s.Begin("a")
+		s.StartReplica("a")
 		s.Ready()
 		last := nodetest.Acquire(t, s.Leader(), "job", "owner")
-		s.Lose("a")
+		s.Destroy("a")
 		s.Memory.SetRecord(cluster.Record{})
 		time.Sleep(time.Millisecond) // all of the above takes no virtual time
-		s.Begin("b")
+		s.StartReplica("b")
 		s.Ready()
 		if next := nodetest.Acquire(t, s.Leader(), "job", "another"); next.Token <= last.Token {
 			t.Errorf("token %d after %d", next.Token, last.Token)
@@ -356,7 +356,7 @@ func TestRecord_LostWithAllDisks(t *testing.T) {
 func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
-		s.Begin("a")
+		s.StartReplica("a")
 		for s.Memory.Record().Cluster == "" {
 			time.Sleep(time.Millisecond)
 		}
@@ -372,10 +372,10 @@ func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 func TestRecord_StandbyTakesTheVoteOfARemovedMember(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		time.Sleep(11 * time.Second)
 		lead := s.Leader()
 		all := lead.Status().Members
@@ -388,6 +388,6 @@ func TestRecord_StandbyTakesTheVoteOfARemovedMember(t *testing.T) {
 		if all := lead.Status().Members; slices.ContainsFunc(all, func(m raftlease.Member) bool { return !m.Voter }) {
 			t.Errorf("the members are %+v, want only voters", all)
 		}
-		nodetest.Stopped(t, out, raftlease.ErrRemoved)
+		nodetest.AwaitStop(t, out, raftlease.ErrRemoved)
 	})
 }

@@ -22,10 +22,10 @@ import (
 func TestRegistry_FirstStart(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		id := s.Nodes["a"].Status().Cluster
 		for _, n := range s.Nodes {
 			if got := n.Status().Cluster; got != id {
@@ -45,18 +45,18 @@ func TestRegistry_RollingUpdateWithoutVolumes(t *testing.T) {
 		t.Run(fmt.Sprint(n, " replicas"), func(t *testing.T) {
 			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 				for i := range n {
-					s.Begin(fmt.Sprint("old", i))
+					s.StartReplica(fmt.Sprint("old", i))
 				}
 				s.Ready()
-				s.Votes(n)
+				s.AwaitVoters(n)
 				g := nodetest.Acquire(t, s.Leader(), "held", "holder")
 				for i := range n {
-					if err := s.Begin(fmt.Sprint("new", i)).Ready(nodetest.Context(t)); err != nil {
+					if err := s.StartReplica(fmt.Sprint("new", i)).Ready(nodetest.Context(t)); err != nil {
 						t.Fatal(err)
 					}
 					s.Retire(fmt.Sprint("old", i))
 				}
-				s.Votes(n)
+				s.AwaitVoters(n)
 				next, err := s.Leader().Renew(nodetest.Context(t), g, nodetest.TTL)
 				if err != nil || next.Token != g.Token {
 					t.Errorf("renew after all replicas were replaced: %+v, %v", next, err)
@@ -74,29 +74,29 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d", "e"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for _, m := range s.Leader().Status().Members {
 			if m.Voter && !m.Leader {
-				s.Lose(m.ID)
+				s.Destroy(m.ID)
 				break
 			}
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for id := range s.Nodes {
 			if len(s.Nodes) > 1 {
 				s.Retire(id)
 			}
 		}
-		s.Votes(1)
+		s.AwaitVoters(1)
 		nodetest.Acquire(t, s.Leader(), "job", "owner")
 		for _, id := range []string{"f", "g"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 	})
 }
 
@@ -105,10 +105,10 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d", "e"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		var stopping sync.WaitGroup
 		for _, m := range s.Leader().Status().Members {
 			if n := s.Nodes[m.ID]; m.Voter && len(s.Nodes) > 3 {
@@ -118,7 +118,7 @@ func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 		}
 		stopping.Wait()
 		nodetest.Acquire(t, s.Leader(), "job", "owner")
-		s.Votes(3)
+		s.AwaitVoters(3)
 	})
 }
 
@@ -129,10 +129,10 @@ var errSeen = errors.New("seen")
 func TestRegistry_NextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		cl, err := client.Open(client.Config{Addrs: []string{"a:7400", "d:7400"}, Dial: s.Network.Host("client").Dial})
 		if err != nil {
@@ -168,10 +168,10 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		g = nodetest.Acquire(t, s.Leader(), "job", "owner")
 		began := time.Now()
 		for _, id := range []string{"a", "b", "c"} {
-			s.Lose(id)
+			s.Destroy(id)
 		}
 		for _, id := range []string{"d", "e", "f"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		next, err := s.Nodes["d"].AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
 		if err != nil {
@@ -186,7 +186,7 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		if err := <-watched; !errors.Is(err, errSeen) {
 			t.Errorf("a watch from the previous cluster did not get this cluster's state and events: %v", err)
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		late, err := client.Open(client.Config{Addrs: []string{"d:7400"}, Dial: s.Network.Host("client").Dial})
 		if err != nil {
 			t.Fatal(err)
@@ -211,22 +211,22 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		old := []string{"a", "b", "c"}
 		for _, id := range old {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		s.Eventually("the record has all of them", func() bool { r := s.Memory.Record(); return len(r.Voters) == 1 && len(r.Voters[0]) == 3 })
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		for _, id := range old {
 			s.Close(s.Nodes[id])
 		}
-		d := s.Begin("d")
+		d := s.StartReplica("d")
 		time.Sleep(10 * time.Minute)
 		if st := d.Status(); st.Cluster != "" || !strings.Contains(st.Waiting, "3 of 3 voters") {
 			t.Errorf("a new replica whose peers are silent is in cluster %q, and waits for %q", st.Cluster, st.Waiting)
 		}
 		for _, id := range old {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
 		if r, err := d.Get(nodetest.Context(t), "job"); err != nil || r.Token != g.Token {
@@ -239,10 +239,10 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		for _, p := range s.Places {
 			p.SetLink(clustertest.Link{Cut: true})
 		}
@@ -255,7 +255,7 @@ func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 		n := s.Follower()
 		s.Close(n)
 		time.Sleep(time.Minute)
-		again := s.Begin(n.ID())
+		again := s.StartReplica(n.ID())
 		s.Ready()
 		if next, err := again.AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL); err != nil || next.Token <= g.Token {
 			t.Errorf("acquire without the record: %+v, %v", next, err)
@@ -274,16 +274,16 @@ func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 func TestRegistry_TransferToMemberThatJoinedDuringDowntime(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		restarted := s.Follower()
 		s.Close(restarted)
-		s.Begin("d")
-		s.Votes(3)
+		s.StartReplica("d")
+		s.AwaitVoters(3)
 		time.Sleep(time.Second) // the new member has finished announcing itself
-		restarted = s.Begin(restarted.ID())
+		restarted = s.StartReplica(restarted.ID())
 		s.Ready()
 		if leader, err := restarted.Transfer(nodetest.Context(t), "d"); err != nil || leader != "d" {
 			t.Errorf("transfer to the new member: %q, %v", leader, err)
@@ -298,14 +298,14 @@ func TestRegistry_TransferToMemberThatJoinedDuringDowntime(t *testing.T) {
 func TestRegistry_StandbyKeepsItsDisk(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b"} {
-			s.Begin(id)
+			s.StartReplica(id)
 			s.Ready()
 		}
 		time.Sleep(10 * time.Second)
 		n := s.Follower()
-		before := nodetest.Parts(n).Members.Self()
+		before := nodetest.Parts(n).Members.ServerID()
 		s.Close(n)
-		if got := nodetest.Parts(s.Begin(n.ID())).Members.Self(); got != before {
+		if got := nodetest.Parts(s.StartReplica(n.ID())).Members.ServerID(); got != before {
 			t.Errorf("restarted as server %s, was %s", got, before)
 		}
 	})
@@ -318,7 +318,7 @@ func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
 		t.Run(first, func(t *testing.T) {
 			nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 				if first == "later" {
-					s.Begin("a")
+					s.StartReplica("a")
 					s.Ready()
 				}
 				n, err := s.OpenAt("image", "image", raftlease.Founders("image:7400", "absent:7400"))
@@ -331,7 +331,7 @@ func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				s.Begin("b")
+				s.StartReplica("b")
 				s.Ready()
 				s.Places["c"] = s.Memory.Start("c")
 				if n, err := s.OpenAt("c", "c", cluster.Recorded(s.Places["c"])); !errors.Is(err, raftlease.ErrDirectory) {

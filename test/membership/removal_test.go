@@ -18,7 +18,7 @@ func TestNode_RemovedDuringProbeRound(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		probeFrom := func(addr string) {
-			nodetest.Parts(leader).Members.Greet(membership.Probe{From: membership.Server{Address: addr}, Cluster: nodetest.Parts(leader).Members.Cluster()})
+			nodetest.Parts(leader).Members.HandleProbe(membership.Probe{From: membership.Server{Address: addr}, Cluster: nodetest.Parts(leader).Members.Cluster()})
 		}
 		c.Network.SetLink(leader.ID(), "silent", memnet.Link{Cut: true})
 		probeFrom("silent:1")
@@ -72,8 +72,8 @@ func TestNode_InterruptedRemovalIsNotRefused(t *testing.T) {
 		leader, follower := c.Leader(), c.Follower()
 		ctx, cancel := nodetest.WithTimeout(50 * time.Microsecond) // less than a round trip
 		defer cancel()
-		if err := nodetest.Parts(leader).Members.RemoveHere(ctx, follower.ID()); !errors.Is(err, granter.ErrNotLeader) {
-			t.Errorf("got %v, want %v, after which the caller retries", err, granter.ErrNotLeader)
+		if err := nodetest.Parts(leader).Members.RemoveIfLeader(ctx, follower.ID()); !errors.Is(err, granter.ErrNotExecuted) {
+			t.Errorf("got %v, want %v, after which the caller retries", err, granter.ErrNotExecuted)
 		}
 	})
 }

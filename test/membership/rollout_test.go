@@ -17,10 +17,10 @@ import (
 func startThreeVoters(s *nodetest.Replicas) {
 	s.T.Helper()
 	for _, id := range nodetest.ABC {
-		s.Begin(id)
+		s.StartReplica(id)
 	}
 	s.Ready()
-	s.Votes(3)
+	s.AwaitVoters(3)
 }
 
 // partition drops all traffic between host and others.
@@ -55,7 +55,7 @@ func TestRollout_AllVotersStop(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				for _, id := range next {
-					s.Begin(id)
+					s.StartReplica(id)
 				}
 				s.Ready()
 				time.Sleep(c.pause)
@@ -86,7 +86,7 @@ func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
 		leader, n := s.Leader(), s.Follower()
-		s.Begin("d")
+		s.StartReplica("d")
 		s.Ready()
 		time.Sleep(6 * time.Second)
 		s.Network.SetLink(leader.ID(), n.ID(), memnet.Link{Cut: true})
@@ -104,7 +104,7 @@ func TestRollout_VoterStopsBetweenTwoLeaders(t *testing.T) {
 func TestRollout_VoterStopsAfterTheStandby(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
-		n, standby := s.Follower(), s.Begin("d")
+		n, standby := s.Follower(), s.StartReplica("d")
 		s.Ready()
 		time.Sleep(6 * time.Second)
 		s.Close(standby)
@@ -122,7 +122,7 @@ func TestRollout_StopsAtReplicasThatReachOnlyEachOther(t *testing.T) {
 		startThreeVoters(s)
 		for _, id := range []string{"d", "e"} {
 			partition(s, id, nodetest.ABC...)
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		time.Sleep(10 * time.Second)
 		if s.Nodes["d"].Started() == nil {
@@ -136,7 +136,7 @@ func TestRollout_StopsAtAReplicaWithoutTheLeader(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
 		partition(s, "d", s.Leader().ID())
-		d := s.Begin("d")
+		d := s.StartReplica("d")
 		time.Sleep(10 * time.Second)
 		if d.Started() == nil {
 			t.Error("a replica counts as started but is not a member")
@@ -148,12 +148,12 @@ func TestRollout_StopsAtAReplicaWithoutTheLeader(t *testing.T) {
 // count as started, because every restart would begin the wait again.
 func TestRollout_ContinuesWhileNextClusterWaits(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		if _, err := s.Begin("a").Acquire(nodetest.Context(t), "job", "owner", time.Hour); err != nil {
+		if _, err := s.StartReplica("a").Acquire(nodetest.Context(t), "job", "owner", time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		s.Lose("a")
+		s.Destroy("a")
 		for _, id := range []string{"b", "c"} {
-			n := s.Begin(id)
+			n := s.StartReplica(id)
 			time.Sleep(5 * time.Second)
 			if err := n.Started(); err != nil {
 				t.Error(err)
@@ -168,7 +168,7 @@ func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
 		partition(s, "d", nodetest.ABC...)
-		d := s.Begin("d")
+		d := s.StartReplica("d")
 		for range 6 { // at different offsets between two of the leader's checks
 			time.Sleep(13 * time.Second)
 			s.Memory.SetRecord(cluster.Record{})
@@ -185,13 +185,13 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))
 		began := time.Now()
-		g, err := s.Begin("a").Acquire(nodetest.Context(t), "job", "owner", 30*time.Second)
+		g, err := s.StartReplica("a").Acquire(nodetest.Context(t), "job", "owner", 30*time.Second)
 		if took := time.Since(began); err != nil || took > 5*time.Second {
 			t.Errorf("the first grant took %v: %v", took, err)
 		}
 		s.Close(s.Nodes["a"])
 		s.Memory.SetRecord(cluster.Record{})
-		nodetest.Acquire(t, s.Begin("b"), "job", "another")
+		nodetest.Acquire(t, s.StartReplica("b"), "job", "another")
 		if g.Check() == nil {
 			t.Error("two owners hold the lease")
 		}
@@ -202,14 +202,14 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 // leader. It has not applied its log yet, which must not let a rolling restart continue.
 func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		s.Begin("lost")
+		s.StartReplica("lost")
 		s.Ready()
-		s.Lose("lost")
+		s.Destroy("lost")
 		startThreeVoters(s)
 		s.Close(s.Nodes["a"])
 		partition(s, "a", s.Leader().ID())
 		time.Sleep(time.Second)
-		a := s.Begin("a")
+		a := s.StartReplica("a")
 		time.Sleep(5 * time.Second)
 		if err, waiting := a.Started(), a.Status().Waiting; err == nil || waiting != "" {
 			t.Errorf("Started is %v and the status says %q; want an error, and no wait for a lost cluster", err, waiting)
@@ -221,7 +221,7 @@ func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
-		n, standby := s.Follower(), s.Begin("d")
+		n, standby := s.Follower(), s.StartReplica("d")
 		s.Ready()
 		var stopping sync.WaitGroup
 		stopping.Go(func() {
@@ -248,14 +248,14 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 func TestRollout_DownToOneAfterAStandbyHasStopped(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
-		standby := s.Begin("d")
+		standby := s.StartReplica("d")
 		s.Ready()
 		s.Close(standby)
 		s.Close(s.Nodes["c"])
 		if err := s.Leader().RemoveMember(nodetest.Context(t), "c"); err != nil {
 			t.Fatal(err)
 		}
-		s.Votes(1)
+		s.AwaitVoters(1)
 		s.Close(s.Leader())
 		nodetest.Acquire(t, s.Leader(), "job", "owner")
 	})

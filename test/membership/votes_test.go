@@ -25,10 +25,10 @@ func appendUncommittedDemotion(t *testing.T, lead, n *raftlease.Node) {
 	}
 	ctx, cancel := nodetest.WithTimeout(100 * time.Millisecond)
 	defer cancel()
-	if err := nodetest.Parts(lead).Replica.Demote(ctx, nodetest.Parts(n).Members.Self(), basis); err == nil {
+	if err := nodetest.Parts(lead).Replica.Demote(ctx, nodetest.Parts(n).Members.ServerID(), basis); err == nil {
 		t.Fatal("the change was committed")
 	}
-	if _, voter := nodetest.Parts(lead).Replica.Members().Has(nodetest.Parts(n).Members.Self()); voter {
+	if _, voter := nodetest.Parts(lead).Replica.Members().Has(nodetest.Parts(n).Members.ServerID()); voter {
 		t.Fatal("the leader did not append the change")
 	}
 }
@@ -56,7 +56,7 @@ func TestNode_VotesForCandidateDemotedInOwnLog(t *testing.T) {
 			return nodetest.Parts(b).Replica.Serves()
 		})
 		g := nodetest.Acquire(t, b, "job", "owner")
-		cluster.Lose(network, c)
+		cluster.Crash(network, c)
 		cluster.Eventually("b no longer leads", func() bool { return nodetest.Parts(b).Replica.Leader() == "" })
 		setPartition(network, a, b, false)
 		if r, err := a.Get(nodetest.Context(t), "job"); err != nil || r.Token != g.Token {
@@ -79,10 +79,10 @@ func TestNode_LearnsOfDemotionOnlyAfterCommit(t *testing.T) {
 			}
 		}
 		appendUncommittedDemotion(t, a, b)
-		if _, voter := nodetest.Parts(b).Replica.Members().Has(nodetest.Parts(b).Members.Self()); !voter {
+		if _, voter := nodetest.Parts(b).Replica.Members().Has(nodetest.Parts(b).Members.ServerID()); !voter {
 			t.Error("b has stored that it has no vote, before a majority has")
 		}
-		cluster.Lose(network, a)
+		cluster.Crash(network, a)
 		nodetest.Acquire(t, b, "job", "owner")
 		cluster.CloseAll()
 	})

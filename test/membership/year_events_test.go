@@ -150,7 +150,7 @@ func (y *yearSim) runWithFounders() error {
 	for range hosts {
 		y.addPod(hosts[:founders]...)
 	}
-	err := y.awaitReady(nodetest.Patience)
+	err := y.awaitReady(nodetest.WaitTimeout)
 	for range 3 {
 		if err != nil {
 			break
@@ -163,7 +163,7 @@ func (y *yearSim) runWithFounders() error {
 		y.shuffle(hosts[:founders])
 		y.shuffle(hosts[founders:])
 		y.changeFounders(hosts[:founders], mayLose)
-		err = y.awaitReady(nodetest.Patience)
+		err = y.awaitReady(nodetest.WaitTimeout)
 	}
 	return err
 }

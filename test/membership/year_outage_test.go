@@ -78,23 +78,23 @@ func (y *yearSim) connectedMajority() []*raftlease.Node {
 		return nil
 	}
 	latest := slices.MaxFunc(open, func(a, b *pod) int {
-		aTerm, aIndex := nodetest.Parts(a.node).Store.Last()
-		bTerm, bIndex := nodetest.Parts(b.node).Store.Last()
+		aTerm, aIndex := nodetest.Parts(a.node).Store.LastEntry()
+		bTerm, bIndex := nodetest.Parts(b.node).Store.LastEntry()
 		return cmp.Or(cmp.Compare(nodetest.Parts(a.node).Members.Identity().Generation, nodetest.Parts(b.node).Members.Identity().Generation),
 			cmp.Compare(aTerm, bTerm), cmp.Compare(aIndex, bIndex))
 	}).node
-	if nodetest.Parts(latest).Waits() > 0 {
+	if nodetest.Parts(latest).RemainingGrantDelay() > 0 {
 		return nil
 	}
 	var voters []string
 	for _, m := range nodetest.Parts(latest).Members.Members() {
 		if m.Voter {
-			voters = append(voters, m.Disk)
+			voters = append(voters, m.ID)
 		}
 	}
 	// Other nodes find a pod that has moved only through the registry.
 	up := slices.DeleteFunc(open, func(p *pod) bool {
-		return !slices.Contains(voters, nodetest.Parts(p.node).Members.Self()) || y.registryFaulty && p.host != p.id
+		return !slices.Contains(voters, nodetest.Parts(p.node).Members.ServerID()) || y.registryFaulty && p.host != p.id
 	})
 	var connected []*raftlease.Node
 	for _, p := range up {

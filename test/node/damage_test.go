@@ -164,7 +164,7 @@ func eachLogStore(t *testing.T, ids []string, f func(*testing.T, *nodetest.Clust
 func openWith(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raftlease.Node, error) {
 	cfg := c.Config(id)
 	cfg.LogStore = logStore
-	n, err := c.OpenAs(cfg)
+	n, err := c.OpenConfig(cfg)
 	if err == nil {
 		c.Nodes[id] = n
 	}
@@ -222,7 +222,7 @@ func TestDamage_Alone(t *testing.T) {
 				continue
 			}
 			outcomes["refused"]++
-			nodetest.Says(t, err, raftlease.ErrDisk, dir, "corruption detected", "restore a backup")
+			nodetest.AssertError(t, err, raftlease.ErrDisk, dir, "corruption detected", "restore a backup")
 			if t.Failed() || !preserved(before, readFiles(t, dir)) {
 				t.Fatalf("%s: the refusal is unclear, or has changed a file", what)
 			}
@@ -243,9 +243,9 @@ func TestDamage_EveryFileIsDeleted(t *testing.T) {
 		for _, file := range []string{"raft.db", "journal"} {
 			noError(t, os.Remove(filepath.Join(dir, file)))
 			_, err := openWith(c, "a", raftlease.LogStore{})
-			nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
+			nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
 			_, err = raftlease.InspectDirectory(dir)
-			nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
+			nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
 		}
 	})
 }

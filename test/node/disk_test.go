@@ -256,7 +256,7 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 				if g.Token <= held.Token {
 					t.Errorf("G2: token %d after %d", g.Token, held.Token)
 				}
-				nodetest.Stopped(t, n, raftlease.ErrDisk)
+				nodetest.AwaitStop(t, n, raftlease.ErrDisk)
 				if r, err := other.Get(ctx, "held"); err != nil || r.Token != held.Token {
 					t.Errorf("G5: after the disk failed: %+v, %v", r, err)
 				}
@@ -332,7 +332,7 @@ func TestNode_FollowerWithABadDisk(t *testing.T) {
 		for i := range 3 {
 			nodetest.Acquire(t, c.Leader(), fmt.Sprint("job ", i), "owner")
 		}
-		nodetest.Stopped(t, n, raftlease.ErrDisk, "no space left")
+		nodetest.AwaitStop(t, n, raftlease.ErrDisk, "no space left")
 		if err := c.Leader().RemoveMember(nodetest.Context(t), "c"); err != nil {
 			t.Error(err)
 		}

@@ -32,7 +32,7 @@ func TestNode_ReportsWhyItStopped(t *testing.T) {
 				t.Fatal(err)
 			}
 			state.Bytes()[len("RLSTATE")]++ // the format version
-			if err := nodetest.Parts(n).Readable(&state); err == nil {
+			if err := nodetest.Parts(n).CheckSnapshotReadable(&state); err == nil {
 				t.Error("it was read")
 			}
 		}},
@@ -64,12 +64,12 @@ func TestNode_ReportsWhyItStopped(t *testing.T) {
 				end.do(n, d)
 				go func() { _, _ = n.Acquire(nodetest.Context(t), "next", "owner", nodetest.TTL) }() // triggers a write
 				for _, err := range []error{<-waiting, <-cause, <-loop} {
-					nodetest.Says(t, err, end.kind)
+					nodetest.AssertError(t, err, end.kind)
 					if !errors.Is(err, lease.ErrClosed) {
 						t.Errorf("got %v, want %v", err, lease.ErrClosed)
 					}
 				}
-				nodetest.Stopped(t, n, end.kind)
+				nodetest.AwaitStop(t, n, end.kind)
 			})
 		})
 	}

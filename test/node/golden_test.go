@@ -129,11 +129,11 @@ func TestGolden_Link(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(nodetest.Patience))
+		_ = conn.SetDeadline(time.Now().Add(nodetest.WaitTimeout))
 		field := func(s string) string { return string(rune(len(s))) + s }
 		const call = "\x00\x00\x00\x00\x00\x00\x00\x07"
 		for _, turn := range [][2]string{
-			{"\x1e\x01" + field(nodetest.Parts(n).Members.Cluster()) + field("b") + field(nodetest.Parts(n).Members.Self()), "\x1d\x00\x00"},
+			{"\x1e\x01" + field(nodetest.Parts(n).Members.Cluster()) + field("b") + field(nodetest.Parts(n).Members.ServerID()), "\x1d\x00\x00"},
 			{"\x00\x00\x00\x02\x01" + call + "\x0a\x00", "\x00\x00\x00\x04\x02" + call + "\x08\x01\x18" + string(rune(n.Status().Term))},
 		} {
 			got := make([]byte, len(turn[1]))

@@ -25,7 +25,7 @@ func historyOf(t testing.TB, n *raftlease.Node) string {
 	}
 	var lines []string
 	for _, h := range hs {
-		if h.Since.IsZero() || (h.End != "") == h.Until.IsZero() || h.Until.After(time.Now()) || time.Since(h.Since) > nodetest.Patience {
+		if h.Since.IsZero() || (h.End != "") == h.Until.IsZero() || h.Until.After(time.Now()) || time.Since(h.Since) > nodetest.WaitTimeout {
 			t.Errorf("%s reports impossible times: %+v", n.ID(), h)
 		}
 		lines = append(lines, fmt.Sprint(h.Owner, " ", h.Token, " ", h.End, " ", h.Since.UnixMicro(), " ", h.Until.UnixMicro(), " ", h.Waited, " ", h.Outcome))

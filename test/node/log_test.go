@@ -89,7 +89,7 @@ func TestNode_LogsPersistentProblemsOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		log := &logBuffer{}
 		s.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
-		s.Begin("a")
+		s.StartReplica("a")
 		s.Ready()
 		log.take()
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})

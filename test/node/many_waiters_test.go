@@ -53,7 +53,7 @@ func TestNode_ManyWaitersSurviveALeaderChange(t *testing.T) {
 		conn.Start(async.New(t.Context()), request, func([]byte, error) {})
 	}
 	all := func() bool {
-		use, leads := nodetest.Parts(c.Leader()).Replica.Use()
+		use, leads := nodetest.Parts(c.Leader()).Replica.Usage()
 		return leads && use.Waiters == waiters
 	}
 	c.Eventually("all wait", all)

@@ -14,7 +14,7 @@ import (
 func awaitEvent(t testing.TB, n *raftlease.Node, what string, matches func(history.Event) bool) (found history.Event) {
 	t.Helper()
 	nodetest.Eventually(t, what, func() bool {
-		_, _ = nodetest.Parts(n).Monitor.Look(nodetest.Context(t), nil)
+		_, _ = nodetest.Parts(n).Monitor.QueryLeader(nodetest.Context(t), nil)
 		events := nodetest.Parts(n).Monitor.Present().Events
 		i := slices.IndexFunc(events, matches)
 		if i >= 0 {
@@ -31,12 +31,16 @@ func TestNode_MonitorReportsEvents(t *testing.T) {
 		lead, n := c.Leader(), c.Follower()
 		g := nodetest.Acquire(t, lead, "job", "x")
 		granted, _ := startWaiter(t, lead, "y")
-		e := awaitEvent(t, n, "y waits", func(e history.Event) bool { return e.Kind == history.Waits && slices.Equal(e.Line, []string{"y"}) })
+		e := awaitEvent(t, n, "y waits", func(e history.Event) bool {
+			return e.Kind == history.WaitersChanged && slices.Equal(e.Waiters, []string{"y"})
+		})
 		if e.Name != "job" {
 			t.Errorf("y waits for %q, want job", e.Name)
 		}
 		handed := startHandover(t, lead, "y")
-		awaitEvent(t, n, "a handover to y is pending", func(e history.Event) bool { return e.Kind == history.Wanted && e.Name == "job" && e.Owner == "y" })
+		awaitEvent(t, n, "a handover to y is pending", func(e history.Event) bool {
+			return e.Kind == history.HandoverChanged && e.Name == "job" && e.Owner == "y"
+		})
 		if err := lead.Release(nodetest.Context(t), g); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +50,7 @@ func TestNode_MonitorReportsEvents(t *testing.T) {
 		if e.Token != g.Token || e.Owner != "x" || e.Held <= 0 {
 			t.Errorf("got %+v, want the grant of x", e)
 		}
-		left, err := nodetest.Parts(n).Monitor.Look(nodetest.Context(t), []string{"job", "free"})
+		left, err := nodetest.Parts(n).Monitor.QueryLeader(nodetest.Context(t), []string{"job", "free"})
 		if err != nil || len(left) != 1 || left["job"] <= 0 || left["job"] > 2*handoverTTL {
 			t.Errorf("time left: %v, %v", left, err)
 		}
@@ -58,18 +62,18 @@ func TestNode_MonitorReportsEvents(t *testing.T) {
 
 		id := lead.ID()
 		c.Close(lead)
-		e = awaitEvent(t, n, "another one leads", func(e history.Event) bool { return e.Kind == history.Leader && e.Node != "" && e.Node != id })
+		e = awaitEvent(t, n, "another one leads", func(e history.Event) bool { return e.Kind == history.LeaderChanged && e.Node != "" && e.Node != id })
 		if e.Term == 0 {
 			t.Errorf("the event has no term: %+v", e)
 		}
-		awaitEvent(t, n, "the former leader is missing", func(e history.Event) bool { return e.Kind == history.Lost && e.Node == id })
+		awaitEvent(t, n, "the former leader is missing", func(e history.Event) bool { return e.Kind == history.MemberLost && e.Node == id })
 		for _, m := range nodetest.Parts(n).Monitor.Status().Members {
 			if (m.Silent > 0) != (m.ID == id) {
 				t.Errorf("%s is silent for %v", m.ID, m.Silent)
 			}
 		}
 		c.Start(id)
-		awaitEvent(t, n, "it is back", func(e history.Event) bool { return e.Kind == history.Back && e.Node == id })
+		awaitEvent(t, n, "it is back", func(e history.Event) bool { return e.Kind == history.MemberBack && e.Node == id })
 	})
 }
 
@@ -80,8 +84,8 @@ func TestNode_DatesTheLossOfALeader(t *testing.T) {
 			time.Sleep(uptime)
 			lead, n := c.Leader(), c.Follower()
 			crashed := time.Now()
-			c.Lose(c.Network, lead)
-			e := awaitEvent(t, n, "the leader is missing", func(e history.Event) bool { return e.Kind == history.Lost })
+			c.Crash(c.Network, lead)
+			e := awaitEvent(t, n, "the leader is missing", func(e history.Event) bool { return e.Kind == history.MemberLost })
 			if off := e.At.Sub(crashed); off.Abs() > time.Second {
 				t.Errorf("the loss is dated %v after the crash", off)
 			}

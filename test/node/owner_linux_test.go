@@ -43,7 +43,7 @@ func runAs(t *testing.T, uid int, dir string, logStore raftlease.LogStore, f fun
 		cfg.Dir, cfg.LogStore = dir, logStore
 		asUser(t, uid, func() {
 			var n *raftlease.Node
-			n, err = c.OpenAs(cfg)
+			n, err = c.OpenConfig(cfg)
 			if err == nil {
 				defer n.Close()
 				f(t, n)
@@ -133,12 +133,12 @@ func TestNode_NewUserOnAVolumeWithFSGroup(t *testing.T) {
 			wantRecords(t, n, "kept/owner/data")
 			nodetest.Parts(n).Replica.Snapshot(0)
 		}
-		nodetest.Says(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "belongs to user 61001", "mode 0600", "chown -R 61002")
+		nodetest.AssertError(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "belongs to user 61001", "mode 0600", "chown -R 61002")
 		mount()
 		noError(t, runAs(t, nextUser, dir, logStore, check))
 
 		noError(t, os.Chmod(filepath.Join(dir, "raft.db"), 0o666))
-		nodetest.Says(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "mode 0666", "for nobody else")
+		nodetest.AssertError(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "mode 0666", "for nobody else")
 	}
 }
 
@@ -162,11 +162,11 @@ func TestRestore_ThroughASymbolicLink(t *testing.T) {
 	wantRestored()
 
 	noError(t, os.Rename(link, link+".old"))
-	nodetest.Says(t, restore(), raftlease.ErrDirectory, target, "only the link")
+	nodetest.AssertError(t, restore(), raftlease.ErrDirectory, target, "only the link")
 	noError(t, os.Rename(link+".old", link))
 
 	noError(t, os.Rename(target, target+".old"))
 	_, err := raftlease.Open(raftlease.Config{Dir: link, Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
-	nodetest.Says(t, err, raftlease.ErrDisk, "symbolic link to private/raftlease, which does not exist")
+	nodetest.AssertError(t, err, raftlease.ErrDisk, "symbolic link to private/raftlease, which does not exist")
 	wantRestored()
 }

@@ -69,7 +69,7 @@ func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
 			t.Errorf("a follower has the log up to %d, committed to %d; want %d and %d", s.LastIndex, s.CommitIndex, last+1, last)
 		}
 		delete(c.Nodes, n.ID())
-		nodetest.Stopped(t, n, raftlease.ErrDisk)
+		nodetest.AwaitStop(t, n, raftlease.ErrDisk)
 		if _, err := other.Acquire(nodetest.Context(t), "job", "another", nodetest.TTL); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("at the next leader: got %v, want %v", err, lease.ErrHeld)
 		}

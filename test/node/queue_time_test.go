@@ -22,10 +22,10 @@ func startRemoteWait(t *testing.T, n *raftlease.Node) (check func()) {
 		defer close(done)
 		sent := time.Now()
 		request := granter.Request{Verb: granter.Acquire, Name: "job", Owner: "waiter", TTL: ttl, Wait: true}
-		a, err := async.Wait(context.Background(), func(task *async.Task, done func(granter.Answer, error)) {
-			nodetest.Parts(n).Calls.Start(task, request, replica.Remote, func(res replica.Result, err error) { done(res.Answer, err) })
+		a, err := async.Wait(context.Background(), func(task *async.Task, done func(granter.Response, error)) {
+			nodetest.Parts(n).Calls.Start(task, request, replica.Remote, func(res replica.Result, err error) { done(res.Response, err) })
 		})
-		if left := a.Parked + a.TTL - time.Since(sent); err != nil || left < ttl-100*time.Millisecond || left > ttl {
+		if left := a.QueueTime + a.TTL - time.Since(sent); err != nil || left < ttl-100*time.Millisecond || left > ttl {
 			t.Errorf("the grant has %v left, want nearly %v; error: %v", left, ttl, err)
 		}
 	}()

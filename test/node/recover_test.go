@@ -30,7 +30,7 @@ func TestRecover_FormerMembersComeBack(t *testing.T) {
 		c.Ready()
 		old := lead.Status().Cluster
 		for _, n := range c.Nodes {
-			c.Lose(network, n)
+			c.Crash(network, n)
 		}
 		info, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL)
 		if err != nil || info.Node != "a" || info.WithData != 1 || len(info.Others) != 2 {
@@ -88,7 +88,7 @@ func TestRecover_AllStartAtOnce(t *testing.T) {
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		for _, n := range c.Nodes {
-			c.Lose(network, n)
+			c.Crash(network, n)
 		}
 		if _, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL); err != nil {
 			t.Fatal(err)
@@ -122,7 +122,7 @@ func majorityIsBack(t *testing.T, order string) {
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		old := c.Leader().Status().Cluster
 		for _, n := range c.Nodes {
-			c.Lose(network, n)
+			c.Crash(network, n)
 		}
 		if _, err := raftlease.Recover(filepath.Join(c.Dir, "a"), nodetest.TTL); err != nil {
 			t.Fatal(err)

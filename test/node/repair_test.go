@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-func serverID(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().Disk }
+func serverID(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().ServerID }
 
 // awaitVoters waits until the voters are exactly the running servers.
 func awaitVoters(c *nodetest.Cluster) {
@@ -56,10 +56,10 @@ func TestDamage_InACluster(t *testing.T) {
 				t.Fatalf("%s: %v", what, err)
 			}
 			now := nodetest.Parts(n).Store
-			if serverID(n) == old.Identity().Disk {
+			if serverID(n) == old.Identity().ServerID {
 				outcomes["complete"]++
-				_, had := old.Last()
-				_, has := now.Last()
+				_, had := old.LastEntry()
+				_, has := now.LastEntry()
 				if has < had || now.Stable.Promised() < old.Stable.Promised() {
 					t.Fatalf("%s: the server has index %d and term %d, and had %d and %d", what, has, now.Stable.Promised(), had, old.Stable.Promised())
 				}
@@ -98,7 +98,7 @@ func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
 				for _, id := range ids {
 					before := readFiles(t, c.Config(id).Dir)
 					_, err := openWith(c, id, raftlease.LogStore{})
-					nodetest.Says(t, err, raftlease.ErrDisk, "raft.db", "no leader with a majority")
+					nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "no leader with a majority")
 					if !preserved(before, readFiles(t, c.Config(id).Dir)) {
 						t.Errorf("the directory of node %s has changed", id)
 					}
@@ -111,14 +111,14 @@ func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
 func TestRepair_WithARegistry(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range nodetest.ABC {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
-		s.Votes(3)
+		s.AwaitVoters(3)
 		var grants grantLedger
 		grants.grant(t, s.Leader(), 3)
 		id, old := s.Leader().ID(), serverID(s.Leader())
 		deleteTable(s.Cluster, id)
-		if serverID(s.Begin(id)) == old {
+		if serverID(s.StartReplica(id)) == old {
 			t.Error("the damaged server has kept its ID")
 		}
 		awaitVoters(s.Cluster)
@@ -128,6 +128,6 @@ func TestRepair_WithARegistry(t *testing.T) {
 			deleteTable(s.Cluster, id)
 		}
 		_, err := s.OpenAt("a", "a", cluster.Recorded(s.Places["a"]))
-		nodetest.Says(t, err, raftlease.ErrDisk, "no leader with a majority")
+		nodetest.AssertError(t, err, raftlease.ErrDisk, "no leader with a majority")
 	})
 }

@@ -25,7 +25,7 @@ func crashAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
 	c.T.Helper()
 	for id := range c.Peers {
 		if n := c.Nodes[id]; n != nil {
-			c.Lose(network, n)
+			c.Crash(network, n)
 		}
 		if len(kept) == 0 || kept[0] != id {
 			if err := os.RemoveAll(filepath.Join(c.Dir, id)); err != nil {
@@ -116,10 +116,10 @@ func TestSnapshot_StartsANewCluster(t *testing.T) {
 func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
-			s.Begin(id)
+			s.StartReplica(id)
 		}
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 		g := nodetest.Acquire(t, s.Leader(), "kept", "owner")
 		put(t, s.Leader(), g, "data")
 		var file bytes.Buffer
@@ -133,13 +133,13 @@ func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 		if _, err := raftlease.RestoreSnapshot(filepath.Join(s.Dir, "next"), &file, nodetest.TTL); err != nil {
 			t.Fatal(err)
 		}
-		next := s.Begin("next")
+		next := s.StartReplica("next")
 		time.Sleep(time.Minute)
 		if w := next.Status().Waiting; !strings.Contains(w, "when the previous one is lost") {
 			t.Errorf("the old cluster is there, and the next one waits for %q", w)
 		}
 		for _, id := range []string{"a", "b", "c"} {
-			s.Lose(id)
+			s.Destroy(id)
 		}
 		ctx, cancel := nodetest.WithTimeout(5 * time.Minute)
 		defer cancel()
@@ -153,10 +153,10 @@ func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 		if r, err := next.Get(ctx, "kept"); err != nil || string(r.Data) != "data" {
 			t.Errorf("got %+v, %v", r, err)
 		}
-		s.Begin("other")
-		s.Begin("third")
+		s.StartReplica("other")
+		s.StartReplica("third")
 		s.Ready()
-		s.Votes(3)
+		s.AwaitVoters(3)
 	})
 }
 

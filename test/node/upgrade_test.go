@@ -20,15 +20,15 @@ import (
 
 // Simulated builds, identified by the highest format level that they can read.
 const (
-	oldBuild raftstore.Level = 0
-	newBuild                 = raftstore.NewestLevel
+	oldBuild raftstore.FormatLevel = 0
+	newBuild                       = raftstore.NewestLevel
 )
 
 // probeRound is the time within which all members have probed each other.
 const probeRound = 7 * time.Second
 
 // openBuild restarts or starts a node that simulates the given build.
-func openBuild(c *nodetest.Cluster, id string, build raftstore.Level) error {
+func openBuild(c *nodetest.Cluster, id string, build raftstore.FormatLevel) error {
 	c.T.Helper()
 	if n := c.Nodes[id]; n != nil {
 		c.Close(n)
@@ -45,7 +45,7 @@ func openBuild(c *nodetest.Cluster, id string, build raftstore.Level) error {
 }
 
 // deploy starts these nodes with the given build, and waits until all members know their format levels.
-func deploy(c *nodetest.Cluster, build raftstore.Level, ids ...string) {
+func deploy(c *nodetest.Cluster, build raftstore.FormatLevel, ids ...string) {
 	c.T.Helper()
 	for _, id := range ids {
 		if err := openBuild(c, id, build); err != nil {
@@ -79,7 +79,7 @@ func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 		t.Fatal(err)
 	}
 	nodetest.Parts(n).Replica.Snapshot(1000)
-	for _, i := nodetest.Parts(n).Store.Last(); i > 0; i-- {
+	for _, i := nodetest.Parts(n).Store.LastEntry(); i > 0; i-- {
 		var l raft.Log
 		if nodetest.Parts(n).Store.Logs.GetLog(i, &l) == nil && l.Type == raft.LogCommand {
 			e, _ := state.DecodeEntry(l.Data)
@@ -116,7 +116,7 @@ func TestUpgrade_AndBack(t *testing.T) {
 		cl := c.Client(client.Config{Addrs: []string{c.Addr("a"), c.Addr("b"), c.Addr("c")}})
 		for i, step := range []struct {
 			id    string
-			build raftstore.Level
+			build raftstore.FormatLevel
 			older string
 		}{
 			{"a", newBuild, "b"}, {"b", newBuild, "c"},

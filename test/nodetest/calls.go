@@ -24,14 +24,14 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-ctx.Done():
-			t.Fatalf("waited %v and it did not happen: %s", Patience, what)
+			t.Fatalf("waited %v and it did not happen: %s", WaitTimeout, what)
 		}
 	}
 }
 
 // Context returns a context that ends after WaitTimeout, or with the test.
 func Context(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), WaitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -64,7 +64,7 @@ func Acquire(t testing.TB, n *raftlease.Node, name, owner string) lease.Grant {
 
 // AssertError checks that err contains each string in want, and that it matches exactly those node errors, such as
 // raftlease.ErrDisk, that are in want.
-func Says(t testing.TB, err error, want ...any) {
+func AssertError(t testing.TB, err error, want ...any) {
 	t.Helper()
 	for _, w := range want {
 		if text, ok := w.(string); ok && (err == nil || !strings.Contains(err.Error(), text)) {
@@ -79,16 +79,16 @@ func Says(t testing.TB, err error, want ...any) {
 }
 
 // AwaitStop waits until n has stopped by itself, and checks its error as AssertError does.
-func Stopped(t testing.TB, n *raftlease.Node, want ...any) {
+func AwaitStop(t testing.TB, n *raftlease.Node, want ...any) {
 	t.Helper()
 	select {
 	case <-n.Done():
 	case <-Context(t).Done():
-		t.Fatalf("node %s has not stopped; it waits: %s", n.ID(), Parts(n).Members.Waiting())
+		t.Fatalf("node %s has not stopped; it waits: %s", n.ID(), Parts(n).Members.WaitReason())
 	}
-	Says(t, n.Err(), want...)
+	AssertError(t, n.Err(), want...)
 	_, err := n.Acquire(Context(t), "job", "owner", TTL)
-	Says(t, err, want...)
+	AssertError(t, err, want...)
 	if !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("acquire at a node that stopped: %v, want %v", err, lease.ErrClosed)
 	}

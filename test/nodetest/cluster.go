@@ -23,7 +23,7 @@ import (
 )
 
 // WaitTimeout limits the wait for something that must happen. It is long enough for a slow machine.
-const Patience = 60 * time.Second
+const WaitTimeout = 60 * time.Second
 
 // Main is the TestMain of a package that uses the harness. It fails if a goroutine leaks.
 func Main(m *testing.M) {
@@ -116,10 +116,10 @@ func (c *Cluster) Start(id string) *raftlease.Node {
 }
 
 // Open is Start for a node that may fail to open. The caller closes it.
-func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenAs(c.Config(id)) }
+func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenConfig(c.Config(id)) }
 
 // OpenConfig opens a node with any configuration on the cluster's network.
-func (c *Cluster) OpenAs(cfg raftlease.Config) (*raftlease.Node, error) {
+func (c *Cluster) OpenConfig(cfg raftlease.Config) (*raftlease.Node, error) {
 	return raftlease.OpenOn(cfg, c.Host(cfg))
 }
 
@@ -280,7 +280,7 @@ func (c *Cluster) ClientWith(secret string, addrs ...string) *client.Client {
 }
 
 // OpenWithSecret is like OpenCluster, with nodes that share secret.
-func OpenWith(t testing.TB, secret string, ids ...string) *Cluster {
+func OpenWithSecret(t testing.TB, secret string, ids ...string) *Cluster {
 	t.Helper()
 	c := Prepare(t, ids...)
 	c.Secret = secret
@@ -292,7 +292,7 @@ func OpenWith(t testing.TB, secret string, ids ...string) *Cluster {
 }
 
 // Crash disconnects a node abruptly, and then closes it.
-func (c *Cluster) Lose(network *memnet.Network, n *raftlease.Node) {
+func (c *Cluster) Crash(network *memnet.Network, n *raftlease.Node) {
 	delete(c.Nodes, n.ID())
 	network.Crash(n.ID())
 	n.Close()

@@ -80,7 +80,7 @@ func InReplicas(t *testing.T, f func(t *testing.T, s *Replicas)) {
 }
 
 // StartReplica starts a replica. A new one gets a new volume, and a known one keeps its disk.
-func (s *Replicas) Begin(id string) *raftlease.Node {
+func (s *Replicas) StartReplica(id string) *raftlease.Node {
 	s.T.Helper()
 	if s.Places[id] == nil {
 		s.Places[id] = s.Memory.Start(id)
@@ -109,7 +109,7 @@ func (s *Replicas) Retire(id string) {
 }
 
 // Destroy crashes a replica and removes its volume.
-func (s *Replicas) Lose(id string) {
+func (s *Replicas) Destroy(id string) {
 	n := s.Nodes[id]
 	delete(s.Nodes, id)
 	s.Network.Crash(id)
@@ -118,7 +118,7 @@ func (s *Replicas) Lose(id string) {
 }
 
 // AwaitVoters waits until there are exactly n voters, all of them running.
-func (s *Replicas) Votes(n int) {
+func (s *Replicas) AwaitVoters(n int) {
 	s.T.Helper()
 	s.Eventually(fmt.Sprintf("%d running voters", n), func() bool {
 		count := 0

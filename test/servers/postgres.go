@@ -85,7 +85,7 @@ func (s *Server) Promote(ctx context.Context) error {
 }
 
 // AwaitStandby waits until a standby of s has replayed everything committed so far.
-func (s *Server) Follows(ctx context.Context) error {
+func (s *Server) AwaitStandby(ctx context.Context) error {
 	return s.execAndWait(ctx, "SELECT count(*) > 0 FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_lsn()")
 }
 

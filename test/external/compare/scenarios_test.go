@@ -94,7 +94,7 @@ var scenarios = []scenario{
 		sql: script{overlap: true, stale: staleRejected, run: func(s *testbed) {
 			standby := s.backup("standby", true)
 			must(s.t, standby.Start())
-			must(s.t, s.Follows(testContext(s.t)))
+			must(s.t, s.AwaitStandby(testContext(s.t)))
 			must(s.t, standby.StopFollowing(testContext(s.t)))
 			s.establishHolder()
 			s.replaceDatabase(standby, func() { must(s.t, standby.Promote(testContext(s.t))) })

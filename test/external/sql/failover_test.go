@@ -175,7 +175,7 @@ func TestFailover_OwnerRecoversFromALostRelease(t *testing.T) {
 	for _, name := range names {
 		grants = append(grants, acquire(t, before, name, "a", time.Hour))
 	}
-	must(t, primary.Follows(bg))
+	must(t, primary.AwaitStandby(bg))
 	must(t, standby.StopFollowing(bg))
 	for _, g := range grants {
 		release(t, before, g)
