@@ -130,8 +130,9 @@ var ImportRules = []ImportRule{
 	{Path: "internal/votes"},
 	{Path: "internal/membership", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
 	{Path: "internal/replica", Forbidden: heavy, Allowed: []string{
-		"internal/async", "internal/clock", "internal/failover", "internal/granter", "internal/lag", "internal/raftstore", "internal/state", "lease", raft, hclog,
+		"internal/async", "internal/clock", "internal/failover", "internal/granter", "internal/lag", "internal/raftshim", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
+	{Path: "internal/raftshim", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/failover", "internal/lag", "internal/raftstore", raft, hclog}},
 	{Path: "internal/failover", Forbidden: heavyOrConsensus, Allowed: []string{"internal/clock", "internal/lag", hclog}},
 	{Path: "jobs", Forbidden: heavyOrConsensus, Allowed: []string{"internal/jobrecord", "internal/slotmark", "lease", cron}},
 	{Path: "internal/jobrecord", Forbidden: heavyOrConsensus, Allowed: []string{"lease"}},
