@@ -70,7 +70,7 @@ var mutants = []mutant{
 		patch("lease/tenure.go", "case cause != nil:\n", "case false:\n"),
 	}},
 	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", pkg: "internal/granter", patches: []overlay.Patch{
-		patch("internal/granter/expire.go", "due = append(due, s)", "s.free()\n\t\t\tg.proposeNextWaiter(s)"),
+		patch("internal/granter/expire.go", "due = append(due, s)", "s.clearGrant()\n\t\t\tg.proposeNextWaiter(s)"),
 	}},
 	// The rule matters only when a goroutine is delayed between deciding and appending, as
 	// can happen on a busy machine. The mutant therefore adds such a delay.
