@@ -22,7 +22,10 @@ func openSingleNode() (node *raftlease.Node, end func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	return node, func() { node.Close(); os.RemoveAll(dir) }
+	return node, func() {
+		node.Close()
+		os.RemoveAll(dir)
+	}
 }
 
 func minuteContext() (context.Context, context.CancelFunc) {

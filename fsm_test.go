@@ -71,9 +71,12 @@ type memorySink struct {
 	writeErr  error
 }
 
-func (s *memorySink) ID() string    { return "x" }
-func (s *memorySink) Cancel() error { s.cancelled = true; return nil }
-func (s *memorySink) Close() error  { return nil }
+func (s *memorySink) ID() string { return "x" }
+func (s *memorySink) Cancel() error {
+	s.cancelled = true
+	return nil
+}
+func (s *memorySink) Close() error { return nil }
 func (s *memorySink) Write(b []byte) (int, error) {
 	if s.writeErr != nil {
 		return 0, s.writeErr
@@ -146,7 +149,10 @@ func TestFSM_WaitForIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTestFSM(t, nil)
 		reached := make(chan struct{})
-		go func() { f.waitForIndex(t.Context(), 7); close(reached) }()
+		go func() {
+			f.waitForIndex(t.Context(), 7)
+			close(reached)
+		}()
 		synctest.Wait()
 		f.Apply(entry(6, 1, state.Command{Kind: state.KindEpoch}))
 		synctest.Wait()

@@ -37,10 +37,22 @@ var verbs = []verb{
 	}},
 	{"release", false, func(ctx context.Context, c *client.Client) error { return c.Release(ctx, someGrant) }},
 	{"put", false, func(ctx context.Context, c *client.Client) error { return c.Put(ctx, someGrant, []byte("v")) }},
-	{"get", true, func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "x"); return err }},
-	{"get stale", true, func(ctx context.Context, c *client.Client) error { _, _, err := c.GetStale(ctx, "x"); return err }},
-	{"list", true, func(ctx context.Context, c *client.Client) error { _, err := c.List(ctx, ""); return err }},
-	{"list stale", true, func(ctx context.Context, c *client.Client) error { _, _, err := c.ListStale(ctx, ""); return err }},
+	{"get", true, func(ctx context.Context, c *client.Client) error {
+		_, err := c.Get(ctx, "x")
+		return err
+	}},
+	{"get stale", true, func(ctx context.Context, c *client.Client) error {
+		_, _, err := c.GetStale(ctx, "x")
+		return err
+	}},
+	{"list", true, func(ctx context.Context, c *client.Client) error {
+		_, err := c.List(ctx, "")
+		return err
+	}},
+	{"list stale", true, func(ctx context.Context, c *client.Client) error {
+		_, _, err := c.ListStale(ctx, "")
+		return err
+	}},
 }
 
 var (

@@ -164,8 +164,13 @@ func dialOne() (c *client.Client, end func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if c, err = client.Dial(node.Addr()); err != nil {
+	c, err = client.Dial(node.Addr())
+	if err != nil {
 		log.Fatal(err)
 	}
-	return c, func() { c.Close(); node.Close(); os.RemoveAll(dir) }
+	return c, func() {
+		c.Close()
+		node.Close()
+		os.RemoveAll(dir)
+	}
 }

@@ -69,7 +69,8 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 		}
 		for i, token := range resp.Tokens {
 			one := &pb.AcquireResponse{Token: token, Ttl: resp.Ttl}
-			if grants[i], err = grantFromResponse(sentAt, &pb.AcquireRequest{Name: names[i], Owner: owner, Ttl: req.Ttl}, one); err != nil {
+			grants[i], err = grantFromResponse(sentAt, &pb.AcquireRequest{Name: names[i], Owner: owner, Ttl: req.Ttl}, one)
+			if err != nil {
 				return err
 			}
 		}

@@ -90,7 +90,8 @@ func TestClient_HandsOver(t *testing.T) {
 		}
 	}()
 	for g.Wanted() == "" {
-		if g, err = holder.Renew(ctx, g, ttl); err != nil {
+		g, err = holder.Renew(ctx, g, ttl)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -224,8 +224,11 @@ func TestClient_ResolvesNamesAgain(t *testing.T) {
 // A lagging or partitioned member advertises an outdated member list.
 func TestClient_KeepsAddressesDespiteAStaleStatus(t *testing.T) {
 	for name, lags := range map[string]func(*pb.StatusResponse){
-		"behind":  func(*pb.StatusResponse) {},
-		"cut off": func(s *pb.StatusResponse) { s.LeaderId = ""; s.AppliedIndex = 1 << 40 },
+		"behind": func(*pb.StatusResponse) {},
+		"cut off": func(s *pb.StatusResponse) {
+			s.LeaderId = ""
+			s.AppliedIndex = 1 << 40
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withNetwork(t, func(t *testNetwork) {

@@ -15,7 +15,7 @@
 // # When a volume counts as lost
 //
 // A voter's volume counts as lost only on the evidence of an uncached API object. An emptyDir is lost
-// when its pod no longer exists, all its containers have terminated for good, or the kubelet has
+// when its pod no longer exists, all its containers have terminated permanently, or the kubelet has
 // rejected the pod. A PersistentVolumeClaim is lost when it no longer exists. A terminating pod
 // still counts as a voter, and so does every pod on an unreachable machine.
 //

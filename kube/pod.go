@@ -147,7 +147,8 @@ func (r *registry) ownPod(ctx context.Context) (*pod, error) {
 	bound := podFromToken(string(token))
 	name := cmp.Or(bound.Name, r.api.getenv("POD_NAME"))
 	if name == "" {
-		if name, err = os.Hostname(); err != nil {
+		name, err = os.Hostname()
+		if err != nil {
 			return nil, err
 		}
 	}

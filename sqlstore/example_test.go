@@ -50,7 +50,8 @@ func ExampleConfig_Open() {
 		if err != nil {
 			return err
 		}
-		if g, err = store.Renew(ctx, g, time.Minute); err != nil {
+		g, err = store.Renew(ctx, g, time.Minute)
+		if err != nil {
 			return err
 		}
 		r, err := store.Get(ctx, "import")

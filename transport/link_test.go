@@ -129,7 +129,10 @@ func TestLink_CancelEndsTheHandler(t *testing.T) {
 func TestLink_CancelledCallsCountTowardLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		_, a, b := startPair(t, func(_ context.Context, _ string, request []byte) []byte { <-release; return request })
+		_, a, b := startPair(t, func(_ context.Context, _ string, request []byte) []byte {
+			<-release
+			return request
+		})
 		a.SetMaxCalls(2)
 		b.SetMaxCalls(2)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -194,7 +197,10 @@ func TestLink_IdleConnectionSendsNothing(t *testing.T) {
 		a.Call(t.Context(), "b", nil)
 		time.Sleep(time.Minute)
 		var sent atomic.Int32
-		count := memnet.Link{Delay: func() time.Duration { sent.Add(1); return 0 }}
+		count := memnet.Link{Delay: func() time.Duration {
+			sent.Add(1)
+			return 0
+		}}
 		n.SetLink("a", "b", count)
 		n.SetLink("b", "a", count)
 		time.Sleep(time.Hour)

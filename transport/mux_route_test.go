@@ -48,7 +48,10 @@ func TestMux_BothProtocolsOnOnePort(t *testing.T) {
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) })}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(m.HTTP()) }()
-	t.Cleanup(func() { srv.Close(); <-served })
+	t.Cleanup(func() {
+		srv.Close()
+		<-served
+	})
 
 	raftConn := connect(t, m)
 	mustWrite(t, raftConn, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))

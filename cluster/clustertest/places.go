@@ -17,12 +17,27 @@ func testCallsHonorContext(e *env) {
 	r := e.replica(0)
 	self, place := e.describeReplica(0, "7400"), retry(e, "get the place", e.placeRequest(0))
 	for name, do := range map[string]func(ctx context.Context) error{
-		"Find":    func(ctx context.Context) error { _, err := r.Find(ctx, self); return err },
-		"Load":    func(ctx context.Context) error { _, err := r.Load(ctx); return err },
-		"Swap":    func(ctx context.Context) error { return r.Swap(ctx, cluster.Record{}, newRecord("a")) },
-		"Place":   func(ctx context.Context) error { _, err := r.Place(ctx, self); return err },
-		"Gone":    func(ctx context.Context) error { _, err := r.Gone(ctx, place); return err },
-		"Leaving": func(ctx context.Context) error { _, err := r.Leaving(ctx, self); return err },
+		"Find": func(ctx context.Context) error {
+			_, err := r.Find(ctx, self)
+			return err
+		},
+		"Load": func(ctx context.Context) error {
+			_, err := r.Load(ctx)
+			return err
+		},
+		"Swap": func(ctx context.Context) error { return r.Swap(ctx, cluster.Record{}, newRecord("a")) },
+		"Place": func(ctx context.Context) error {
+			_, err := r.Place(ctx, self)
+			return err
+		},
+		"Gone": func(ctx context.Context) error {
+			_, err := r.Gone(ctx, place)
+			return err
+		},
+		"Leaving": func(ctx context.Context) error {
+			_, err := r.Leaving(ctx, self)
+			return err
+		},
 	} {
 		begun := time.Now()
 		if err := do(ended); !errors.Is(err, context.Canceled) {

@@ -55,7 +55,8 @@ func (f *File) load(text string, err error) {
 	f.lastLoaded = f.lastRead
 	if err == nil {
 		var rules *Rules
-		if rules, err = Parse(text); err == nil {
+		rules, err = Parse(text)
+		if err == nil {
 			f.rules.Store(rules)
 		} else {
 			err = fmt.Errorf("%s: %w", f.path, err)

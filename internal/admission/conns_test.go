@@ -17,7 +17,10 @@ type fakeConn struct {
 	closed *[]string
 }
 
-func (c fakeConn) Close() error { *c.closed = append(*c.closed, c.name); return nil }
+func (c fakeConn) Close() error {
+	*c.closed = append(*c.closed, c.name)
+	return nil
+}
 
 func (c fakeConn) Read(b []byte) (int, error) { return len(b), nil }
 

@@ -76,7 +76,10 @@ func (d *Dispatcher) AwaitReplica(ctx context.Context) (*replica.Replica, error)
 func (d *Dispatcher) UntilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(d.cfg.Running, func() { cancel(context.Cause(d.cfg.Running)) })
-	return ctx, func() { stop(); cancel(nil) }
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
 }
 
 // ContextError returns nil while ctx, a result of UntilClosed, is live. Afterwards it returns the error for a call that

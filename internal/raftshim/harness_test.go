@@ -78,7 +78,8 @@ func startLeader(t *testing.T) *raftTransport {
 	trans := newRaftTransport(Config{Host: stubHost{}, Running: t.Context()})
 	close(trans.started)
 	var err error
-	if trans.raft, err = raft.NewRaft(c, noopFSM{}, store, store, snaps, inmem); err != nil {
+	trans.raft, err = raft.NewRaft(c, noopFSM{}, store, store, snaps, inmem)
+	if err != nil {
 		t.Fatal(err)
 	}
 	<-trans.raft.LeaderCh()

@@ -29,7 +29,8 @@ func TestDocuments_CiteTestsThatExist(t *testing.T) {
 	cited := 0
 	for path, text := range readAll(t, ".md") {
 		for _, name := range citedTest.FindAllString(text, -1) {
-			if cited++; !written[name] {
+			cited++
+			if !written[name] {
 				t.Errorf("%s cites %s, and no test has that name", path, name)
 			}
 		}

@@ -99,8 +99,11 @@ func TestRules_AuthorizeByClientName(t *testing.T) {
 				cl := c.clientNamed(caller.name, node)
 				reads := slices.Sorted(slices.Values(slices.Concat(caller.hold, caller.read)))
 				for what, list := range map[string]func() ([]lease.Record, error){
-					"list":  func() ([]lease.Record, error) { return cl.List(ctx, "") },
-					"stale": func() ([]lease.Record, error) { rs, _, err := cl.ListStale(ctx, ""); return rs, err },
+					"list": func() ([]lease.Record, error) { return cl.List(ctx, "") },
+					"stale": func() ([]lease.Record, error) {
+						rs, _, err := cl.ListStale(ctx, "")
+						return rs, err
+					},
 					"history": func() (rs []lease.Record, err error) {
 						hs, err := cl.History(ctx, "", 0)
 						for _, h := range hs {
@@ -131,20 +134,44 @@ func TestRules_AuthorizeByClientName(t *testing.T) {
 						may []string
 						do  func() error
 					}{
-						"get":     {reads, func() error { _, err := cl.Get(ctx, g.Name); return err }},
-						"stale":   {reads, func() error { _, _, err := cl.GetStale(ctx, g.Name); return err }},
-						"waiters": {reads, func() error { _, err := cl.Waiters(ctx, g.Name); return err }},
-						"history": {reads, func() error { _, err := cl.History(ctx, g.Name, 0); return err }},
-						"acquire": {caller.hold, func() error { _, err := cl.Acquire(ctx, g.Name, g.Owner, nodetest.TTL); return err }},
-						"wait":    {caller.hold, func() error { _, err := cl.AcquireWait(ctx, g.Name, g.Owner, nodetest.TTL); return err }},
+						"get": {reads, func() error {
+							_, err := cl.Get(ctx, g.Name)
+							return err
+						}},
+						"stale": {reads, func() error {
+							_, _, err := cl.GetStale(ctx, g.Name)
+							return err
+						}},
+						"waiters": {reads, func() error {
+							_, err := cl.Waiters(ctx, g.Name)
+							return err
+						}},
+						"history": {reads, func() error {
+							_, err := cl.History(ctx, g.Name, 0)
+							return err
+						}},
+						"acquire": {caller.hold, func() error {
+							_, err := cl.Acquire(ctx, g.Name, g.Owner, nodetest.TTL)
+							return err
+						}},
+						"wait": {caller.hold, func() error {
+							_, err := cl.AcquireWait(ctx, g.Name, g.Owner, nodetest.TTL)
+							return err
+						}},
 						"acquire all": {caller.hold, func() error {
 							_, err := cl.AcquireAll(ctx, slices.Compact(append(slices.Clone(caller.hold[:min(1, len(caller.hold))]), g.Name)), g.Owner, nodetest.TTL)
 							return err
 						}},
-						"renew":   {caller.hold, func() error { _, err := cl.Renew(ctx, g, nodetest.TTL); return err }},
+						"renew": {caller.hold, func() error {
+							_, err := cl.Renew(ctx, g, nodetest.TTL)
+							return err
+						}},
 						"put":     {caller.hold, func() error { return cl.Put(ctx, g, nil) }},
 						"release": {caller.hold, func() error { return cl.Release(ctx, lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token + 100}) }},
-						"break":   {nil, func() error { _, err := cl.Break(ctx, g.Name); return err }},
+						"break": {nil, func() error {
+							_, err := cl.Break(ctx, g.Name)
+							return err
+						}},
 					} {
 						err := call.do()
 						if may := slices.Contains(call.may, g.Name); may && err != nil || !may && !errors.Is(err, lease.ErrDenied) {
@@ -208,7 +235,10 @@ func TestRules_ReloadWithoutRestart(t *testing.T) {
 			_, err := cl.AcquireWait(ctx, "billing", "y", nodetest.TTL)
 			waits <- err
 		}()
-		c.Eventually("the client waits", func() bool { waiters, err := n.Waiters(ctx, "billing"); return err == nil && len(waiters) == 1 })
+		c.Eventually("the client waits", func() bool {
+			waiters, err := n.Waiters(ctx, "billing")
+			return err == nil && len(waiters) == 1
+		})
 
 		c.writeRules("billing holds other")
 		c.Eventually("the status reports the invalid file", func() bool { return strings.Contains(n.Status().RulesFault, "line 1") })
@@ -289,7 +319,10 @@ func TestRules_JobsSurviveTemporaryDenial(t *testing.T) {
 				break
 			}
 		}
-		c.Eventually("the lease ends", func() bool { _, err := n.Get(ctx, "reports"); return errors.Is(err, lease.ErrNotFound) })
+		c.Eventually("the lease ends", func() bool {
+			_, err := n.Get(ctx, "reports")
+			return errors.Is(err, lease.ErrNotFound)
+		})
 		c.writeRules(testRules)
 		<-began
 		stop()

@@ -58,11 +58,26 @@ func TestLeakedSecret(t *testing.T) {
 			for what, do := range map[string]func() error{
 				"release": func() error { return attacker.Release(ctx, g) },
 				"put":     func() error { return attacker.Put(ctx, g, []byte("x")) },
-				"renew":   func() error { _, err := attacker.Renew(ctx, g, time.Hour); return err },
-				"acquire": func() error { _, err := attacker.Acquire(ctx, g.Name, g.Owner, time.Hour); return err },
-				"wait":    func() error { _, err := attacker.AcquireWait(ctx, g.Name, "thief", time.Hour); return err },
-				"get":     func() error { _, err := attacker.Get(ctx, g.Name); return err },
-				"break":   func() error { _, err := attacker.BreakGrant(ctx, g.Name, g.Token); return err },
+				"renew": func() error {
+					_, err := attacker.Renew(ctx, g, time.Hour)
+					return err
+				},
+				"acquire": func() error {
+					_, err := attacker.Acquire(ctx, g.Name, g.Owner, time.Hour)
+					return err
+				},
+				"wait": func() error {
+					_, err := attacker.AcquireWait(ctx, g.Name, "thief", time.Hour)
+					return err
+				},
+				"get": func() error {
+					_, err := attacker.Get(ctx, g.Name)
+					return err
+				},
+				"break": func() error {
+					_, err := attacker.BreakGrant(ctx, g.Name, g.Token)
+					return err
+				},
 				"handover": func() error {
 					_, err := attacker.Handover(ctx, g.Name, "thief")
 					return err

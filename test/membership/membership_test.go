@@ -390,8 +390,14 @@ func TestNode_RejectsInvalidMembershipCalls(t *testing.T) {
 	}{
 		{"a bad id", n.RemoveMember(ctx, "a b")},
 		{"removing the last voter", n.RemoveMember(ctx, "a")},
-		{"a transfer to a bad id", func() error { _, err := n.Transfer(ctx, "a b"); return err }()},
-		{"a transfer without another voter", func() error { _, err := n.Transfer(ctx, ""); return err }()},
+		{"a transfer to a bad id", func() error {
+			_, err := n.Transfer(ctx, "a b")
+			return err
+		}()},
+		{"a transfer without another voter", func() error {
+			_, err := n.Transfer(ctx, "")
+			return err
+		}()},
 	} {
 		if !errors.Is(c.err, lease.ErrInvalid) {
 			t.Errorf("%s: %v, want %v", c.what, c.err, lease.ErrInvalid)

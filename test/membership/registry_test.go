@@ -215,7 +215,10 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 		}
 		s.Ready()
 		s.AwaitVoters(3)
-		s.Eventually("the record has all of them", func() bool { r := s.Memory.Record(); return len(r.Voters) == 1 && len(r.Voters[0]) == 3 })
+		s.Eventually("the record has all of them", func() bool {
+			r := s.Memory.Record()
+			return len(r.Voters) == 1 && len(r.Voters[0]) == 3
+		})
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
 		for _, id := range old {
 			s.Close(s.Nodes[id])

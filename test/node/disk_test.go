@@ -111,7 +111,8 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if n, err = raftlease.OpenOn(cfg, on); err != nil {
+	n, err = raftlease.OpenOn(cfg, on)
+	if err != nil {
 		t.Fatalf("open again: %v", err)
 	}
 	if err := n.Close(); err != nil {
@@ -171,7 +172,8 @@ func whileCatchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *
 		on := host.Machine("")
 		on.Network, on.Disk = network.Host("c"), d
 		var err error
-		if c.Nodes["c"], err = raftlease.OpenOn(c.Config("c"), on); err != nil {
+		c.Nodes["c"], err = raftlease.OpenOn(c.Config("c"), on)
+		if err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually("it gets a snapshot", func() bool { return d.chunks.Load() > 0 })

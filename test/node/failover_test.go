@@ -116,7 +116,8 @@ func renewAll(t *testing.T, grants []lease.Grant, times int, nodes ...*raftlease
 		wg.Go(func() {
 			for range times {
 				var err error
-				if g, err = n.Renew(ctx, g, nodetest.TTL); err != nil {
+				g, err = n.Renew(ctx, g, nodetest.TTL)
+				if err != nil {
 					t.Errorf("renew: %v", err)
 					return
 				}

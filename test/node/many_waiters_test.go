@@ -71,7 +71,8 @@ func TestNode_ManyWaitersSurviveALeaderChange(t *testing.T) {
 	c.Eventually("all wait again", all)
 	t.Logf("all wait again after %v", time.Since(began).Round(time.Millisecond))
 	for range 10 {
-		if g, err = n.Renew(nodetest.Context(t), g, ttl); err != nil {
+		g, err = n.Renew(nodetest.Context(t), g, ttl)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

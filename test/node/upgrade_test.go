@@ -130,7 +130,8 @@ func TestUpgrade_AndBack(t *testing.T) {
 			acquireBoth(t, cl, step.older)
 			for id, n := range c.Nodes {
 				acquireBoth(t, n, step.older)
-				if held, err = n.Renew(nodetest.Context(t), held, time.Hour); err != nil {
+				held, err = n.Renew(nodetest.Context(t), held, time.Hour)
+				if err != nil {
 					t.Fatalf("step %d: %v", i, err)
 				}
 				if together, notes := newerOnDisk(t, n); together != (step.older == "") || notes != together {

@@ -130,7 +130,8 @@ func firstViolation(last int, simulate func(from, runs int) (string, error)) (se
 			break
 		}
 		for _, f := range failures {
-			if seed, err = strconv.Atoi(f[1]); err != nil || !strings.Contains(f[2], ": undecided after ") {
+			seed, err = strconv.Atoi(f[1])
+			if err != nil || !strings.Contains(f[2], ": undecided after ") {
 				return seed, f[2], err
 			}
 		}

@@ -19,7 +19,10 @@ import (
 // has the tests with two well-behaved sides.
 func TestConn_DisconnectsCallersThat(t *testing.T) {
 	hangs := func(t *async.Task, _ []byte, respond func([]byte)) {
-		t.Go(func(ctx context.Context) { <-ctx.Done(); respond(nil) })
+		t.Go(func(ctx context.Context) {
+			<-ctx.Done()
+			respond(nil)
+		})
 	}
 	for name, c := range map[string]struct {
 		handle Handler
@@ -158,7 +161,10 @@ func TestConn_SurvivesRequestBacklog(t *testing.T) {
 		cfg := Config{MaxCalls: calls, MaxRequest: smallWrite, Pace: func() { time.Sleep(pace) }}
 		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, respond func([]byte)) {
 			begun.Add(1)
-			t.Go(func(ctx context.Context) { <-ctx.Done(); respond(nil) })
+			t.Go(func(ctx context.Context) {
+				<-ctx.Done()
+				respond(nil)
+			})
 		}).Run(func() {})
 		c, ended := Calling(caller, cfg), make(chan error, 1)
 		go func() { ended <- c.Run(func() {}) }()

@@ -31,7 +31,10 @@ func connPair(t testing.TB, n *Network) (atA, atB net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { atA.Close(); atB.Close() })
+	t.Cleanup(func() {
+		atA.Close()
+		atB.Close()
+	})
 	return atA, atB
 }
 

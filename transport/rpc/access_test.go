@@ -27,10 +27,22 @@ func TestServer_AuthorizesByRole(t *testing.T) {
 				needs secure.Role
 				do    func() error
 			}{
-				{"Acquire", secure.Client, func() error { _, err := c.Lease(s.addr).Acquire(ctx, &pb.AcquireRequest{}); return err }},
-				{"Status", secure.Client, func() error { _, err := c.Cluster(s.addr).Status(ctx, &pb.StatusRequest{}); return err }},
-				{"Break", secure.Operator, func() error { _, err := c.Cluster(s.addr).Break(ctx, &pb.BreakRequest{}); return err }},
-				{"Hello", secure.Member, func() error { _, err := c.Peer(s.addr).Hello(ctx, &pb.HelloRequest{}); return err }},
+				{"Acquire", secure.Client, func() error {
+					_, err := c.Lease(s.addr).Acquire(ctx, &pb.AcquireRequest{})
+					return err
+				}},
+				{"Status", secure.Client, func() error {
+					_, err := c.Cluster(s.addr).Status(ctx, &pb.StatusRequest{})
+					return err
+				}},
+				{"Break", secure.Operator, func() error {
+					_, err := c.Cluster(s.addr).Break(ctx, &pb.BreakRequest{})
+					return err
+				}},
+				{"Hello", secure.Member, func() error {
+					_, err := c.Peer(s.addr).Hello(ctx, &pb.HelloRequest{})
+					return err
+				}},
 			} {
 				err := call.do()
 				refused := Detail(err).GetCode() == pb.ErrorCode_ERROR_CODE_DENIED

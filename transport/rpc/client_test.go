@@ -99,7 +99,10 @@ func TestNotSent(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		go func() { <-dialed; cancel() }()
+		go func() {
+			<-dialed
+			cancel()
+		}()
 		err := acquire(ctx, c, "10.0.0.1:1", "x")
 		if !NotSent(err) || !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v with NotSent %v, want context canceled and true", err, NotSent(err))
@@ -114,7 +117,10 @@ func TestNotSent(t *testing.T) {
 	})
 	t.Run("false for a call whose context ended while it was in flight", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
-		go func() { <-arrived; cancel() }()
+		go func() {
+			<-arrived
+			cancel()
+		}()
 		err := acquire(ctx, newTestClients(t, dialTCP), s.addr, "hanging")
 		if err == nil || NotSent(err) {
 			t.Errorf("NotSent(%v) is true", err)
@@ -241,7 +247,10 @@ func TestClients_NoRedirect(t *testing.T) {
 	})}
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(ln) }()
-	t.Cleanup(func() { srv.Close(); <-done })
+	t.Cleanup(func() {
+		srv.Close()
+		<-done
+	})
 	if _, err := newTestClients(t, dialTCP).Lease(ln.Addr().String()).Get(testContext(t), &pb.GetRequest{}); err == nil {
 		t.Error("a redirected call succeeded")
 	}

@@ -44,7 +44,8 @@ func (c jsonCodec) Unmarshal(body []byte, to any) error {
 	if err != nil {
 		return err
 	}
-	if body, err = json.Marshal(fields); err != nil {
+	body, err = json.Marshal(fields)
+	if err != nil {
 		return err
 	}
 	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, m)

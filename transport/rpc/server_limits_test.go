@@ -154,7 +154,10 @@ func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 		go caller.Write(append(binary.BigEndian.AppendUint64(head, 1), request...))
 		n, conn := &fakeNode{}, &queuedConn{}
 		s := NewServer(ServerConfig{Lease: n, Cluster: n, Peer: n, Start: func(t *async.Task, _ time.Duration, _ proto.Message, done func(proto.Message, error)) {
-			t.Go(func(ctx context.Context) { <-ctx.Done(); done(nil, ctx.Err()) })
+			t.Go(func(ctx context.Context) {
+				<-ctx.Done()
+				done(nil, ctx.Err())
+			})
 		}})
 		r := httptest.NewRequestWithContext(s.http.ConnContext(t.Context(), conn), http.MethodGet, linkPath, nil)
 		r.Header.Set("Upgrade", linkProtocol)

@@ -15,7 +15,10 @@ func TestSecret_KnownAnswers(t *testing.T) {
 		t.Fatalf("%v; the text is %s", err, fixedSecret(1))
 	}
 	k := newKeySet(s)
-	sum := func(b []byte) string { h := sha256.Sum256(b); return hex.EncodeToString(h[:]) }
+	sum := func(b []byte) string {
+		h := sha256.Sum256(b)
+		return hex.EncodeToString(h[:])
+	}
 	for _, c := range []struct{ what, got, want string }{
 		{"key of nodes", hex.EncodeToString(k.nodeKeyHash[:]), "65fb0f6d78b6013ed02997ad97265d4d969c8327c0c0bf0c4205de1860dd444a"},
 		{"name of nodes", k.sniLabel, "65fb0f6d78b6013e"},

@@ -183,7 +183,8 @@ func TestAccept_StandardClients(t *testing.T) {
 		dialed, accepted := tcpPair(t)
 		var both sync.WaitGroup
 		both.Go(func() {
-			if served, err = nodeCredentials(t, member).Accept(accepted); err != nil {
+			served, err = nodeCredentials(t, member).Accept(accepted)
+			if err != nil {
 				accepted.Close()
 			}
 		})
