@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// acquisition acquires the lease for one tenure.
+// acquisition holds the state of the attempts to acquire the lease for one tenure.
 type acquisition struct {
 	*runner
-	maybeGranted bool   // the store may hold a grant for this owner that the job does not use
-	lastWaitKind string // the kind of error in the last HoldWaiting event
+	mayHaveUnusedGrant    bool   // the store may have granted the lease to an acquire that the job abandoned
+	lastReportedErrorKind string // the kind of error in the last HoldWaiting event
 }
 
 // acquire returns a grant whose deadline is shortened by Job.Margin. Before it returns an error, it tries to
@@ -23,12 +23,12 @@ func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
 	defer cancel()
 	g, err := a.acquireWithRetry(waitCtx)
 	if err == nil && ctx.Err() != nil {
-		a.maybeGranted, err = true, context.Cause(ctx)
+		a.mayHaveUnusedGrant, err = true, context.Cause(ctx)
 	}
 	if err == nil {
 		return g, nil
 	}
-	if a.maybeGranted {
+	if a.mayHaveUnusedGrant {
 		a.releaseUnusedGrant(ctx, returnBy)
 	}
 	if ctx.Err() != nil {
@@ -41,11 +41,11 @@ func (a *acquisition) acquire(ctx context.Context) (Grant, error) {
 	return Grant{}, fmt.Errorf("acquire lease %q: %w", a.job.Name, err)
 }
 
-// acquireWithRetry retries until it has the lease, ctx ends, or a retry cannot succeed. It joins the wait queue
-// only after a refusal, because the refusal identifies the holder for HoldWaiting.
+// acquireWithRetry retries until it has the lease, ctx ends, or an error is permanent. The first call never joins the
+// wait queue, because the HoldWaiting event needs the holder's name from a refusal.
 func (a *acquisition) acquireWithRetry(ctx context.Context) (Grant, error) {
 	var hint <-chan struct{}
-	var unsubscribe func() // nil until the first refusal, so that a free lease needs no subscription
+	var unsubscribe func() // nil until the first refusal: a job that finds the lease free never subscribes
 	defer func() {
 		if unsubscribe != nil {
 			unsubscribe()
@@ -89,22 +89,22 @@ func (a *acquisition) tryAcquire(ctx context.Context, acquire func(context.Conte
 	shortened := g.WithMargin(a.job.Margin)
 	switch {
 	case err == nil && g.Token == a.lastToken:
-		a.maybeGranted = true
+		a.mayHaveUnusedGrant = true
 		_ = a.job.callStore(ctx, func(ctx context.Context) error { return a.store.Release(ctx, g) })
 		err = fmt.Errorf("token %d belongs to a grant that this job has already given up: %w", g.Token, ErrUnavailable)
 	case err == nil && shortened.Remaining() <= 0:
-		a.maybeGranted = true
+		a.mayHaveUnusedGrant = true
 		err = fmt.Errorf("the grant expired before the response arrived: %w",
 			&LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: ReasonExpired})
 	case err == nil:
 		return shortened, nil
 	case !errors.Is(err, ErrHeld) && !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrInvalid):
-		a.maybeGranted = true
+		a.mayHaveUnusedGrant = true
 	}
 	return Grant{}, err
 }
 
-// reportWaiting reports why the lease could not be acquired, unless the last report had the same kind of error.
+// reportWaiting emits a HoldWaiting event with err, unless the previous such event had the same kind of error.
 func (a *acquisition) reportWaiting(err error) {
 	kind := "other"
 	for _, k := range []error{ErrHeld, ErrDenied, ErrUnavailable, ErrUnknownOutcome} {
@@ -113,15 +113,15 @@ func (a *acquisition) reportWaiting(err error) {
 			break
 		}
 	}
-	if kind != a.lastWaitKind {
-		a.lastWaitKind = kind
+	if kind != a.lastReportedErrorKind {
+		a.lastReportedErrorKind = kind
 		a.events.add(HoldEvent{Kind: HoldWaiting, Err: err,
 			Grant: Grant{Name: a.job.Name, Owner: a.job.Owner, TTL: a.job.TTL}})
 	}
 }
 
-// pollDelay returns the delay before the next attempt to acquire a lease that another owner holds for remaining.
-// The holder may release the lease earlier, so Job.Poll caps the delay.
+// pollDelay returns the delay before the next attempt to acquire a held lease. remaining is the time until the holder's
+// grant expires. The holder may release the lease earlier, so Job.Poll caps the delay.
 func (j Job) pollDelay(remaining time.Duration) time.Duration {
 	d := min(max(remaining, j.TTL/50), j.Poll)
 	return d + rand.N(d/4+1)

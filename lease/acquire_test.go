@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// holdAsOther acquires the lease x for another owner with a TTL of d.
-func holdAsOther(t testing.TB, s *faultyStore, d time.Duration) lease.Grant {
+// acquireAsOtherOwner acquires the lease x for another owner with a TTL of d.
+func acquireAsOtherOwner(t testing.TB, s *faultyStore, d time.Duration) lease.Grant {
 	t.Helper()
 	g, err := s.Store.Acquire(bg, "x", "other", d)
 	if err != nil {
@@ -29,12 +29,12 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 		{"a store that is polled", true, ttl/3*5/4 + 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				var store lease.Store = s
 				if c.poll {
 					store = polledStore{s}
 				}
-				g := holdAsOther(t, s, time.Hour)
+				g := acquireAsOtherOwner(t, s, time.Hour)
 				var freed time.Time
 				time.AfterFunc(10*time.Minute, func() {
 					freed = time.Now()
@@ -62,7 +62,7 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 				if n := len(rec.all); n > 10 {
 					t.Errorf("%d events, want one for all the waiting", n)
 				}
-				if n := s.count("acquire"); n > 200 {
+				if n := s.callCount("acquire"); n > 200 {
 					t.Errorf("%d acquires in 10 minutes", n)
 				}
 			})
@@ -72,9 +72,9 @@ func TestRun_WaitsUntilTheNameIsFree(t *testing.T) {
 
 // Polling uses the holder's remaining time, so the job starts soon after the other grant expires.
 func TestRun_PollsWhenTheHolderExpires(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		start := time.Now()
-		holdAsOther(t, s, 2*time.Second)
+		acquireAsOtherOwner(t, s, 2*time.Second)
 		err := lease.Run(bg, polledStore{s}, lease.Job{Name: "x", TTL: time.Minute}, func(context.Context, lease.Grant) error {
 			if d := time.Since(start); d > 3*time.Second {
 				t.Errorf("began after %v, although the other owner's TTL is 2s", d)
@@ -88,10 +88,10 @@ func TestRun_PollsWhenTheHolderExpires(t *testing.T) {
 }
 
 func TestRun_NoWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
-		holdAsOther(t, s, time.Hour)
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		acquireAsOtherOwner(t, s, time.Hour)
 		start := time.Now()
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, notCalled(t))
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, failIfCalled(t))
 		var h *lease.HeldError
 		if !errors.As(err, &h) || h.Owner != "other" {
 			t.Errorf("%v, want the refusal", err)
@@ -102,17 +102,17 @@ func TestRun_NoWait(t *testing.T) {
 	})
 }
 
-func notCalled(t testing.TB) func(context.Context, lease.Grant) error {
+func failIfCalled(t testing.TB) func(context.Context, lease.Grant) error {
 	return func(context.Context, lease.Grant) error {
 		t.Error("the job began")
 		return nil
 	}
 }
 
-// The limit on the acquire does not apply to the job.
+// Job.MaxWait limits only the wait for the lease, not the time for which the job runs.
 // This is case 15 of docs/design/decisions.md.
 func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, func(ctx context.Context, g lease.Grant) error {
 			if _, bounded := ctx.Deadline(); bounded {
 				t.Error("the job's context has the deadline of the acquire")
@@ -129,14 +129,14 @@ func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
 // When MaxWait has passed, the error names the holder or reports that the store was unavailable.
 func TestRun_MaxWaitExpires(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
 				store = polledStore{s}
 			}
-			holdAsOther(t, s, time.Hour)
+			acquireAsOtherOwner(t, s, time.Hour)
 			start := time.Now()
-			err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, notCalled(t))
+			err := lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, failIfCalled(t))
 			if !errors.Is(err, lease.ErrHeld) {
 				t.Errorf("%v, want ErrHeld", err)
 			}
@@ -145,11 +145,11 @@ func TestRun_MaxWaitExpires(t *testing.T) {
 			}
 
 			s.configure(func() { s.onAcquire = failCall })
-			err = lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, notCalled(t))
+			err = lease.Run(bg, store, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Minute}, failIfCalled(t))
 			if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrHeld) {
 				t.Errorf("%v, want ErrUnavailable", err)
 			}
-			if n := s.count("acquire") + s.count("wait"); n > 150 {
+			if n := s.callCount("acquire") + s.callCount("wait"); n > 150 {
 				t.Errorf("%d calls in two minutes", n)
 			}
 		})
@@ -160,16 +160,16 @@ func TestRun_MaxWaitExpires(t *testing.T) {
 // This is case 19 of docs/design/decisions.md.
 func TestRun_WaiterGivesUp(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
 				store = polledStore{s}
 			}
-			g := holdAsOther(t, s, time.Hour)
+			g := acquireAsOtherOwner(t, s, time.Hour)
 			why := errors.New("shutting down")
 			ctx, cancel := context.WithCancelCause(bg)
 			time.AfterFunc(time.Minute, func() { cancel(why) })
-			err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, notCalled(t))
+			err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, failIfCalled(t))
 			if !errors.Is(err, why) || errors.Is(err, lease.ErrHeld) {
 				t.Errorf("%v, want %v", err, why)
 			}
@@ -185,7 +185,7 @@ func TestRun_WaiterGivesUp(t *testing.T) {
 // This is case 16 of docs/design/decisions.md.
 func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 	for _, poll := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var store lease.Store = s
 			if poll {
 				store = polledStore{s}
@@ -199,7 +199,7 @@ func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 				cancel()
 				return lease.Grant{}, errors.Join(lease.ErrUnknownOutcome, context.Canceled)
 			}
-			err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, notCalled(t))
+			err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, failIfCalled(t))
 			if !errors.Is(err, context.Canceled) {
 				t.Error(err)
 			}
@@ -210,14 +210,14 @@ func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 
 // The job does not start if ctx is canceled at the moment of the grant.
 func TestRun_CancelledWhenGranted(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
 			cancel()
 			return g, err
 		}
-		if err := lease.Run(ctx, s, lease.Job{Name: "x", TTL: ttl}, notCalled(t)); !errors.Is(err, context.Canceled) {
+		if err := lease.Run(ctx, s, lease.Job{Name: "x", TTL: ttl}, failIfCalled(t)); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		assertFree(t, s, "x")
@@ -225,31 +225,31 @@ func TestRun_CancelledWhenGranted(t *testing.T) {
 }
 
 func TestRun_ContextAlreadyCanceled(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		cancel()
 		for _, disabled := range []bool{false, true} {
-			err := lease.Run(ctx, s, lease.Job{Name: "x", Disabled: disabled}, notCalled(t))
+			err := lease.Run(ctx, s, lease.Job{Name: "x", Disabled: disabled}, failIfCalled(t))
 			if !errors.Is(err, context.Canceled) {
 				t.Error(err)
 			}
 		}
-		if err := lease.RunLoop(ctx, s, lease.Job{Name: "x"}, notCalled(t)); err != nil {
+		if err := lease.RunLoop(ctx, s, lease.Job{Name: "x"}, failIfCalled(t)); err != nil {
 			t.Errorf("loop: %v, want nil", err)
 		}
 		assertFree(t, s, "x")
 	})
 }
 
-// Input that can never succeed is not retried.
+// Run does not retry an error that is permanent, such as a TTL that the store rejects.
 func TestRun_StoreRefusesTheTTL(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
-		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, notCalled(t))
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: 100 * time.Millisecond}, failIfCalled(t))
 		if !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("%v, want ErrInvalid", err)
 		}
 		s.Close()
-		err = lease.Run(bg, s, lease.Job{Name: "x"}, notCalled(t))
+		err = lease.Run(bg, s, lease.Job{Name: "x"}, failIfCalled(t))
 		if !errors.Is(err, lease.ErrClosed) {
 			t.Errorf("%v, want ErrClosed", err)
 		}

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// errReturnedEarly is the failure of a function that is expected to run until its context ends.
+// errReturnedEarly is reported when a function that must run until its context ends returns nil before that.
 var errReturnedEarly = errors.New("the function returned before its context ended")
 
-// result describes how the job's function ended in the latest tenure.
-type result struct {
+// attemptResult describes how the job's function ended in the latest tenure.
+type attemptResult struct {
 	outcome Outcome // empty if the function was not called
 
-	// yielded is true if Job.Retry requested another attempt after retryDelay, but the failure limit was reached, so
-	// that this replica leaves the lease to the others.
-	yielded    bool
-	retryDelay time.Duration
+	// yieldedLease is true if this replica reached Job.MaxFailures and gave up the lease, so that another replica can
+	// try. retryDelay is then the delay that Job.Retry had requested before the next attempt.
+	yieldedLease bool
+	retryDelay   time.Duration
 }
 
 // withRetries wraps the job's function. The wrapper reports each failure, retries as Job.Retry and Job.MaxFailures
@@ -25,7 +25,7 @@ type result struct {
 func (r *runner) withRetries(f func(context.Context, Grant) error) func(context.Context, Grant) error {
 	return func(ctx context.Context, g Grant) error {
 		for failures := 1; ; failures++ {
-			r.result.outcome = OutcomeFailed // remains if f panics
+			r.result.outcome = OutcomeFailed // this outcome is recorded if f panics
 			err := f(ctx, g)
 			switch {
 			case g.Check() != nil || ctx.Err() != nil:
@@ -41,7 +41,7 @@ func (r *runner) withRetries(f func(context.Context, Grant) error) func(context.
 			}
 			pause := r.job.Retry(err)
 			if pause > 0 && r.job.reachedFailureLimit(failures) {
-				r.result.yielded, r.result.retryDelay = true, pause
+				r.result.yieldedLease, r.result.retryDelay = true, pause
 				return err
 			}
 			if pause <= 0 || !sleep(ctx, pause) {
@@ -70,12 +70,13 @@ func (j Job) reachedFailureLimit(failures int) bool {
 	return failures >= DefaultMaxFailures && !j.nextSlot.IsZero() && !j.now().Before(j.nextSlot)
 }
 
-// withDefaultMaxFailures returns j with the default failure limit for work that another replica can continue.
+// withDefaultMaxFailures returns j with MaxFailures defaulting to DefaultMaxFailures. It is used for jobs whose work
+// another replica can continue.
 func (j Job) withDefaultMaxFailures() Job {
 	j.MaxFailures = cmp.Or(j.MaxFailures, DefaultMaxFailures)
 	return j
 }
 
-// yieldDelay returns how long a replica waits after it has yielded the lease. The delay is long enough for replicas
-// that poll the store to find the lease free.
-func (j Job) yieldDelay(res result) time.Duration { return max(res.retryDelay, 2*j.Poll) }
+// yieldDelay returns how long a replica waits after it has given up the lease because of failures. The delay is long
+// enough for replicas that poll the store to find the lease free.
+func (j Job) yieldDelay(res attemptResult) time.Duration { return max(res.retryDelay, 2*j.Poll) }

@@ -19,8 +19,8 @@ func retryAfter(d time.Duration) func(error) time.Duration {
 	return func(error) time.Duration { return d }
 }
 
-// jobFunctions are all ways to run f as the job "x".
-var jobFunctions = map[string]func(context.Context, lease.Store, lease.Job, func(context.Context, lease.Grant) error) error{
+// jobFunctionsByName wraps each job function of the package in a common signature, to run f as the job "x".
+var jobFunctionsByName = map[string]func(context.Context, lease.Store, lease.Job, func(context.Context, lease.Grant) error) error{
 	"Run": lease.Run, "RunLoop": lease.RunLoop,
 	"RunAll": func(ctx context.Context, s lease.Store, j lease.Job, f func(context.Context, lease.Grant) error) error {
 		j.Name = ""
@@ -39,12 +39,12 @@ var jobFunctions = map[string]func(context.Context, lease.Store, lease.Job, func
 }
 
 func TestJob_ReportsEveryFailure(t *testing.T) {
-	for name, run := range jobFunctions {
+	for name, run := range jobFunctionsByName {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
 			defer slog.SetDefault(slog.Default())
 			slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithTimeout(bg, 10*time.Minute+time.Second)
 				defer cancel()
 				var calls, reported atomic.Int32
@@ -70,10 +70,10 @@ func TestJob_ReportsEveryFailure(t *testing.T) {
 }
 
 func TestJob_LogsALostLeaseAndNothingRoutine(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var log strings.Builder
 		job := lease.Job{Name: "x", TTL: ttl, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		holdAsOther(t, s, ttl)
+		acquireAsOtherOwner(t, s, ttl)
 		time.AfterFunc(time.Minute, s.disconnect)
 		_ = lease.Run(bg, s, job, runUntilCanceled)
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n")
@@ -86,14 +86,14 @@ func TestJob_LogsALostLeaseAndNothingRoutine(t *testing.T) {
 func TestJob_YieldsToAHealthyReplica(t *testing.T) {
 	for _, name := range []string{"RunLoop", "RunSchedule", "Spread"} {
 		for _, waits := range []bool{true, false} {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				var store lease.Store = s
 				if !waits {
 					store = sqlLikeStore{s, s, s}
 				}
 				ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
 				defer cancel()
-				job, run := lease.Job{Name: "x", Retry: retryAfter(time.Second)}, jobFunctions[name]
+				job, run := lease.Job{Name: "x", Retry: retryAfter(time.Second)}, jobFunctionsByName[name]
 				var replicas sync.WaitGroup
 				replicas.Go(func() {
 					if err := run(ctx, store, job, alwaysFails); ctx.Err() == nil {
@@ -126,13 +126,13 @@ type sqlLikeStore struct {
 func TestJob_MaxFailures(t *testing.T) {
 	for _, c := range []struct {
 		function      string
-		limit, called int // calls under the first grant within 100 s
+		limit, called int // called is the expected number of calls under the first grant within 100 s
 	}{{"Run", 0, 100}, {"Run", 3, 3}, {"Once", 0, 100}, {"RunLoop", 0, lease.DefaultMaxFailures}, {"RunLoop", -1, 100}} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithTimeout(bg, 100*time.Second-1)
 			defer cancel()
 			calls := map[uint64]int{}
-			_ = jobFunctions[c.function](ctx, s, lease.Job{Name: "x", MaxFailures: c.limit, Retry: retryAfter(time.Second)},
+			_ = jobFunctionsByName[c.function](ctx, s, lease.Job{Name: "x", MaxFailures: c.limit, Retry: retryAfter(time.Second)},
 				func(_ context.Context, g lease.Grant) error {
 					calls[g.Token]++
 					return errInjected
@@ -158,7 +158,7 @@ func (r outcomeRecorder) Release(ctx context.Context, g lease.Grant) error {
 }
 
 func TestJob_RecordsTheOutcome(t *testing.T) {
-	for name, run := range jobFunctions {
+	for name, run := range jobFunctionsByName {
 		for _, c := range []struct {
 			f              func(context.Context, lease.Grant) error
 			want, ofAShard lease.Outcome
@@ -171,7 +171,7 @@ func TestJob_RecordsTheOutcome(t *testing.T) {
 				return nil
 			}, lease.OutcomeInterrupted, ""},
 		} {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithTimeout(bg, 70*time.Second)
 				defer cancel()
 				store, want := outcomeRecorder{s, make(chan lease.Outcome, 100)}, c.want
@@ -188,7 +188,7 @@ func TestJob_RecordsTheOutcome(t *testing.T) {
 }
 
 func TestRun_RecordsAPanicAsAFailure(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		store := outcomeRecorder{s, make(chan lease.Outcome, 1)}
 		defer func() {
 			if p, got := recover(), <-store.outcomes; p == nil || got != lease.OutcomeFailed {

@@ -7,9 +7,9 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// clockJumpWatchers wake sleepers when the holder's clock has run ahead of Go's timers. Timers stop during a
-// suspend and ignore steps of the wall clock, so a holder that relied on a timer alone would notice its deadline
-// late (rule 8).
+// clockJumpWatchers detects that the holder's clock has jumped ahead of Go's timers, and then wakes the registered
+// sleepers. Timers stop during a suspend and ignore steps of the wall clock, so a holder that relied on a timer alone
+// would notice its deadline late (rule 8).
 type clockJumpWatchers struct {
 	clock clock.Holder
 
@@ -17,7 +17,7 @@ type clockJumpWatchers struct {
 	byInterval map[time.Duration]*clockJumpWatcher
 }
 
-// clockJumpWatcher reads the clock at a fixed interval for as long as it has sleepers.
+// clockJumpWatcher checks the clock for jumps at a fixed interval, while at least one sleeper is registered.
 type clockJumpWatcher struct {
 	sleepers    map[sleeper]bool
 	timer       *time.Timer
@@ -25,7 +25,8 @@ type clockJumpWatcher struct {
 	lastReading clock.Reading
 }
 
-// sleeper waits on a timer and must be woken after a clock jump. wake must not block.
+// A sleeper is an object, such as a renewer, that waits on a timer and must be woken after a clock jump. wake must not
+// block.
 type sleeper interface{ wake() }
 
 var systemClockJumpWatchers = newClockJumpWatchers(clock.System())
@@ -34,8 +35,8 @@ func newClockJumpWatchers(c clock.Holder) *clockJumpWatchers {
 	return &clockJumpWatchers{clock: c, byInterval: map[time.Duration]*clockJumpWatcher{}}
 }
 
-// clockJumpWatchersFor returns the watchers for c. All jobs on the system clock share one set, except in virtual
-// time, where a timer belongs to one synctest bubble.
+// clockJumpWatchersFor returns the watchers for c. All jobs on the system clock share one set of watchers. In virtual
+// time each job gets a new set, because a timer must not be shared between synctest bubbles.
 func clockJumpWatchersFor(c clock.Holder) *clockJumpWatchers {
 	if c == clock.System() && !clock.Virtual() {
 		return systemClockJumpWatchers

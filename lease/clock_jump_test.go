@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// suspendableClock shows a bubble's virtual time plus the time for which the machine was suspended.
+// suspendableClock is a holder's clock that shows the virtual time plus the duration of simulated suspends.
 type suspendableClock struct{ suspended, reads atomic.Int64 }
 
 func (c *suspendableClock) Now() clock.Reading {

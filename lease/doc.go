@@ -105,5 +105,5 @@
 //     [CheckPut], [CheckHandover], [CheckName], [CheckPrefix] and [Faults].
 //   - Cooperation with running jobs: [Notifier], [Drainer] and [Grant.WithWanted].
 //
-// [AnchorOn] is plumbing for the stores of this module.
+// [AnchorOn] is only for the stores of this module.
 package lease

@@ -20,7 +20,8 @@ type Drainer interface {
 	Hold() (drain context.Context, release func())
 }
 
-// registerJob registers the caller as a running job if s is a Drainer.
+// registerJob calls Hold if s is a Drainer, so that s waits for the caller before it closes. For any other store, drain
+// never ends and release does nothing.
 func registerJob(s Store) (drain context.Context, release func()) {
 	if d, ok := s.(Drainer); ok {
 		return d.Hold()
@@ -28,9 +29,9 @@ func registerJob(s Store) (drain context.Context, release func()) {
 	return context.Background(), func() {}
 }
 
-// idle waits for d between two runs of j. It returns early with nil if ctx ends, and with ErrClosed if s starts to
-// close.
-func (j Job) idle(ctx context.Context, s Store, d time.Duration) error {
+// waitBetweenRuns waits for d between two runs of j. It returns early with nil if ctx ends, and with ErrClosed if s
+// starts to close.
+func (j Job) waitBetweenRuns(ctx context.Context, s Store, d time.Duration) error {
 	if j.Disabled {
 		s = nil
 	}
@@ -42,8 +43,8 @@ func (j Job) idle(ctx context.Context, s Store, d time.Duration) error {
 	return drainError(j.Name, drain)
 }
 
-// drainError returns nil until the store starts to close, and then the cause with which a job's context is
-// canceled. The error matches ErrClosed and not ErrLost, because the lease is still held.
+// drainError returns nil while the store is open. Once the store starts to close, it returns the error with which to
+// cancel a job's context. That error matches ErrClosed and not ErrLost, because the lease is still held.
 func drainError(name string, drain context.Context) error {
 	if drain.Err() == nil {
 		return nil

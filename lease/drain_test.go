@@ -15,8 +15,8 @@ import (
 // drainingStore is a store that lets jobs stop before it closes.
 type drainingStore struct {
 	*faultyStore
-	drain context.Context
-	close context.CancelCauseFunc
+	drain      context.Context
+	startDrain context.CancelCauseFunc
 
 	jobsMu  sync.Mutex
 	closing bool
@@ -27,7 +27,7 @@ var errDisk = errors.New("disk failed")
 
 func newDrainingStore(s *faultyStore) *drainingStore {
 	d := &drainingStore{faultyStore: s}
-	d.drain, d.close = context.WithCancelCause(bg)
+	d.drain, d.startDrain = context.WithCancelCause(bg)
 	return d
 }
 
@@ -45,14 +45,14 @@ func (d *drainingStore) Hold() (context.Context, func()) {
 func (d *drainingStore) drainAndClose() {
 	d.jobsMu.Lock()
 	d.closing = true
-	d.close(errDisk)
+	d.startDrain(errDisk)
 	d.jobsMu.Unlock()
 	d.jobs.Wait()
 	d.Close()
 }
 
 func TestRun_StoreDrains(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		d := newDrainingStore(s)
 		err := lease.Run(bg, d, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			time.Sleep(time.Second)
@@ -73,7 +73,7 @@ func TestRun_StoreDrains(t *testing.T) {
 		if !errors.Is(err, lease.ErrClosed) {
 			t.Errorf("%v, want ErrClosed", err)
 		}
-		if n := s.count("release"); n != 1 {
+		if n := s.callCount("release"); n != 1 {
 			t.Errorf("%d releases, want one before the store was closed", n)
 		}
 		d.jobs.Wait()
@@ -82,9 +82,9 @@ func TestRun_StoreDrains(t *testing.T) {
 
 func TestRun_StoreDrainsWhileWaiting(t *testing.T) {
 	for _, before := range []time.Duration{0, time.Second} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			d := newDrainingStore(s)
-			holdAsOther(t, s, time.Hour)
+			acquireAsOtherOwner(t, s, time.Hour)
 			if before == 0 {
 				d.drainAndClose()
 			} else {
@@ -92,8 +92,8 @@ func TestRun_StoreDrainsWhileWaiting(t *testing.T) {
 			}
 			start := time.Now()
 			for _, run := range []func() error{
-				func() error { return lease.Run(bg, d, lease.Job{Name: "x", TTL: ttl}, notCalled(t)) },
-				func() error { return lease.RunLoop(bg, d, lease.Job{Name: "x", TTL: ttl}, notCalled(t)) },
+				func() error { return lease.Run(bg, d, lease.Job{Name: "x", TTL: ttl}, failIfCalled(t)) },
+				func() error { return lease.RunLoop(bg, d, lease.Job{Name: "x", TTL: ttl}, failIfCalled(t)) },
 			} {
 				if err := run(); !errors.Is(err, lease.ErrClosed) {
 					t.Errorf("%v, want ErrClosed", err)
@@ -110,7 +110,7 @@ func TestRun_StoreDrainsWhileWaiting(t *testing.T) {
 // The loop ends with ErrClosed when the store closes, even if the canceled job returns nil.
 func TestRunLoop_StoreDrains(t *testing.T) {
 	for _, returns := range []error{nil, context.Canceled, errInjected} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			d := newDrainingStore(s)
 			time.AfterFunc(time.Minute, d.drainAndClose)
 			start := time.Now()
@@ -133,7 +133,7 @@ func TestRunLoop_StoreDrains(t *testing.T) {
 }
 
 func TestRunLoop_ContinuesAfterALoss(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var rec eventRecorder
@@ -173,7 +173,7 @@ func TestRunLoop_ContinuesAfterALoss(t *testing.T) {
 
 // Rule 11: the store can still have a grant that the holder considers lost. The next tenure must not reuse it.
 func TestRunLoop_NeverReusesALostToken(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var tokens []uint64
@@ -202,7 +202,7 @@ func TestRunLoop_NeverReusesALostToken(t *testing.T) {
 }
 
 func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		n := 0
 		err := lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
 			n++
@@ -224,8 +224,8 @@ func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
 			t.Errorf("%v, want the job's last error", err)
 		}
 
-		holdAsOther(t, s, time.Hour)
-		err = lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, notCalled(t))
+		acquireAsOtherOwner(t, s, time.Hour)
+		err = lease.RunLoop(bg, s, lease.Job{Name: "x", TTL: ttl, NoWait: true}, failIfCalled(t))
 		if !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("%v, want the refusal", err)
 		}
@@ -234,7 +234,7 @@ func TestRunLoop_ReturnsTheErrorOfTheJob(t *testing.T) {
 
 // A job that returns quickly gives other replicas a turn.
 func TestRunLoop_Pauses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithTimeout(bg, 5*time.Minute)
 		defer cancel()
 		var turns [2]int
@@ -260,12 +260,12 @@ func TestRunLoop_Pauses(t *testing.T) {
 
 // Tokens restart when a cluster is rebuilt. The loop reports this and continues, without wasting a token.
 func TestRunLoop_StoreWasRebuilt(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		withStore(t, func(t *testing.T, rebuilt *faultyStore) {
 			ctx, cancel := context.WithTimeout(bg, time.Minute)
 			defer cancel()
 			for range 9 {
-				assertFree(t, s, "x") // uses up one token
+				assertFree(t, s, "x") // each check acquires the lease, which advances the token
 			}
 			var rec eventRecorder
 			var tokens []uint64

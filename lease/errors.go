@@ -113,7 +113,7 @@ type LostError struct {
 func (e *LostError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "lease %q", e.Name)
-	if e.Owner != "" { // an operator's break names only the token
+	if e.Owner != "" { // Owner is empty in the error of a break, which identifies the grant by its token alone
 		fmt.Fprintf(&b, " of owner %q", e.Owner)
 	}
 	fmt.Fprintf(&b, " with token %d is lost: %s", e.Token, e.Reason)

@@ -27,7 +27,7 @@ const (
 type Event struct {
 	Index  uint64 // the position in the store's sequence of changes; events can share an index
 	Kind   EventKind
-	Record Record // the lease after the change or, if a grant ended, that grant
+	Record Record // the lease after the change; for the end of a grant, the grant that ended
 }
 
 // Watcher is implemented by stores that can stream changes.

@@ -8,32 +8,32 @@ import (
 // eventQueue logs events and passes them to Job.Events, in order, in a goroutine that exists only
 // while there are events. A slow logger or handler therefore delays no renewal.
 type eventQueue struct {
-	job  Job
-	slot time.Time // the default of HoldEvent.Slot
-	wg   sync.WaitGroup
+	job         Job
+	defaultSlot time.Time // used for events whose Slot is not set
+	wg          sync.WaitGroup
 
 	mu         sync.Mutex
 	queue      []queuedEvent
-	delivering bool // the delivering goroutine is running
-	inJeopardy bool // the last event was HoldJeopardy; only the first of a series is logged
+	delivering bool // a goroutine is running deliver
+	inJeopardy bool // the last event was HoldJeopardy; of consecutive such events, only the first is logged
 }
 
 type queuedEvent struct {
 	HoldEvent
-	logged bool
+	shouldLog bool
 }
 
 func (q *eventQueue) add(e HoldEvent) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	_, message := logLine(e)
+	_, message := logLevelAndMessage(e)
 	logged := message != "" && !(q.inJeopardy && e.Kind == HoldJeopardy)
 	q.inJeopardy = e.Kind == HoldJeopardy
 	if !logged && q.job.Events == nil {
 		return
 	}
 	if e.Slot.IsZero() {
-		e.Slot = q.slot
+		e.Slot = q.defaultSlot
 	}
 	q.queue = append(q.queue, queuedEvent{e, logged})
 	if !q.delivering {
@@ -42,11 +42,11 @@ func (q *eventQueue) add(e HoldEvent) {
 	}
 }
 
-// setSlot changes the default of HoldEvent.Slot while the lease is being renewed.
-func (q *eventQueue) setSlot(slot time.Time) {
+// setDefaultSlot changes the Slot of later events that have none. It is safe to call while the renewer adds events.
+func (q *eventQueue) setDefaultSlot(slot time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.slot = slot
+	q.defaultSlot = slot
 }
 
 func (q *eventQueue) deliver() {
@@ -60,7 +60,7 @@ func (q *eventQueue) deliver() {
 		e := q.queue[0]
 		q.queue = q.queue[1:]
 		q.mu.Unlock()
-		if e.logged {
+		if e.shouldLog {
 			q.job.log(e.HoldEvent)
 		}
 		if q.job.Events != nil {

@@ -2,7 +2,7 @@ package lease
 
 import "time"
 
-// WithWallClock returns j for a replica whose wall clock is now.
+// WithWallClock returns a copy of j that calls now instead of time.Now to decide which slots are due.
 func WithWallClock(j Job, now func() time.Time) Job {
 	j.wallClock = now
 	return j

@@ -50,8 +50,7 @@ func NewAnchor() Anchor { return AnchorOn(clock.System()) }
 
 // AnchorOn is like [NewAnchor], but reads the clock c.
 //
-// It is plumbing that lets the stores of this module inject a clock in tests. Other code should
-// call NewAnchor.
+// It exists so that the stores of this module can inject a clock in tests. Other code should call NewAnchor.
 func AnchorOn(c clock.Holder) Anchor { return Anchor{clock: c, at: c.Now()} }
 
 // Grant returns the Grant for a successful request that was sent at a. queueTime is the time that the
@@ -62,7 +61,7 @@ func AnchorOn(c clock.Holder) Anchor { return Anchor{clock: c, at: c.Now()} }
 func (a Anchor) Grant(name, owner string, token uint64, ttl, queueTime time.Duration) Grant {
 	return Grant{
 		Name: name, Owner: owner, Token: token, TTL: ttl,
-		deadline: &deadline{anchor: a, maxElapsed: new(atomic.Int64), after: Shorter(max(queueTime, 0)) + Shorter(ttl)},
+		deadline: &deadline{anchor: a, maxElapsed: new(atomic.Int64), sinceAnchor: Shorter(max(queueTime, 0)) + Shorter(ttl)},
 	}
 }
 
@@ -85,16 +84,16 @@ type Grant struct {
 	TTL   time.Duration // the TTL of the acquire or renewal that returned the grant
 
 	deadline   *deadline // nil in a Grant built by hand
-	tenure     *tenure   // only in the Grant that Run gives to a job
+	tenure     *tenure   // set only in the Grant that Run passes to a job's function
 	handoverTo string    // the target of a requested handover; empty if there is none
 	outcome    Outcome   // the outcome that a release records
-	dataIsMark bool      // the lease's data is a schedule's mark; only in the Grant that Once gives to a job
+	dataIsMark bool      // set by Once: the lease's data lists the slots that ran, so Put must not replace it
 }
 
 // deadline is the time, on the holder's clock, at which a grant ends.
 type deadline struct {
-	anchor Anchor
-	after  time.Duration // measured from the anchor
+	anchor      Anchor
+	sinceAnchor time.Duration // the time from the anchor to the deadline
 	// maxElapsed is the largest elapsed time ever read for this anchor, in nanoseconds. It keeps an expired grant
 	// expired, even if a wall clock that jumped forward is set back (rule 11).
 	maxElapsed *atomic.Int64
@@ -105,10 +104,10 @@ func (d *deadline) remaining() time.Duration {
 	for {
 		seen := d.maxElapsed.Load()
 		if now <= seen {
-			return d.after - time.Duration(seen)
+			return d.sinceAnchor - time.Duration(seen)
 		}
 		if d.maxElapsed.CompareAndSwap(seen, now) {
-			return d.after - time.Duration(now)
+			return d.sinceAnchor - time.Duration(now)
 		}
 	}
 }
@@ -122,7 +121,7 @@ func (g Grant) WithMargin(margin time.Duration) Grant {
 	}
 	if g.deadline != nil && margin > 0 {
 		d := *g.deadline
-		d.after -= margin
+		d.sinceAnchor -= margin
 		g.deadline = &d
 	}
 	return g
@@ -141,7 +140,7 @@ func (g Grant) WithWanted(owner string) Grant {
 // does this by canceling the job's context with a [*HandoverError].
 func (g Grant) Wanted() string {
 	if g.tenure != nil {
-		g = g.tenure.latest()
+		g = g.tenure.latestGrant()
 	}
 	return g.handoverTo
 }

@@ -29,8 +29,8 @@ func (c *manualClock) Now() clock.Reading {
 	return c.at
 }
 
-// advanceEach advances the boot clock and the wall clock by separate amounts.
-func (c *manualClock) advanceEach(boot, wall time.Duration) {
+// advanceBootAndWall advances the boot clock and the wall clock by separate amounts.
+func (c *manualClock) advanceBootAndWall(boot, wall time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at.Boot += boot
@@ -38,11 +38,11 @@ func (c *manualClock) advanceEach(boot, wall time.Duration) {
 }
 
 // advance advances both clocks by d.
-func (c *manualClock) advance(d time.Duration) { c.advanceEach(d, d) }
+func (c *manualClock) advance(d time.Duration) { c.advanceBootAndWall(d, d) }
 
-func grantOn(c clock.Holder) Grant { return AnchorOn(c).Grant("x", "a", 7, ttl, 0) }
+func newGrantOnClock(c clock.Holder) Grant { return AnchorOn(c).Grant("x", "a", 7, ttl, 0) }
 
-// assertLive checks that Check and Remaining both report g as live, or both as expired.
+// assertLive checks that Check and Remaining both report g as live if want is true, and as expired otherwise.
 func assertLive(t testing.TB, g Grant, want bool) {
 	t.Helper()
 	if err := g.Check(); (err == nil) != want {
@@ -61,7 +61,7 @@ func assertLive(t testing.TB, g Grant, want bool) {
 // G4: the grant ends exactly ttl·(1-drift) after the send time.
 func TestGrant_EndsAtTheShorterTTL(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
+	g := newGrantOnClock(c)
 	if r := g.Remaining(); r != 9990*time.Millisecond {
 		t.Errorf("%v remain of 10s, want 9.99s", r)
 	}
@@ -76,7 +76,7 @@ func TestGrant_EndsAtTheShorterTTL(t *testing.T) {
 	assertLive(t, g, false)
 }
 
-// G4: whichever of the two clocks shows more elapsed time decides.
+// G4: the deadline follows the boot clock or the wall clock, whichever shows more elapsed time.
 func TestGrant_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -94,9 +94,9 @@ func TestGrant_ClocksThatJump(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clk := newManualClock()
-			g := grantOn(clk)
+			g := newGrantOnClock(clk)
 			assertLive(t, g, true)
-			clk.advanceEach(c.boot, c.wall)
+			clk.advanceBootAndWall(c.boot, c.wall)
 			assertLive(t, g, c.live)
 		})
 	}
@@ -105,11 +105,11 @@ func TestGrant_ClocksThatJump(t *testing.T) {
 // A lost grant stays lost in every copy, even if the clock is corrected.
 func TestGrant_LossIsFinal(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
+	g := newGrantOnClock(c)
 	other, short := g, g.WithMargin(time.Second)
-	c.advanceEach(time.Second, time.Hour)
+	c.advanceBootAndWall(time.Second, time.Hour)
 	assertLive(t, g, false)
-	c.advanceEach(0, -2*time.Hour)
+	c.advanceBootAndWall(0, -2*time.Hour)
 	for _, copied := range []Grant{g, other, short, g.WithMargin(0)} {
 		assertLive(t, copied, false)
 	}
@@ -118,17 +118,16 @@ func TestGrant_LossIsFinal(t *testing.T) {
 // A jump that is undone before any copy of the grant reads the clock has no effect.
 func TestGrant_WallClockSetForwardAndBackUnseen(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
-	c.advanceEach(0, time.Hour)
-	c.advanceEach(time.Second, time.Second-time.Hour)
+	g := newGrantOnClock(c)
+	c.advanceBootAndWall(0, time.Hour)
+	c.advanceBootAndWall(time.Second, time.Second-time.Hour)
 	assertLive(t, g, true)
 }
 
-// Every attempt has its own send time: a renewal does not expire with the grant that it renews, and does not revive
-// it.
+// Every request has its own send time. A renewed grant outlives the original grant, and the original still expires.
 func TestGrant_EveryAttemptHasItsOwnSendTime(t *testing.T) {
 	c := newManualClock()
-	first := grantOn(c)
+	first := newGrantOnClock(c)
 	c.advance(6 * time.Second)
 	anchor := AnchorOn(c) // the request is sent here
 	c.advance(5 * time.Second)
@@ -152,7 +151,7 @@ func TestGrant_QueueTimeDoesNotUseUpTheTTL(t *testing.T) {
 	anchor := AnchorOn(c)
 	c.advance(time.Hour)
 	g := anchor.Grant("x", "a", 7, ttl, time.Hour)
-	// The store measured the hour, and its clock may be fast.
+	// The hour in the queue was measured on the store's clock, which may run fast, so the drift is subtracted.
 	if got, want := g.Remaining(), Shorter(ttl)-3600*time.Millisecond; got != want {
 		t.Errorf("%v remain after an hour of waiting, want %v", got, want)
 	}
@@ -166,7 +165,7 @@ func TestGrant_QueueTimeDoesNotUseUpTheTTL(t *testing.T) {
 
 func TestGrant_WithMargin(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
+	g := newGrantOnClock(c)
 	early := g.WithMargin(2 * time.Second)
 	if got, want := early.Remaining(), g.Remaining()-2*time.Second; got != want {
 		t.Errorf("%v remain with a margin of 2s, want %v", got, want)
@@ -188,7 +187,7 @@ func TestGrant_WithMargin(t *testing.T) {
 
 func TestGrant_Deadline(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
+	g := newGrantOnClock(c)
 	for _, passed := range []time.Duration{0, 4 * time.Second, time.Hour} {
 		c.advance(passed)
 		before := time.Now()
@@ -215,7 +214,7 @@ func TestGrant_OnTheSystemClock(t *testing.T) {
 	a := NewAnchor()
 	g := a.Grant("x", "a", 7, time.Hour, 0)
 	assertLive(t, g, true)
-	// The anchor was created after before, which bounds the elapsed time.
+	// The anchor is newer than the variable before, which gives an upper bound for its elapsed time.
 	if e := a.Elapsed(); e < 0 || e > time.Since(before)+time.Minute {
 		t.Errorf("elapsed %v", e)
 	}
@@ -223,13 +222,13 @@ func TestGrant_OnTheSystemClock(t *testing.T) {
 
 func TestGrant_ConcurrentUse(t *testing.T) {
 	c := newManualClock()
-	g := grantOn(c)
+	g := newGrantOnClock(c)
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
 			lost := false
 			for range 1000 {
-				c.advanceEach(10*time.Millisecond, 0)
+				c.advanceBootAndWall(10*time.Millisecond, 0)
 				err := g.WithMargin(time.Millisecond).Check()
 				if lost && err == nil {
 					t.Error("a lost grant is live again (G4)")
@@ -254,7 +253,7 @@ func TestGrant_NeverRevivesUnderRandomClocks(t *testing.T) {
 		before, lost := g.Remaining(), g.Check() != nil
 		step := rapid.Int64Range(-int64(time.Minute), int64(time.Minute))
 		for range rapid.IntRange(1, 50).Draw(t, "looks") {
-			c.advanceEach(time.Duration(max(step.Draw(t, "boot"), 0)), time.Duration(step.Draw(t, "wall")))
+			c.advanceBootAndWall(time.Duration(max(step.Draw(t, "boot"), 0)), time.Duration(step.Draw(t, "wall")))
 			remaining, err := g.Remaining(), g.Check()
 			if remaining > before {
 				t.Fatalf("%v remain after %v", remaining, before)

@@ -21,15 +21,15 @@ var (
 	errInjected = errors.New("cable unplugged")
 )
 
-// jumpClock is a holder's clock: the virtual time of a synctest bubble, plus offsets that a test adds to the boot
+// jumpingClock is a holder's clock: the virtual time of a synctest bubble, plus offsets that a test adds to the boot
 // clock and the wall clock.
-type jumpClock struct {
+type jumpingClock struct {
 	mu         sync.Mutex
 	boot, wall time.Duration
 	frozenAt   time.Duration // the time at which the clock froze; 0 while it runs
 }
 
-func (c *jumpClock) Now() clock.Reading {
+func (c *jumpingClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.frozenAt
@@ -39,7 +39,7 @@ func (c *jumpClock) Now() clock.Reading {
 	return clock.Reading{Boot: now + c.boot, Wall: now + c.wall}
 }
 
-func (c *jumpClock) jump(boot, wall time.Duration) {
+func (c *jumpingClock) jump(boot, wall time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.boot += boot
@@ -47,50 +47,50 @@ func (c *jumpClock) jump(boot, wall time.Duration) {
 }
 
 // freeze stops the clock until thaw is called.
-func (c *jumpClock) freeze() {
+func (c *jumpingClock) freeze() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.frozenAt = time.Duration(time.Now().UnixNano())
 }
 
-func (c *jumpClock) thaw() {
+func (c *jumpingClock) thaw() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.frozenAt = 0
 }
 
-// faultyStore is one process's connection to a shared store, with that process's own clock. The interceptors, if
-// set, wrap the calls; their argument call executes the real operation.
+// faultyStore is one process's connection to a shared store, with that process's own clock. A test injects faults by
+// setting onAcquire, onRenew or onRelease. These interceptors receive the real operation as their argument call.
 type faultyStore struct {
 	*memstore.Store
-	clock *jumpClock
+	clock *jumpingClock
 
-	mu        sync.Mutex
-	log       []string // the operations started so far
-	onAcquire func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error)
-	onRenew   func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error)
-	onRelease func(ctx context.Context, call func(context.Context) error) error
+	mu           sync.Mutex
+	startedCalls []string // the operations started so far
+	onAcquire    func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error)
+	onRenew      func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error)
+	onRelease    func(ctx context.Context, call func(context.Context) error) error
 }
 
 type interceptor = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error)
 
-func (f *faultyStore) count(what string) int {
+func (f *faultyStore) callCount(what string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(slices.DeleteFunc(slices.Clone(f.log), func(s string) bool { return s != what }))
+	return len(slices.DeleteFunc(slices.Clone(f.startedCalls), func(s string) bool { return s != what }))
 }
 
 // totalCalls returns the number of calls started so far.
 func (f *faultyStore) totalCalls() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.log)
+	return len(f.startedCalls)
 }
 
 func (f *faultyStore) recordCall(what string) (acquires, renews interceptor, releases func(context.Context, func(context.Context) error) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.log = append(f.log, what)
+	f.startedCalls = append(f.startedCalls, what)
 	return f.onAcquire, f.onRenew, f.onRelease
 }
 
@@ -109,7 +109,7 @@ func (f *faultyStore) onOwnClock(call func(context.Context) (lease.Grant, error)
 		if err != nil {
 			return g, err
 		}
-		queueTime := time.Since(sent) // memstore itself responds instantly
+		queueTime := time.Since(sent) // memstore has no latency, so all elapsed time was spent in its wait queue
 		return anchor.Grant(g.Name, g.Owner, g.Token, g.TTL, queueTime), nil
 	}
 }
@@ -199,8 +199,8 @@ func (f *faultyStore) clearFaults() {
 	f.configure(func() { f.onAcquire, f.onRenew, f.onRelease = nil, nil, nil })
 }
 
-// inBubble runs test with a new store in a synctest bubble, which has virtual time and reports leaked goroutines.
-func inBubble(t *testing.T, test func(t *testing.T, s *faultyStore)) {
+// inVirtualTime runs test with a new store in a synctest bubble, which has virtual time and reports leaked goroutines.
+func inVirtualTime(t *testing.T, test func(t *testing.T, s *faultyStore)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { withStore(t, test) })
 }
@@ -208,31 +208,31 @@ func inBubble(t *testing.T, test func(t *testing.T, s *faultyStore)) {
 // withStore runs test with a new store in the caller's bubble.
 func withStore(t *testing.T, test func(t *testing.T, s *faultyStore)) {
 	t.Helper()
-	inner, err := memstore.Open(memstore.Config{Holder: &jumpClock{}})
+	inner, err := memstore.Open(memstore.Config{Holder: &jumpingClock{}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer inner.Close()
-	test(t, &faultyStore{Store: inner, clock: &jumpClock{}})
+	test(t, &faultyStore{Store: inner, clock: &jumpingClock{}})
 }
 
 // otherProcess returns another process's connection to the same store.
 func (f *faultyStore) otherProcess() *faultyStore {
-	return &faultyStore{Store: f.Store, clock: &jumpClock{}}
+	return &faultyStore{Store: f.Store, clock: &jumpingClock{}}
 }
 
 // eventRecorder collects the events of a job.
 type eventRecorder struct {
-	mu  sync.Mutex
-	all []lease.HoldEvent
-	at  []time.Time
+	mu          sync.Mutex
+	all         []lease.HoldEvent
+	deliveredAt []time.Time
 }
 
 func (e *eventRecorder) add(h lease.HoldEvent) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.all = append(e.all, h)
-	e.at = append(e.at, time.Now())
+	e.deliveredAt = append(e.deliveredAt, time.Now())
 }
 
 // kinds returns the kinds of the events, with consecutive duplicates removed.
@@ -253,7 +253,7 @@ func (e *eventRecorder) first(t testing.TB, kind lease.HoldEventKind) (lease.Hol
 	defer e.mu.Unlock()
 	for i, h := range e.all {
 		if h.Kind == kind {
-			return h, e.at[i]
+			return h, e.deliveredAt[i]
 		}
 	}
 	t.Fatalf("no event %q", kind)

@@ -22,10 +22,11 @@ const MaxSlots = 1000
 const (
 	defaultReleaseTimeout = 5 * time.Second
 	defaultNoWaitTimeout  = 5 * time.Second  // the default of Job.MaxWait with Job.NoWait
-	maxPoll               = 5 * time.Second  // caps the default of Job.Poll
+	maxDefaultPoll        = 5 * time.Second  // caps the default of Job.Poll
 	maxCallTimeout        = 10 * time.Second // caps the timeout of one call to the store
 
-	// minJobTTL keeps the renewal interval, a third of the TTL, above the typical lateness of a timer.
+	// minJobTTL is the shortest valid Job.TTL. It keeps the renewal interval, a third of the TTL, longer than the
+	// typical delay of a timer.
 	minJobTTL = 10 * time.Millisecond
 )
 
@@ -90,9 +91,9 @@ type Job struct {
 	// field.
 	UntilSuccess bool
 
-	// Latest, if not nil, keeps Once from running a slot that became stale while it waited. Once calls
-	// it under the lease, with a slot that has not run. If it returns a later slot, Once skips the given
-	// slot and continues with that one. RunSchedule sets this field itself.
+	// Latest, if not nil, lets Once skip a slot that became outdated while Once waited for the lease.
+	// Once calls Latest under the lease, with a slot that has not run. If Latest returns a later slot,
+	// Once runs the later slot instead. RunSchedule sets this field itself.
 	Latest func(slot time.Time) time.Time
 
 	// RecordFailuresOnly omits OutcomeSucceeded and OutcomeInterrupted from the history. Set it if the
@@ -178,7 +179,7 @@ func (j Job) withDefaults() Job {
 		j.ReleaseTimeout = defaultReleaseTimeout
 	}
 	if j.Poll == 0 {
-		j.Poll = min(j.TTL/3, maxPoll)
+		j.Poll = min(j.TTL/3, maxDefaultPoll)
 	}
 	if j.Pause == 0 {
 		j.Pause = j.TTL / 10
@@ -194,10 +195,10 @@ func (j Job) now() time.Time {
 	return time.Now()
 }
 
-// usableTTL returns the part of the TTL during which the job may run.
+// usableTTL returns how long the job may rely on a new grant: the TTL minus the drift allowance and Job.Margin.
 func (j Job) usableTTL() time.Duration { return Shorter(j.TTL) - j.Margin }
 
-// waitDeadline returns the end of a MaxWait that starts now, or the zero time if there is no limit.
+// waitDeadline returns the current time plus Job.MaxWait, or the zero time if MaxWait is not set.
 func (j Job) waitDeadline() time.Time {
 	if j.MaxWait == 0 {
 		return time.Time{}
@@ -225,8 +226,8 @@ func (j Job) callStore(ctx context.Context, f func(context.Context) error) error
 	return f(ctx)
 }
 
-// retry calls f, with backoff, until it succeeds, fails permanently, or ctx ends.
-func (j Job) retry(ctx context.Context, f func(context.Context) error) error {
+// retryStoreCall calls f, with backoff, until it succeeds, fails permanently, or ctx ends.
+func (j Job) retryStoreCall(ctx context.Context, f func(context.Context) error) error {
 	for failures := 0; ; failures++ {
 		err := j.callStore(ctx, f)
 		for _, final := range []error{nil, ErrHeld, ErrLost, ErrInvalid, ErrClosed} {

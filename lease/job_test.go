@@ -42,7 +42,7 @@ func TestJob_ValidateReportsEveryInvalidField(t *testing.T) {
 				t.Errorf("%+v: fault of %q, want %q", c.job, f.Field, c.fields[i])
 			}
 		}
-		if err := lease.Run(bg, polledStore{}, c.job, notCalled(t)); !errors.Is(err, lease.ErrInvalid) {
+		if err := lease.Run(bg, polledStore{}, c.job, failIfCalled(t)); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("run: %v", err)
 		}
 	}
@@ -54,7 +54,7 @@ type eventualStore struct{ *faultyStore }
 func (eventualStore) Guarantee() lease.Guarantee { return lease.Eventual }
 
 func TestRun_Require(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for _, c := range []struct {
 			store   lease.Store
 			require lease.Guarantee
@@ -109,7 +109,7 @@ func TestRun_DisabledCallsNoStore(t *testing.T) {
 // This is case 10 of docs/design/decisions.md.
 func TestRun_OwnersAreUnique(t *testing.T) {
 	for _, owner := range []string{"", "orders"} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var running, maxRunning atomic.Int32
 			var all sync.WaitGroup
 			for range 20 {
@@ -140,7 +140,7 @@ func TestRun_OwnersAreUnique(t *testing.T) {
 // A blocked handler delays neither the deadline nor the release, and receives every event in order once it
 // continues.
 func TestRun_EventsHandlerBlocks(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		free := make(chan struct{})
 		job := lease.Job{Name: "x", TTL: ttl, Events: func(e lease.HoldEvent) {

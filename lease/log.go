@@ -10,9 +10,9 @@ import (
 // logger returns the logger of the job.
 func (j Job) logger() *slog.Logger { return cmp.Or(j.Logger, slog.Default()) }
 
-// logLine returns the level and the message with which e is logged. The message is empty for
-// routine events.
-func logLine(e HoldEvent) (slog.Level, string) {
+// logLevelAndMessage returns the log level and the log message for e. The message is empty for routine events, which
+// are not logged.
+func logLevelAndMessage(e HoldEvent) (slog.Level, string) {
 	switch {
 	case e.Err == nil:
 	case e.Kind == HoldFailed:
@@ -35,7 +35,7 @@ func logLine(e HoldEvent) (slog.Level, string) {
 	return 0, ""
 }
 
-// log writes e, for which logLine has a message.
+// log writes e to the job's logger. It must not be called for a routine event, which has no log message.
 func (j Job) log(e HoldEvent) {
 	attrs := []slog.Attr{slog.String("lease", e.Grant.Name), slog.String("owner", e.Grant.Owner)}
 	if e.Grant.Token != 0 {
@@ -44,6 +44,6 @@ func (j Job) log(e HoldEvent) {
 	if !e.Slot.IsZero() {
 		attrs = append(attrs, slog.Time("slot", e.Slot))
 	}
-	level, message := logLine(e)
+	level, message := logLevelAndMessage(e)
 	j.logger().LogAttrs(context.Background(), level, message, append(attrs, slog.Any("error", e.Err))...)
 }

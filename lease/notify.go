@@ -14,9 +14,11 @@ const (
 	maxRewatchDelay = 10 * time.Second
 )
 
-// notifyOnRelease signals hint when one of names may have become free, if s is a Watcher or a Notifier. All names
-// must start with prefix, which should match few other leases: the names share one watch, because a store may limit
-// the number of watches. The caller must call stop.
+// notifyOnRelease signals hint when one of the named leases may have become free. It has no effect unless s is a
+// Watcher or a Notifier. The caller must call stop.
+//
+// All names share one watch of prefix, because a store may limit the number of watches. They must therefore start with
+// prefix, and prefix should match few other leases.
 func notifyOnRelease(s Store, hint chan struct{}, prefix string, names ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -30,7 +32,7 @@ func notifyOnRelease(s Store, hint chan struct{}, prefix string, names ...string
 						if slices.Contains(names, e.Record.Name) {
 							notify(hint)
 						}
-					case EventSynced: // a release before this point was not reported
+					case EventSynced: // a lease may have been released before the watch started
 						pause = minRewatchDelay
 						notify(hint)
 					}

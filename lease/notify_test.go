@@ -14,20 +14,20 @@ import (
 // notifyingStore is a polled store whose notifications the test sends.
 type notifyingStore struct {
 	polledStore
-	freed chan struct{} // nil for a store without notifications
+	notifications chan struct{} // nil for a store without notifications
 
 	mu  sync.Mutex
 	log []string
 }
 
 func newNotifyingStore(s *faultyStore) *notifyingStore {
-	return &notifyingStore{polledStore: polledStore{s}, freed: make(chan struct{}, 1)}
+	return &notifyingStore{polledStore: polledStore{s}, notifications: make(chan struct{}, 1)}
 }
 
 // Released implements lease.Notifier.
 func (n *notifyingStore) Released(name string) (<-chan struct{}, func()) {
 	n.record("begin " + name)
-	return n.freed, func() { n.record("end " + name) }
+	return n.notifications, func() { n.record("end " + name) }
 }
 
 func (n *notifyingStore) record(what string) {
@@ -52,17 +52,17 @@ var rarelyPollingJob = lease.Job{Name: "x", TTL: time.Minute, Poll: time.Hour}
 // The notification of the release starts the job long before the next poll. An earlier, spurious notification only
 // causes one refused acquire.
 func TestRun_IsNotified(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		n := newNotifyingStore(s)
-		g := holdAsOther(t, s, 3*time.Hour)
-		n.freed <- struct{}{}
+		g := acquireAsOtherOwner(t, s, 3*time.Hour)
+		n.notifications <- struct{}{}
 		var freed time.Time
 		time.AfterFunc(10*time.Minute, func() {
 			freed = time.Now()
 			if err := s.Store.Release(bg, g); err != nil {
 				t.Error(err)
 			}
-			n.freed <- struct{}{}
+			n.notifications <- struct{}{}
 		})
 		err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
 			if d := time.Since(freed); d != 0 {
@@ -74,7 +74,7 @@ func TestRun_IsNotified(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		if got := s.count("acquire"); got != 3 {
+		if got := s.callCount("acquire"); got != 3 {
 			t.Errorf("%d acquires, want 3: at first, for the first hint, for the release", got)
 		}
 	})
@@ -82,11 +82,11 @@ func TestRun_IsNotified(t *testing.T) {
 
 // A lost notification only delays the job until the next poll.
 func TestRun_NotificationIsLost(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for _, hints := range []chan struct{}{make(chan struct{}), nil} {
 			n := newNotifyingStore(s)
-			n.freed = hints
-			g := holdAsOther(t, s, 3*time.Hour)
+			n.notifications = hints
+			g := acquireAsOtherOwner(t, s, 3*time.Hour)
 			start := time.Now()
 			time.AfterFunc(time.Minute, func() {
 				if err := s.Store.Release(bg, g); err != nil {
@@ -109,15 +109,15 @@ func TestRun_NotificationIsLost(t *testing.T) {
 
 // A job subscribes to notifications only if it has to wait, and unsubscribes when it gives up.
 func TestRun_SubscribesOnlyWhileWaiting(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		n := newNotifyingStore(s)
 		if err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error { return nil }); err != nil {
 			t.Error(err)
 		}
-		holdAsOther(t, s, 3*time.Hour)
+		acquireAsOtherOwner(t, s, 3*time.Hour)
 		job := rarelyPollingJob
 		job.NoWait = true
-		if err := lease.Run(bg, n, job, notCalled(t)); !errors.Is(err, lease.ErrHeld) {
+		if err := lease.Run(bg, n, job, failIfCalled(t)); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("%v, want ErrHeld", err)
 		}
 		n.assertSubscriptions(t)
@@ -125,7 +125,7 @@ func TestRun_SubscribesOnlyWhileWaiting(t *testing.T) {
 		ctx, cancel := context.WithCancel(bg)
 		time.AfterFunc(time.Minute, cancel)
 		start := time.Now()
-		if err := lease.Run(ctx, n, rarelyPollingJob, notCalled(t)); !errors.Is(err, context.Canceled) {
+		if err := lease.Run(ctx, n, rarelyPollingJob, failIfCalled(t)); !errors.Is(err, context.Canceled) {
 			t.Errorf("%v, want context.Canceled", err)
 		}
 		if d := time.Since(start); d != time.Minute {

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	firstMarkPoll = 20 * time.Millisecond
+	firstMarkPollDelay = 20 * time.Millisecond
 
-	// baseMarkWait is how long a call with Job.NoWait waits for the holder to mark its slot. The duration of four
-	// calls to the store is added.
-	baseMarkWait = time.Second
+	// baseMarkTimeout is how long a call with Job.NoWait waits for the current holder to record the slot as run. The
+	// timeout is extended by four times the measured latency of the store.
+	baseMarkTimeout = time.Second
 
-	// maxBlockingSlotLead is how far in the future a slot that blocks earlier ones may be before Once returns an
-	// error.
-	maxBlockingSlotLead = 24 * time.Hour
+	// maxBlockingSlotDistance limits how far in the future a recorded slot may be if it blocks earlier slots. Beyond
+	// this limit, Once returns an error instead of only skipping the blocked slot.
+	maxBlockingSlotDistance = 24 * time.Hour
 )
 
-// errSlotTaken cancels the wait for a slot that another call has marked.
-var errSlotTaken = errors.New("the slot has already run")
+// errSlotAlreadyMarked is the cause with which an acquire is canceled when another call has recorded the slot as run.
+var errSlotAlreadyMarked = errors.New("the slot has already run")
 
 // Once runs f for one slot of a schedule, unless that slot or a later one has already run on any
 // replica. It holds the lease as [Run] does, and reports whether it called f. Use it with your own
@@ -53,23 +53,25 @@ var errSlotTaken = errors.New("the slot has already run")
 func Once(ctx context.Context, store Store, job Job, slot time.Time, f func(context.Context, Grant) error) (ran bool, err error) {
 	o := &slotRun{slot: slot}
 	e := o.run(ctx, store, job, f)
-	return o.ran, cmp.Or(e.err, o.blockedErr)
+	return o.ran, cmp.Or(e.err, o.futureSlotErr)
 }
 
-// slotRun is one attempt by Once or RunSchedule to run a slot. A slot is open until it is recorded in the mark,
-// which is the lease's data (see package slotmark).
+// slotRun is one attempt by Once or RunSchedule to run a slot.
+//
+// The lease's data, called the mark, records which slots have run (see package slotmark). To mark a slot is to add it
+// to the mark. A slot is open if the mark still allows it to run.
 type slotRun struct {
 	slot     time.Time
 	schedule Schedule // nil outside RunSchedule
 
 	*runner
-	data         DataStore
+	dataStore    DataStore
 	inspector    Inspector
 	waitDeadline time.Time // end of Job.MaxWait; zero for no limit
 
-	ran        bool  // the function was called
-	slotDone   bool  // the slot is no longer open
-	blockedErr error // set if a slot far in the future blocks this one
+	ran           bool  // the function was called
+	slotDone      bool  // the slot has run or was skipped, according to the mark
+	futureSlotErr error // set if a slot far in the future blocks this one
 }
 
 // run implements Once.
@@ -80,17 +82,17 @@ func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.
 		return tenureEnd{err: err}
 	}
 	defer o.close()
-	o.events.slot = o.slot
+	o.events.defaultSlot = o.slot
 	retrying := o.f
 	o.f = func(ctx context.Context, g Grant) error { return o.runUnderLease(ctx, g, retrying) }
-	markWait := baseMarkWait
+	markWait := baseMarkTimeout
 	if !job.Disabled {
 		waitCtx, cancel := o.job.withMaxWait(ctx)
 		defer cancel()
 		o.waitDeadline = o.job.waitDeadline()
 		readStart := time.Now()
 		// Read without the lease first: most replicas arrive after the slot has run.
-		if err = o.setStore(store); err == nil {
+		if err = o.setStoreAndValidate(store); err == nil {
 			err = o.job.callStore(waitCtx, o.refreshSlotDone)
 		}
 		if o.slotDone {
@@ -110,20 +112,21 @@ func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.
 		markCtx, cancel := context.WithTimeout(ctx, min(markWait, time.Until(o.waitDeadline)))
 		defer cancel()
 		if o.pollSlotDone(markCtx) {
-			e.err = errSlotTaken
+			e.err = errSlotAlreadyMarked
 		}
 	}
-	if errors.Is(e.err, errSlotTaken) {
+	if errors.Is(e.err, errSlotAlreadyMarked) {
 		return tenureEnd{}
 	}
 	return e
 }
 
-// setStore sets the store and validates the arguments.
-func (o *slotRun) setStore(s Store) error {
+// setStoreAndValidate keeps s as the DataStore and Inspector of o. It returns an error if s lacks one of these
+// interfaces, or if the job or the slot is invalid for a scheduled run.
+func (o *slotRun) setStoreAndValidate(s Store) error {
 	var f Faults
 	var canPut, canGet bool
-	o.data, canPut = s.(DataStore)
+	o.dataStore, canPut = s.(DataStore)
 	o.inspector, canGet = s.(Inspector)
 	if !canPut || !canGet {
 		f.Add("store", fmt.Sprintf("a %T", s), "a store that implements lease.DataStore and lease.Inspector")
@@ -161,7 +164,8 @@ func (o *slotRun) refreshSlotDone(ctx context.Context) error {
 	return err
 }
 
-// updateSlotDone sets o.slotDone if the slot is not open in m, and reports it if it was skipped.
+// updateSlotDone sets o.slotDone if the mark m does not allow the slot to run. It emits HoldSkipped if m shows that the
+// slot was skipped.
 func (o *slotRun) updateSlotDone(m slotmark.Mark) {
 	now := o.job.now()
 	if o.slotDone || m.IsOpen(o.slot, now) {
@@ -173,8 +177,8 @@ func (o *slotRun) updateSlotDone(m slotmark.Mark) {
 		return
 	}
 	o.reportSkipped(o.slot, why)
-	if m.Latest.After(o.slot) && m.Latest.Sub(now) > maxBlockingSlotLead {
-		o.blockedErr = fmt.Errorf("run once under lease %q: %w: %w", o.job.Name, ErrInvalid, why)
+	if m.Latest.After(o.slot) && m.Latest.Sub(now) > maxBlockingSlotDistance {
+		o.futureSlotErr = fmt.Errorf("run once under lease %q: %w: %w", o.job.Name, ErrInvalid, why)
 	}
 }
 
@@ -185,8 +189,8 @@ func (o *slotRun) reportSkipped(slot time.Time, why error) {
 
 // pollSlotDone waits until another call has marked the slot. It returns false if ctx ends first.
 func (o *slotRun) pollSlotDone(ctx context.Context) bool {
-	for pause := firstMarkPoll; !o.slotDone && sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
-		_ = o.job.callStore(ctx, o.refreshSlotDone) // the concurrent acquire reports an unavailable store
+	for pause := firstMarkPollDelay; !o.slotDone && sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
+		_ = o.job.callStore(ctx, o.refreshSlotDone) // the error is ignored: the concurrent acquire reports an outage
 	}
 	return o.slotDone
 }
@@ -195,8 +199,8 @@ func (o *slotRun) pollSlotDone(ctx context.Context) bool {
 func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Context, Grant) error) error {
 	m, err := o.prepareSlot(ctx, g)
 	if o.slotDone || err != nil {
-		o.job.AtLeast = 0 // nothing has run, and another replica may still run the slot
-		o.returnBy = o.waitDeadline
+		o.job.AtLeast = 0 // free the lease at once: f did not run, and another replica may run the slot
+		o.releaseWaitDeadline = o.waitDeadline
 		return err
 	}
 	o.ran = true
@@ -210,12 +214,12 @@ func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Con
 		return err
 	}
 	if o.result.outcome != OutcomeSucceeded {
-		o.job.AtLeast = 0 // the next attempt must not wait
+		o.job.AtLeast = 0 // free the lease at once, so that the next attempt is not delayed
 		return err
 	}
 	err = o.writeMark(ctx, g, m, o.slot)
-	if err != nil && ctx.Err() != nil { // a shutdown must not discard a success
-		finalCtx, cancel := detachedTimeout(ctx, o.job.ReleaseTimeout)
+	if err != nil && ctx.Err() != nil { // try again during a shutdown, so that the success is recorded
+		finalCtx, cancel := withDetachedTimeout(ctx, o.job.ReleaseTimeout)
 		defer cancel()
 		err = o.writeMark(finalCtx, g, m, o.slot)
 	}
@@ -227,22 +231,23 @@ func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Con
 	return err
 }
 
-// repairMark stores m again if the function has replaced it with other data, which would end the schedule
-// on all replicas. CheckPut cannot prevent that for a grant rebuilt from its token, as by "raftlease put".
+// repairMark writes the mark m again if the job's function has overwritten it with other data, which would stop the
+// schedule on all replicas. CheckPut rejects most such writes, but it cannot recognize a grant that was rebuilt from
+// its token, as "raftlease put" does.
 func (o *slotRun) repairMark(ctx context.Context, g Grant, m slotmark.Mark) {
 	if o.job.Disabled || g.Check() != nil {
 		return
 	}
-	ctx, cancel := detachedTimeout(ctx, o.job.callTimeout())
+	ctx, cancel := withDetachedTimeout(ctx, o.job.callTimeout())
 	defer cancel()
 	if _, err := o.readMark(ctx); errors.Is(err, ErrInvalid) {
-		err = errors.Join(err, o.data.Put(ctx, g, m.Encode()))
+		err = errors.Join(err, o.dataStore.Put(ctx, g, m.Encode()))
 		o.events.add(HoldEvent{Kind: HoldFailed, Grant: g.WithMargin(0), Err: fmt.Errorf("discard the data that the run wrote over its schedule: %w", err)})
 	}
 }
 
-// moveToLatest replaces the slot if a later one became due while this call waited (Job.Latest).
-func (o *slotRun) moveToLatest(m slotmark.Mark) {
+// switchToLatestSlot replaces o.slot if a later slot became due while this call waited for the lease (Job.Latest).
+func (o *slotRun) switchToLatestSlot(m slotmark.Mark) {
 	latest := o.job.Latest(o.slot)
 	if !latest.After(o.slot) {
 		return
@@ -251,15 +256,15 @@ func (o *slotRun) moveToLatest(m slotmark.Mark) {
 		o.reportSkipped(o.slot, fmt.Errorf("slot %s does not run because the later slot %s is due", slotmark.FormatSlot(o.slot), slotmark.FormatSlot(latest)))
 	}
 	o.slot = latest
-	o.events.setSlot(latest)
+	o.events.setDefaultSlot(latest)
 	if o.schedule != nil && o.job.Retry != nil {
 		o.job.nextSlot = o.schedule(latest)
 	}
 	o.updateSlotDone(m)
 }
 
-// prepareSlot reads the mark under the lease and, if the slot is open, writes what must be stored before the
-// function is called. It returns the stored mark.
+// prepareSlot reads the mark under the lease. If the slot is open, prepareSlot marks it, except with Job.UntilSuccess,
+// where it only makes sure that a mark exists. It returns the mark that is now stored.
 func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, err error) {
 	if o.job.Disabled {
 		return m, nil
@@ -269,7 +274,7 @@ func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, er
 		ctx, cancel = context.WithDeadline(ctx, o.waitDeadline)
 		defer cancel()
 	}
-	err = o.job.retry(ctx, func(ctx context.Context) (err error) {
+	err = o.job.retryStoreCall(ctx, func(ctx context.Context) (err error) {
 		m, err = o.readMark(ctx)
 		return err
 	})
@@ -277,7 +282,7 @@ func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, er
 		o.updateSlotDone(m)
 	}
 	if err == nil && !o.slotDone && o.job.Latest != nil {
-		o.moveToLatest(m)
+		o.switchToLatestSlot(m)
 	}
 	switch {
 	case err != nil || o.slotDone:
@@ -285,8 +290,8 @@ func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, er
 		err = o.writeMark(ctx, g, m, o.slot)
 		m = m.With(o.slot)
 	case m.Latest.IsZero():
-		// RunSchedule catches up only on a job that has a mark. Without one, a restart of all
-		// replicas would drop an unfinished first run.
+		// RunSchedule runs missed slots only for a job that has a mark, so mark the instant before the slot. Otherwise
+		// a restart of all replicas would drop an unfinished first run.
 		err = o.writeMark(ctx, g, m, o.slot.Add(-1))
 		m = m.With(o.slot.Add(-1))
 	}
@@ -299,14 +304,14 @@ func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, er
 	return m, err
 }
 
-// writeMark stores m with slot added. It also reports the slots of the schedule that this skips, so that exactly
-// one replica reports them.
+// writeMark adds slot to the mark m and stores the result. It emits HoldSkipped for any slots that were missed between
+// the previous slot and this one. Only one replica writes the mark, so they are reported exactly once.
 func (o *slotRun) writeMark(ctx context.Context, g Grant, m slotmark.Mark, slot time.Time) error {
 	if o.job.Disabled {
 		return nil
 	}
 	data := m.With(slot).Encode()
-	err := o.job.retry(ctx, func(ctx context.Context) error { return o.data.Put(ctx, g, data) })
+	err := o.job.retryStoreCall(ctx, func(ctx context.Context) error { return o.dataStore.Put(ctx, g, data) })
 	if previous := m.Before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
 			o.reportSkipped(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.FormatSlot(missed), slotmark.FormatSlot(slot)))

@@ -11,34 +11,35 @@ import (
 )
 
 func TestOnce_LostWhileWritingTheMark(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		frozen := putInterceptor{s, func(put func() error) error {
 			defer s.clock.jump(2*ttl, 2*ttl)
 			return put()
 		}}
-		if didRun, err := lease.Once(bg, frozen, lease.Job{Name: "x", TTL: ttl}, noon, notCalled(t)); didRun || !errors.Is(err, lease.ErrLost) {
+		if didRun, err := lease.Once(bg, frozen, lease.Job{Name: "x", TTL: ttl}, noon, failIfCalled(t)); didRun || !errors.Is(err, lease.ErrLost) {
 			t.Errorf("%v, %v, want ErrLost", didRun, err)
 		}
 	})
 }
 
 func TestOnce_SlotRunsElsewhereWhileTheAcquireHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		s.onAcquire = hangCall
 		job, start := lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, time.Now()
 		time.AfterFunc(time.Millisecond, func() {
 			_, _ = lease.Once(bg, s.Store, job, noon, func(context.Context, lease.Grant) error { return nil })
 		})
-		if _, err := lease.Once(bg, s, job, noon, notCalled(t)); err != nil || time.Since(start) > job.MaxWait {
+		if _, err := lease.Once(bg, s, job, noon, failIfCalled(t)); err != nil || time.Since(start) > job.MaxWait {
 			t.Errorf("%v after %v, want nil within %v", err, time.Since(start), job.MaxWait)
 		}
 		time.Sleep(time.Minute) // lets the background release finish
 	})
 }
 
-// The store refuses the mark before a renewal has reported the loss to the holder.
+// The store refuses to record the slot because the lease is lost, before a renewal has detected the loss. The slot
+// still runs once the store recovers.
 func TestRunSchedule_MarkIsRefused(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		recovered := time.Now().Add(3*time.Hour + time.Minute)
 		refusing := putInterceptor{s, func(put func() error) error {
 			if time.Now().Before(recovered) {

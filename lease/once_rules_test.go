@@ -66,7 +66,7 @@ func TestOnce_LatestReplacesAStaleSlot(t *testing.T) {
 		if !ran || err != nil || !slices.EqualFunc(skipped, []time.Time{noon}, time.Time.Equal) {
 			t.Errorf("ran %t, %v, skipped %v; want a run, and %v skipped", ran, err, skipped, noon)
 		}
-		if _, err := lease.Once(bg, store, job, later, notCalled(t)); err != nil {
+		if _, err := lease.Once(bg, store, job, later, failIfCalled(t)); err != nil {
 			t.Error(err)
 		}
 	})

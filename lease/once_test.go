@@ -13,8 +13,8 @@ import (
 
 var noon = time.Date(1999, 12, 4, 12, 0, 0, 0, time.UTC)
 
-// countOnce calls Once with a job that increments *ran.
-func slotRun(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
+// callOnceAndCount calls Once with a job that increments *ran, and reports whether the job ran.
+func callOnceAndCount(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
 	t.Helper()
 	didRun, err := lease.Once(bg, s, lease.Job{Name: "x", TTL: ttl}, slot, func(context.Context, lease.Grant) error {
 		*ran++
@@ -27,7 +27,7 @@ func slotRun(t testing.TB, s lease.Store, slot time.Time, ran *int) bool {
 }
 
 func TestOnce_RunsOnlyLaterSlots(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ran := 0
 		for _, c := range []struct {
 			slot time.Time
@@ -36,7 +36,7 @@ func TestOnce_RunsOnlyLaterSlots(t *testing.T) {
 			{noon, true}, {noon, false}, {noon.Add(-time.Hour), false}, {noon.Add(1), true}, {noon, false},
 			{noon.Add(1).In(time.FixedZone("elsewhere", 3600)), false}, {noon.Add(time.Hour), true},
 		} {
-			if didRun := slotRun(t, s, c.slot, &ran); didRun != c.runs {
+			if didRun := callOnceAndCount(t, s, c.slot, &ran); didRun != c.runs {
 				t.Errorf("%v ran: %v, want %v", c.slot, didRun, c.runs)
 			}
 		}
@@ -46,15 +46,15 @@ func TestOnce_RunsOnlyLaterSlots(t *testing.T) {
 	})
 }
 
-// Of replicas that arrive together, those that do not run the slot return nil promptly. They neither get ErrHeld
-// nor wait for the end of a long job.
+// Several replicas call Once at the same moment. The replicas that do not run the slot return nil promptly: they
+// neither get ErrHeld nor wait for the long job to end.
 func TestOnce_AtTheSameMoment(t *testing.T) {
 	for name, job := range map[string]lease.Job{
 		"waiting": {}, "a second": {MaxWait: time.Second}, "not waiting": {NoWait: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			job.Name, job.TTL = "x", ttl
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				var ran atomic.Int32
 				var all sync.WaitGroup
 				for range 5 {
@@ -90,9 +90,9 @@ func TestOnce_AtTheSameMoment(t *testing.T) {
 	}
 }
 
-// No slot runs twice on replicas whose timers are offset and whose short jobs fail.
+// No slot runs twice, even if the replicas' timers fire at different times and every run fails quickly.
 func TestOnce_ShiftedReplicas(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var mu sync.Mutex
 		runs := map[time.Time]int{}
 		var all sync.WaitGroup
@@ -128,8 +128,8 @@ func TestOnce_ShiftedReplicas(t *testing.T) {
 
 // Only one of the replicas runs the slot, although all started to wait before it was marked.
 func TestOnce_WaitingTogether(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
-		holdAsOther(t, s, ttl)
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		acquireAsOtherOwner(t, s, ttl)
 		var ran, returned int
 		var mu sync.Mutex
 		var all sync.WaitGroup
@@ -164,10 +164,10 @@ func (m putInterceptor) Put(ctx context.Context, g lease.Grant, data []byte) err
 	return m.put(func() error { return m.Store.Put(ctx, g, data) })
 }
 
-// The mark is written before the job starts. The write is retried if its outcome is unknown, and the job does not
-// run if it fails.
+// Once records the slot before the job starts. It retries a write whose outcome is unknown, and does not run the job if
+// the write fails.
 func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ran, calls := 0, 0
 		uncertain := putInterceptor{s, func(call func() error) error {
 			if err := call(); err != nil {
@@ -182,7 +182,7 @@ func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
 			}
 			return nil
 		}}
-		if !slotRun(t, uncertain, noon, &ran) || ran != 1 || calls != 4 {
+		if !callOnceAndCount(t, uncertain, noon, &ran) || ran != 1 || calls != 4 {
 			t.Errorf("ran %d times after %d calls", ran, calls)
 		}
 
@@ -192,7 +192,7 @@ func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
 			}
 			return call()
 		}}
-		didRun, err := lease.Once(bg, broken, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
+		didRun, err := lease.Once(bg, broken, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), failIfCalled(t))
 		if didRun || !errors.Is(err, lease.ErrLost) {
 			t.Errorf("%v, %v, want ErrLost", didRun, err)
 		}
@@ -200,7 +200,7 @@ func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
 		ctx, cancel := context.WithTimeout(bg, time.Minute)
 		defer cancel()
 		never := putInterceptor{s, func(func() error) error { return lease.ErrUnavailable }}
-		didRun, err = lease.Once(ctx, never, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), notCalled(t))
+		didRun, err = lease.Once(ctx, never, lease.Job{Name: "x", TTL: ttl}, noon.Add(time.Hour), failIfCalled(t))
 		if didRun || !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v, %v, want ErrUnavailable and the context's error", didRun, err)
 		}
@@ -209,7 +209,7 @@ func TestOnce_MarksTheSlotBeforeRunning(t *testing.T) {
 }
 
 func TestOnce_BadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", TTL: ttl}
 		for _, c := range []struct {
 			store lease.Store
@@ -217,16 +217,16 @@ func TestOnce_BadInput(t *testing.T) {
 		}{
 			{polledStore{s}, noon}, {s, time.Time{}}, {s, noon.AddDate(9000, 0, 0)},
 		} {
-			if didRun, err := lease.Once(bg, c.store, job, c.slot, notCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
+			if didRun, err := lease.Once(bg, c.store, job, c.slot, failIfCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
 				t.Errorf("%T at %v: %v, %v", c.store, c.slot, didRun, err)
 			}
 		}
-		g := holdAsOther(t, s, time.Minute)
+		g := acquireAsOtherOwner(t, s, time.Minute)
 		for _, data := range []string{"row 7", "raftlease-once/1 yesterday", "raftlease-once/2 2026-12-04T12:00:00Z"} {
 			if err := s.Store.Put(bg, g, []byte(data)); err != nil {
 				t.Fatal(err)
 			}
-			if didRun, err := lease.Once(bg, s, job, noon, notCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
+			if didRun, err := lease.Once(bg, s, job, noon, failIfCalled(t)); didRun || !errors.Is(err, lease.ErrInvalid) {
 				t.Errorf("with data %q: %v, %v", data, didRun, err)
 			}
 		}
@@ -242,10 +242,10 @@ func TestOnce_Disabled(t *testing.T) {
 
 // A slot that ran a year early blocks no earlier slot, and does not run again.
 func TestOnce_AfterASlotFarAhead(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		now, ran := time.Now(), 0
 		for _, slot := range []time.Time{now.AddDate(1, 0, 0), now, now, now.AddDate(1, 0, 0)} {
-			slotRun(t, s, slot, &ran)
+			callOnceAndCount(t, s, slot, &ran)
 		}
 		if ran != 2 {
 			t.Errorf("%d runs for 2 slots", ran)
@@ -253,9 +253,9 @@ func TestOnce_AfterASlotFarAhead(t *testing.T) {
 	})
 }
 
-// A replica that could not mark the slot leaves it to the others.
+// A replica that could not record the slot releases the lease despite Job.AtLeast, so that another can run the slot.
 func TestOnce_AtLeastIsForAJobThatRan(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		start := time.Now()
 		job := lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second, AtLeast: time.Hour}
 		ran, err := lease.Once(bg, dataOutageStore{faultyStore: s, putsFailUntil: start.Add(time.Minute)}, job, noon, runUntilCanceled)

@@ -27,8 +27,8 @@ func (g Grant) WithOutcome(o Outcome) Grant {
 // [HoldReleased] event.
 func (g Grant) Outcome() Outcome { return g.outcome }
 
-// outcome checks the outcome of a release.
-func (f *Faults) outcome(o Outcome) {
+// checkOutcome records a fault if o is neither empty nor one of the Outcome constants.
+func (f *Faults) checkOutcome(o Outcome) {
 	switch o {
 	case "", OutcomeSucceeded, OutcomeFailed, OutcomeInterrupted:
 	default:

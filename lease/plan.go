@@ -6,16 +6,17 @@ import (
 	"slices"
 )
 
-// plan assigns shards to replicas. Each replica computes its own from the store's list of leases. A plan may be
-// stale or differ from those of other replicas. It only decides which replica requests or releases a lease, so a
-// wrong plan costs an extra move but never produces two holders.
-type plan struct {
-	shards   []string // sorted
-	held     map[string]shardHolder
-	replicas []replica                  // sorted by token
-	failed   map[string]map[string]bool // shard → owners that recently failed to acquire or keep it
+// shardPlan is the input from which a replica assigns shards to replicas. Each replica builds its own plan from the
+// store's list of leases, so a plan may be stale or differ from the plans of other replicas. A plan only decides which
+// replica requests or releases a lease. A wrong plan therefore costs an extra move, but never produces two holders.
+type shardPlan struct {
+	shards       []string // sorted
+	holders      map[string]shardHolder
+	replicas     []replica                  // sorted by token
+	failedOwners map[string]map[string]bool // shard → owners that recently failed to acquire or keep it
 
-	// moveAllAtOnce moves all surplus shards in one step. On a polled store, each step takes seconds.
+	// moveAllAtOnce makes assign move all surplus shards in one step. It is set for a store that must be polled, where
+	// each step takes seconds.
 	moveAllAtOnce bool
 }
 
@@ -24,21 +25,22 @@ type shardHolder struct {
 	token uint64
 }
 
-// replica describes a replica that holds a presence lease.
+// replica describes a replica that is present: it holds the presence lease that announces it to the others.
 type replica struct {
-	owner   string
-	weight  int
-	token   uint64 // the token of its presence lease
-	settled bool   // has been present for Shards.Settle, so it may receive other replicas' shards
-	pinned  bool   // has an outdated shard list or is unhealthy, so its quota is what it already holds
+	owner           string
+	weight          int
+	presenceToken   uint64 // the token of its presence lease
+	settled         bool   // has been present for Shards.Settle, so it may receive other replicas' shards
+	keepsShardCount bool   // is unhealthy or has an outdated shard list, so it neither gains nor loses shards
 }
 
 // assign returns the intended owner of each shard. The result is empty if there are no replicas.
 //
 // Each replica keeps its oldest shards, up to its quota. Shards that no present replica holds go immediately to
-// replicas below their quota. Surplus shards go to settled replicas below their quota, a tenth of a quota at a
-// time. Each move reduces the total surplus and none increases it, so the assignment converges.
-func (p plan) assign() map[string]string {
+// replicas below their quota. Shards beyond a replica's quota (the surplus) go to settled replicas below their quota,
+// and each call gives a replica at most a tenth of its quota. Every move reduces the total surplus, so the assignment
+// converges.
+func (p shardPlan) assign() map[string]string {
 	assignment := map[string]string{}
 	if len(p.replicas) == 0 {
 		return assignment
@@ -49,7 +51,7 @@ func (p plan) assign() map[string]string {
 	}
 	var unowned, surplus []string
 	for _, s := range p.shards {
-		if owner := p.held[s].owner; isPresent(owner, heldBy) {
+		if owner := p.holders[s].owner; isPresent(owner, heldBy) {
 			heldBy[owner] = append(heldBy[owner], s)
 		} else {
 			unowned = append(unowned, s)
@@ -59,31 +61,31 @@ func (p plan) assign() map[string]string {
 	capacity, moveBudget := map[string]int{}, map[string]int{}
 	for _, r := range p.replicas {
 		owned := heldBy[r.owner]
-		slices.SortFunc(owned, func(a, b string) int { return cmp.Compare(p.held[a].token, p.held[b].token) })
+		slices.SortFunc(owned, func(a, b string) int { return cmp.Compare(p.holders[a].token, p.holders[b].token) })
 		keep := min(len(owned), quota[r.owner])
 		for _, s := range owned {
-			assignment[s] = r.owner // unless it is moved below
+			assignment[s] = r.owner // a surplus shard may be reassigned below
 		}
 		surplus = append(surplus, owned[keep:]...)
 		capacity[r.owner] = quota[r.owner] - keep
 		moveBudget[r.owner] = max(1, quota[r.owner]/10)
 	}
-	matched := p.match(unowned, capacity)
+	matched := p.matchShards(unowned, capacity)
 	for _, s := range unowned {
 		owner := matched[s]
-		if owner == "" { // every replica with spare capacity has failed this shard
+		if owner == "" { // this shard has failed on every replica with spare capacity
 			owner = p.fallbackOwner(s)
 		}
 		assignment[s] = owner
 		capacity[owner]--
-		moveBudget[owner]-- // unowned shards use up the move budget first
+		moveBudget[owner]-- // a replica that receives unowned shards receives fewer surplus shards
 	}
 	for _, r := range p.replicas {
 		if !r.settled {
 			capacity[r.owner] = 0
 		}
 	}
-	moves := p.match(surplus, capacity)
+	moves := p.matchShards(surplus, capacity)
 	for _, s := range surplus {
 		if owner := moves[s]; owner != "" && (p.moveAllAtOnce || moveBudget[owner] > 0) {
 			assignment[s] = owner
@@ -98,13 +100,13 @@ func isPresent(owner string, heldBy map[string][]string) bool {
 	return ok
 }
 
-// fallbackOwner returns the owner for a shard that match left unassigned. It prefers a replica that has not failed
-// the shard.
-func (p plan) fallbackOwner(shard string) (owner string) {
+// fallbackOwner returns the owner for a shard that matchShards left unassigned. It prefers a replica on which the shard
+// has not failed.
+func (p shardPlan) fallbackOwner(shard string) (owner string) {
 	var best uint64
 	for _, r := range p.replicas {
-		v := score(shard, r.owner) >> 1
-		if !p.failed[shard][r.owner] {
+		v := preferenceScore(shard, r.owner) >> 1
+		if !p.failedOwners[shard][r.owner] {
 			v |= 1 << 63
 		}
 		if v >= best {
@@ -114,13 +116,13 @@ func (p plan) fallbackOwner(shard string) (owner string) {
 	return owner
 }
 
-// quotas returns the number of shards for each replica: its share by weight, rounded down. The remainder goes first
-// to replicas that already hold more than that, which avoids moves.
-func (p plan) quotas(heldBy map[string][]string) map[string]int {
+// quotas returns the number of shards that each replica should hold: its share by weight, rounded down. The shards left
+// over by rounding go first to replicas that already hold more than their rounded share, which avoids moves.
+func (p shardPlan) quotas(heldBy map[string][]string) map[string]int {
 	quota := map[string]int{}
 	n, totalWeight := len(p.shards), 0
 	for _, r := range p.replicas {
-		if r.pinned {
+		if r.keepsShardCount {
 			quota[r.owner] = len(heldBy[r.owner])
 			n -= quota[r.owner]
 		} else {
@@ -130,7 +132,7 @@ func (p plan) quotas(heldBy map[string][]string) map[string]int {
 	left := n
 	var fractional []string
 	for _, r := range p.replicas {
-		if r.pinned {
+		if r.keepsShardCount {
 			continue
 		}
 		quota[r.owner] = n * r.weight / totalWeight
@@ -147,9 +149,10 @@ func (p plan) quotas(heldBy map[string][]string) map[string]int {
 	return quota
 }
 
-// match assigns shards to replicas with spare capacity. All replicas compute the same score for a pair, so there is
-// exactly one stable matching: when one of its moves has happened, the others remain the same, in any order.
-func (p plan) match(shards []string, capacity map[string]int) map[string]string {
+// matchShards assigns shards to replicas with spare capacity, and returns the owner of each shard. It computes a stable
+// matching by preferenceScore. Shards and replicas rank each other by the same score, so that matching is unique.
+// Carrying out some of its moves, in any order, therefore does not change the remaining ones.
+func (p shardPlan) matchShards(shards []string, capacity map[string]int) map[string]string {
 	assignment := map[string]string{}
 	assignedTo := map[string][]string{}
 	for _, s := range shards {
@@ -157,10 +160,10 @@ func (p plan) match(shards []string, capacity map[string]int) map[string]string 
 			var best uint64
 			owner := ""
 			for _, r := range p.replicas {
-				if capacity[r.owner] <= 0 || p.failed[s][r.owner] {
+				if capacity[r.owner] <= 0 || p.failedOwners[s][r.owner] {
 					continue
 				}
-				if v := score(s, r.owner); v < scoreLimit && v >= best {
+				if v := preferenceScore(s, r.owner); v < scoreLimit && v >= best {
 					best, owner = v, r.owner
 				}
 			}
@@ -174,21 +177,21 @@ func (p plan) match(shards []string, capacity map[string]int) map[string]string 
 			}
 			worst := 0
 			for i, other := range assignedTo[owner] {
-				if score(other, owner) < score(assignedTo[owner][worst], owner) {
+				if preferenceScore(other, owner) < preferenceScore(assignedTo[owner][worst], owner) {
 					worst = i
 				}
 			}
 			s = assignedTo[owner][worst] // the evicted shard tries its next-best replica
 			assignedTo[owner] = slices.Delete(assignedTo[owner], worst, worst+1)
 			delete(assignment, s)
-			scoreLimit = score(s, owner)
+			scoreLimit = preferenceScore(s, owner)
 		}
 	}
 	return assignment
 }
 
-// score returns a pseudo-random preference for a pair of shard and owner. It is the same on all replicas.
-func score(shard, owner string) uint64 {
+// preferenceScore returns a pseudo-random preference for a pair of shard and owner. It is the same on all replicas.
+func preferenceScore(shard, owner string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(shard + "\x00" + owner))
 	v := h.Sum64() // mixed below, because FNV's upper bits barely depend on the last bytes

@@ -9,15 +9,15 @@ import (
 	"testing"
 )
 
-// randomPlan returns a random state, and the fair share of each replica.
-func randomPlan(rnd *rand.Rand) (p plan, shares map[string]float64) {
-	p.held = map[string]shardHolder{}
+// randomPlan returns a plan with random shards, replicas and holders, and the fair number of shards for each replica.
+func randomPlan(rnd *rand.Rand) (p shardPlan, shares map[string]float64) {
+	p.holders = map[string]shardHolder{}
 	for i := range 1 + rnd.IntN(60) {
 		p.shards = append(p.shards, fmt.Sprint(i))
 	}
 	sum := 0
 	for i := range 1 + rnd.IntN(9) {
-		r := replica{owner: fmt.Sprint("r", i), weight: 1 + rnd.IntN(3), token: uint64(i + 1), settled: true}
+		r := replica{owner: fmt.Sprint("r", i), weight: 1 + rnd.IntN(3), presenceToken: uint64(i + 1), settled: true}
 		p.replicas = append(p.replicas, r)
 		sum += r.weight
 	}
@@ -27,24 +27,24 @@ func randomPlan(rnd *rand.Rand) (p plan, shares map[string]float64) {
 	}
 	for i, s := range p.shards {
 		if rnd.IntN(5) > 0 {
-			p.held[s] = shardHolder{fmt.Sprint("r", rnd.IntN(12)), uint64(100 + i)}
+			p.holders[s] = shardHolder{fmt.Sprint("r", rnd.IntN(12)), uint64(100 + i)}
 		}
 	}
 	return p, shares
 }
 
-func (p plan) counts() map[string]int {
+func (p shardPlan) shardsPerOwner() map[string]int {
 	n := map[string]int{}
-	for _, h := range p.held {
+	for _, h := range p.holders {
 		n[h.owner]++
 	}
 	return n
 }
 
-// minMoves returns the number of shards that must move: those that no present replica holds, and the surplus under
-// the best rounding of the shares.
-func minMoves(p plan, shares map[string]float64) int {
-	have := p.counts()
+// minMoves returns the minimum number of moves that balances p. It counts the shards that no present replica holds, and
+// those beyond a replica's share, with the shares rounded in the most favorable way.
+func minMoves(p shardPlan, shares map[string]float64) int {
+	have := p.shardsPerOwner()
 	least, ups, odd := len(p.shards), len(p.shards), 0
 	for owner, share := range shares {
 		low := int(share + 1e-9)
@@ -66,17 +66,17 @@ func TestPlan(t *testing.T) {
 		least, moves := minMoves(p, shares), 0
 		for ; moves <= 1000; moves++ {
 			to := p.assign()
-			todo := slices.DeleteFunc(slices.Sorted(maps.Keys(to)), func(s string) bool { return to[s] == p.held[s].owner })
+			todo := slices.DeleteFunc(slices.Sorted(maps.Keys(to)), func(s string) bool { return to[s] == p.holders[s].owner })
 			if len(todo) == 0 {
 				break
 			}
 			s := todo[rnd.IntN(len(todo))]
-			p.held[s] = shardHolder{to[s], uint64(1000 + moves)}
+			p.holders[s] = shardHolder{to[s], uint64(1000 + moves)}
 		}
 		if moves != least {
 			t.Errorf("seed %d: %d moves, %d are enough", seed, moves, least)
 		}
-		have := p.counts()
+		have := p.shardsPerOwner()
 		for owner, share := range shares {
 			if math.Abs(float64(have[owner])-share) >= 1 {
 				t.Errorf("seed %d: %s has %d, its share is %.2f", seed, owner, have[owner], share)
@@ -85,27 +85,27 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// A shard gets an owner even if every replica has failed it.
+// A shard gets an owner even if it has failed on every replica.
 func TestPlan_ShardThatFailsEverywhere(t *testing.T) {
-	p := plan{shards: []string{"a"}, replicas: []replica{{owner: "r0", weight: 1}, {owner: "r1", weight: 1}}}
+	p := shardPlan{shards: []string{"a"}, replicas: []replica{{owner: "r0", weight: 1}, {owner: "r1", weight: 1}}}
 	first := p.assign()["a"]
-	p.failed = map[string]map[string]bool{"a": {first: true}}
+	p.failedOwners = map[string]map[string]bool{"a": {first: true}}
 	second := p.assign()["a"]
-	p.failed["a"][second] = true
+	p.failedOwners["a"][second] = true
 	if third := p.assign()["a"]; first == second || second == "" || third == "" {
 		t.Errorf("assigned to %q, then %q, then %q", first, second, third)
 	}
 }
 
 func BenchmarkPlan(b *testing.B) {
-	p := plan{held: map[string]shardHolder{}}
+	p := shardPlan{holders: map[string]shardHolder{}}
 	for i := range 50 {
 		p.replicas = append(p.replicas, replica{owner: fmt.Sprint("r", i), weight: 1, settled: true})
 	}
 	for i := range 1000 {
 		s := fmt.Sprint(i)
 		p.shards = append(p.shards, s)
-		p.held[s] = shardHolder{fmt.Sprint("r", i%49), uint64(i)} // the last replica has just joined
+		p.holders[s] = shardHolder{fmt.Sprint("r", i%49), uint64(i)} // the last replica has just joined
 	}
 	for b.Loop() {
 		p.assign()

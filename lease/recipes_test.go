@@ -61,7 +61,7 @@ func observed(logger *slog.Logger, metrics, audit func(lease.HoldEvent)) lease.J
 }
 
 func TestObserved_ReportsAFailureEverywhere(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var log strings.Builder
 		var metrics, audit eventRecorder
 		_ = lease.Run(bg, s, observed(slog.New(slog.NewTextHandler(&log, nil)), metrics.add, audit.add), alwaysFails)

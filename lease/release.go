@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// endGrant releases the lease of a job that has returned, but not before until (Job.AtLeast). If wait is false or
-// the wait is interrupted, it leaves the grant to expire instead.
+// endGrant releases the lease after the job's function has returned. It first keeps the lease until the time until
+// (Job.AtLeast). If that needs a wait, and wait is false or the wait is interrupted, endGrant leaves the grant to
+// expire instead of releasing it.
 func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time, wait bool) {
-	g, lost := t.latest(), t.lost()
+	g, lost := t.latestGrant(), t.lossCause()
 	limit := r.job.ReleaseTimeout
 	switch {
 	case lost == nil:
@@ -40,7 +41,7 @@ func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time
 	}
 	if left <= 0 {
 		g = g.WithOutcome(r.outcomeToRecord())
-		err = r.runRelease(ctx, r.returnBy, limit, func(ctx context.Context) error { return r.release(ctx, g) })
+		err = r.releaseWithTimeout(ctx, r.releaseWaitDeadline, limit, func(ctx context.Context) error { return r.release(ctx, g) })
 	}
 	switch {
 	case left > 0 || err != nil:
@@ -53,16 +54,16 @@ func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time
 // timeToExpiry returns how long the lease of g remains held. It adds back the margin that was subtracted from g.
 func (r *runner) timeToExpiry(g Grant) time.Duration { return g.Remaining() + r.job.Margin }
 
-// extend renews g so that the lease remains held for d even if this process exits, or for as long as the store
-// allows.
+// extend renews g so that the lease remains held for d even if this process exits. If the store rejects so long a TTL,
+// extend halves the TTL until the store accepts it.
 func (r *runner) extend(ctx context.Context, g Grant, d time.Duration) (Grant, error) {
 	if r.timeToExpiry(g) >= d {
 		return g, nil
 	}
-	ctx, cancel := detachedTimeout(ctx, r.job.ReleaseTimeout)
+	ctx, cancel := withDetachedTimeout(ctx, r.job.ReleaseTimeout)
 	defer cancel()
-	for ttl := max(Longer(Longer(d)), r.job.TTL); ; ttl = max(ttl/2, r.job.TTL) { // Longer offsets the holder's Shorter
-		err := r.job.retry(ctx, func(ctx context.Context) error {
+	for ttl := max(Longer(Longer(d)), r.job.TTL); ; ttl = max(ttl/2, r.job.TTL) { // Longer offsets the drift
+		err := r.job.retryStoreCall(ctx, func(ctx context.Context) error {
 			renewed, err := r.store.Renew(ctx, g, (ttl + ttlUnit - 1).Truncate(ttlUnit))
 			if err == nil {
 				g = renewed.WithMargin(r.job.Margin)
@@ -75,14 +76,14 @@ func (r *runner) extend(ctx context.Context, g Grant, d time.Duration) (Grant, e
 	}
 }
 
-// detachedTimeout returns a context that has the values of ctx and ends after d, even if ctx ends earlier.
-func detachedTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withDetachedTimeout returns a context that has the values of ctx and ends after d, even if ctx ends earlier.
+func withDetachedTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), d)
 }
 
 // release releases g, with retries. A grant that has already ended is not an error.
 func (r *runner) release(ctx context.Context, g Grant) error {
-	err := r.job.retry(ctx, func(ctx context.Context) error { return r.store.Release(ctx, g) })
+	err := r.job.retryStoreCall(ctx, func(ctx context.Context) error { return r.store.Release(ctx, g) })
 	if errors.Is(err, ErrLost) {
 		err = nil
 	}
@@ -91,9 +92,9 @@ func (r *runner) release(ctx context.Context, g Grant) error {
 
 // releaseUnusedGrant releases any grant that the store made for an abandoned acquire.
 func (r *runner) releaseUnusedGrant(ctx context.Context, returnBy time.Time) {
-	_ = r.runRelease(ctx, returnBy, r.job.ReleaseTimeout, func(ctx context.Context) error {
+	_ = r.releaseWithTimeout(ctx, returnBy, r.job.ReleaseTimeout, func(ctx context.Context) error {
 		var g Grant
-		err := r.job.retry(ctx, func(ctx context.Context) (err error) { // acquire again to learn the token
+		err := r.job.retryStoreCall(ctx, func(ctx context.Context) (err error) { // acquire again to learn the token
 			g, err = r.store.Acquire(ctx, r.job.Name, r.job.Owner, r.job.TTL)
 			return err
 		})
@@ -104,18 +105,18 @@ func (r *runner) releaseUnusedGrant(ctx context.Context, returnBy time.Time) {
 	})
 }
 
-// runRelease calls release with a context that ends after limit. If returnBy is not zero, runRelease returns at
-// that time and release continues in the background. It keeps waiting, however, if the caller has canceled ctx,
-// because the process may be about to exit.
-func (r *runner) runRelease(ctx context.Context, returnBy time.Time, limit time.Duration, release func(context.Context) error) error {
-	releaseCtx, cancel := detachedTimeout(ctx, limit)
+// releaseWithTimeout calls release with a context that ends after limit. If returnBy is not zero, it stops waiting at
+// that time, and release continues in the background. If the caller has canceled ctx, it waits for release regardless
+// of returnBy, because the process may be about to exit.
+func (r *runner) releaseWithTimeout(ctx context.Context, returnBy time.Time, limit time.Duration, release func(context.Context) error) error {
+	releaseCtx, cancel := withDetachedTimeout(ctx, limit)
 	if returnBy.IsZero() {
 		defer cancel()
 		return release(releaseCtx)
 	}
 	_, unregister := registerJob(r.store)
 	done := make(chan error, 1)
-	go func() { // ends at the latest with releaseCtx
+	go func() { // the timeout of releaseCtx limits this goroutine's lifetime
 		err := release(releaseCtx)
 		cancel()
 		unregister()
@@ -126,7 +127,7 @@ func (r *runner) runRelease(ctx context.Context, returnBy time.Time, limit time.
 		return err
 	case <-time.After(time.Until(returnBy)):
 	}
-	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), errSlotTaken) {
+	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), errSlotAlreadyMarked) {
 		return <-done
 	}
 	return fmt.Errorf("release lease %q: no response within Job.MaxWait: %w", r.job.Name, ErrUnknownOutcome)

@@ -9,10 +9,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G1: a release with an unknown outcome is executed late, during the loop's next tenure, which has the same owner.
-// That tenure must not use the same token.
+// G1: a release whose outcome was unknown is executed late, during the loop's next tenure. Both tenures have the same
+// owner, so the second must have a new token, or the late release would end it.
 func TestRunLoop_LateReleaseSparesTheNextTenure(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var late func()
 		start := time.Now()
 		s.configure(func() {
@@ -45,10 +45,10 @@ func TestRunLoop_LateReleaseSparesTheNextTenure(t *testing.T) {
 	})
 }
 
-// G1: the late release of a grant whose acquire was canceled does not affect the next call, which has another
-// owner.
+// G1: an acquire is canceled, and the release of its grant is executed late. That release does not affect the next call
+// to Run, because each call has its own owner.
 func TestRun_LateReleaseSparesTheNextCall(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", Owner: "a", TTL: ttl}
 		var late func()
 		ctx, cancel := context.WithCancel(bg)
@@ -63,7 +63,7 @@ func TestRun_LateReleaseSparesTheNextCall(t *testing.T) {
 				return lease.ErrUnknownOutcome
 			}
 		})
-		if err := lease.Run(ctx, s, job, notCalled(t)); !errors.Is(err, context.Canceled) {
+		if err := lease.Run(ctx, s, job, failIfCalled(t)); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		s.clearFaults()

@@ -13,47 +13,50 @@ import (
 	"github.com/raftlease/raftlease/internal/renewal"
 )
 
-// renewer renews the grant of a tenure and ends the tenure at its deadline. It has no goroutine.
+// renewer renews the grant of a tenure and ends the tenure at its deadline. It runs on timers and has no goroutine of
+// its own.
 //
 // Its timer is always set, to the deadline at the latest, and is reset before each call to the store. Neither a
 // hanging store nor another job can therefore delay the detection of the deadline.
 //
-// If a renewal has no response after Job.callTimeout, the renewer sends another without canceling the first. The
-// first may be stuck on a dead connection, but in a CPU-starved process every attempt is slow.
+// If a renewal has no response after Job.callTimeout, the renewer sends a second one, because the first may be stuck on
+// a dead connection. It does not cancel the first, because in a CPU-starved process every renewal is slow and the first
+// may still succeed.
 type renewer struct {
 	ctx     context.Context // carries the values for renewals; never canceled
 	starter renewal.Starter[Grant]
 	job     Job
 	tenure  *tenure
 	events  *eventQueue
-	wg      sync.WaitGroup // counts one until stop has run, and one for each renewal in flight
+	wg      sync.WaitGroup // counts the renewals in flight, plus one until stop has run
 
-	mu               sync.Mutex // also keeps the events in order
-	timer            *time.Timer
-	inFlight         []*async.Task // the renewals in flight, oldest first
-	abandoned        []*async.Task // the renewals that unlock must cancel
-	awaitingResponse bool          // the timer is set to the latest renewal's timeout
-	failures         int           // consecutive failed renewals
-	renewAt          time.Duration // the next renewal is due when this much time remains
+	mu                  sync.Mutex // guards the fields below, and is held while adding events to keep them in order
+	timer               *time.Timer
+	inFlight            []*async.Task // the renewals in flight, oldest first
+	abandoned           []*async.Task // the renewals to cancel once mu is released
+	awaitingResponse    bool          // the timer is set to the latest renewal's timeout
+	consecutiveFailures int           // consecutive failed renewals
+	renewAtRemaining    time.Duration // the next renewal is due when this much of the grant remains
 }
 
 // maxRenewalsInFlight limits the concurrent renewals of one grant, because each may occupy a connection.
 const maxRenewalsInFlight = 3
 
-// A renewal uses the store's shared schedule only if it is due within these bounds. The schedule is too coarse for
-// a shorter wait, and during a longer one it would retain the memory of a job that has ended.
+// The store may have a schedule that starts the renewals of many jobs together. A renewal uses that schedule only if
+// the delay until it is due lies within these bounds. The schedule is too coarse for a shorter delay. During a longer
+// delay, it would retain the memory of a job that has ended.
 const (
-	minScheduled = 100 * time.Millisecond
-	maxScheduled = time.Minute
+	minSharedScheduleDelay = 100 * time.Millisecond
+	maxSharedScheduleDelay = time.Minute
 )
 
 // startRenewer starts a renewer for a new tenure. It uses the values of ctx but ignores its cancellation.
 func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQueue) *renewer {
 	r := &renewer{ctx: context.WithoutCancel(ctx), starter: starterFor(s), job: j, tenure: t, events: events}
-	remove := clockJumpWatchersFor(t.latest().clock()).add(r, r.clockCheckInterval())
+	remove := clockJumpWatchersFor(t.latestGrant().clock()).add(r, r.clockCheckInterval())
 	r.wg.Add(1)
 	t.onEnd = func() {
-		go func() { // t.mu is held here, and stop locks it
+		go func() { // stop locks t.mu, which the caller of onEnd holds
 			defer r.wg.Done()
 			remove()
 			r.stop()
@@ -62,8 +65,8 @@ func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQ
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	left := t.remaining()
-	r.renewAt = r.nextRenewal(left)
-	r.timer = time.AfterFunc(left-r.renewAt, r.renewIfDue)
+	r.renewAtRemaining = r.remainingAtNextRenewal(left)
+	r.timer = time.AfterFunc(left-r.renewAtRemaining, r.renewIfDue)
 	return r
 }
 
@@ -73,23 +76,24 @@ func (r *renewer) wait() { r.wg.Wait() }
 // stop stops the timer, cancels the renewals in flight, and reports the loss of the lease, if any.
 func (r *renewer) stop() {
 	r.mu.Lock()
-	defer r.unlock()
+	defer r.unlockAndCancelAbandoned()
 	r.timer.Stop()
-	r.abandon(len(r.inFlight))
-	if lost := r.tenure.lost(); lost != nil {
-		r.events.add(HoldEvent{Kind: HoldLost, Grant: r.tenure.latest(), Err: lost})
+	r.abandonOldest(len(r.inFlight))
+	if lost := r.tenure.lossCause(); lost != nil {
+		r.events.add(HoldEvent{Kind: HoldLost, Grant: r.tenure.latestGrant(), Err: lost})
 	}
 }
 
-// abandon marks the n oldest renewals in flight for cancellation. The caller holds r.mu and must release it with
-// unlock.
-func (r *renewer) abandon(n int) {
+// abandonOldest marks the n oldest renewals in flight for cancellation. The caller holds r.mu and must release it with
+// unlockAndCancelAbandoned.
+func (r *renewer) abandonOldest(n int) {
 	r.abandoned = append(r.abandoned, r.inFlight[:n]...)
 	r.inFlight = slices.Delete(r.inFlight, 0, n)
 }
 
-// unlock releases r.mu and then cancels the abandoned renewals, because canceling one may call handleResponse.
-func (r *renewer) unlock() {
+// unlockAndCancelAbandoned releases r.mu and then cancels the abandoned renewals. The order matters: canceling a
+// renewal may call handleResponse, which locks r.mu.
+func (r *renewer) unlockAndCancelAbandoned() {
 	abandoned := r.abandoned
 	r.abandoned = nil
 	r.mu.Unlock()
@@ -107,23 +111,23 @@ func (r *renewer) wake() {
 	}
 }
 
-// setTimer sets the timer to fire when the remaining time has fallen from left to renewAt. A renewAt of 0 means the
-// deadline. The caller holds r.mu.
+// setTimer sets the timer to fire when only renewAt remains of the grant. left is the time that remains now. If renewAt
+// is 0, the timer fires at the deadline. The caller holds r.mu.
 func (r *renewer) setTimer(left, renewAt time.Duration) {
-	r.renewAt = max(renewAt, 0)
-	r.timer.Reset(left - r.renewAt)
+	r.renewAtRemaining = max(renewAt, 0)
+	r.timer.Reset(left - r.renewAtRemaining)
 }
 
-// scheduleNext schedules the renewal that follows a successful one. That renewal shares a tick with those of other
-// jobs, so it uses the store's schedule if there is one. The caller holds r.mu.
+// scheduleNext schedules the next renewal after a successful one. It uses the store's shared schedule if there is one,
+// because the renewals of several jobs are due at the same instant. The caller holds r.mu.
 func (r *renewer) scheduleNext(left time.Duration) {
-	renewAt := r.nextRenewal(left)
+	renewAt := r.remainingAtNextRenewal(left)
 	wait := left - renewAt
-	if r.starter.Schedule == nil || wait < minScheduled || wait > maxScheduled {
+	if r.starter.Schedule == nil || wait < minSharedScheduleDelay || wait > maxSharedScheduleDelay {
 		r.setTimer(left, renewAt)
 		return
 	}
-	r.renewAt = renewAt
+	r.renewAtRemaining = renewAt
 	r.timer.Reset(left)
 	r.starter.Schedule.After(wait, r.renewIfDue)
 }
@@ -134,7 +138,7 @@ func (r *renewer) renewIfDue() {
 	if attempt == nil {
 		return
 	}
-	r.starter.Start(attempt, r.tenure.latest(), r.job.TTL, timeout, func(g Grant, err error) {
+	r.starter.Start(attempt, r.tenure.latestGrant(), r.job.TTL, timeout, func(g Grant, err error) {
 		defer r.wg.Done()
 		r.handleResponse(attempt, g.WithMargin(r.job.Margin), err)
 	})
@@ -144,20 +148,20 @@ func (r *renewer) renewIfDue() {
 // records it as in flight and returns its task and timeout.
 func (r *renewer) beginRenewal() (attempt *async.Task, timeout time.Duration) {
 	r.mu.Lock()
-	defer r.unlock()
+	defer r.unlockAndCancelAbandoned()
 	left := r.tenure.remaining()
 	if left <= 0 {
 		return nil, 0
 	}
-	if left > r.renewAt {
-		r.setTimer(left, r.renewAt)
+	if left > r.renewAtRemaining {
+		r.setTimer(left, r.renewAtRemaining)
 		return nil, 0
 	}
 	callTimeout := r.job.callTimeout()
-	r.abandon(max(len(r.inFlight)+1-maxRenewalsInFlight, 0))
+	r.abandonOldest(max(len(r.inFlight)+1-maxRenewalsInFlight, 0))
 	if r.awaitingResponse {
-		late := fmt.Errorf("renew lease %q: %w: no response within %v: %w", r.tenure.latest().Name, ErrUnknownOutcome, callTimeout, context.DeadlineExceeded)
-		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: late})
+		late := fmt.Errorf("renew lease %q: %w: no response within %v: %w", r.tenure.latestGrant().Name, ErrUnknownOutcome, callTimeout, context.DeadlineExceeded)
+		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latestGrant(), Remaining: left, Err: late})
 	}
 	r.setTimer(left, left-callTimeout)
 	r.awaitingResponse = true
@@ -172,7 +176,7 @@ func (r *renewer) beginRenewal() (attempt *async.Task, timeout time.Duration) {
 // other jobs.
 func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 	r.mu.Lock()
-	defer r.unlock()
+	defer r.unlockAndCancelAbandoned()
 	latest := len(r.inFlight) > 0 && r.inFlight[len(r.inFlight)-1] == attempt
 	r.inFlight = slices.DeleteFunc(r.inFlight, func(other *async.Task) bool { return other == attempt })
 	var left time.Duration
@@ -181,9 +185,9 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 	}
 	switch {
 	case err == nil:
-		r.failures, r.awaitingResponse = 0, false
+		r.consecutiveFailures, r.awaitingResponse = 0, false
 		if latest {
-			r.abandon(len(r.inFlight))
+			r.abandonOldest(len(r.inFlight))
 		}
 		r.scheduleNext(left)
 		r.events.add(HoldEvent{Kind: HoldRenewed, Grant: g, Remaining: left})
@@ -196,20 +200,21 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 		if left <= 0 {
 			return
 		}
-		r.setTimer(left, left-backoff(r.failures, r.job.TTL))
-		r.failures, r.awaitingResponse = r.failures+1, false
-		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latest(), Remaining: left, Err: err})
+		r.setTimer(left, left-backoff(r.consecutiveFailures, r.job.TTL))
+		r.consecutiveFailures, r.awaitingResponse = r.consecutiveFailures+1, false
+		r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latestGrant(), Remaining: left, Err: err})
 	}
 }
 
-// clockCheckInterval returns the interval between checks of the holder's clock. With the default TTL it is one
-// second, so that the check shares its wake-up with the periodic work of a node.
+// clockCheckInterval returns the interval between checks for a jump of the holder's clock. With the default TTL it is
+// one second, so that the process wakes only once for this check and for a node's periodic work.
 func (r *renewer) clockCheckInterval() time.Duration { return min(r.job.TTL/15, time.Second) }
 
-// nextRenewal returns the remaining time at which a new grant should be renewed: shortly before a third of it has
-// passed. Jitter keeps leases that started together from staying in step. The time is then rounded back to a tick,
-// because renewals on one tick share messages, quorum checks and a wake-up of the process.
-func (r *renewer) nextRenewal(left time.Duration) time.Duration {
+// remainingAtNextRenewal returns how much of a new grant should remain when it is renewed. The renewal is due shortly
+// before a third of the grant has passed. Jitter keeps leases that started together from staying in step. The renewal
+// is then moved back to the previous tick of a shared interval, because simultaneous renewals share messages, quorum
+// checks and one wake-up of the process.
+func (r *renewer) remainingAtNextRenewal(left time.Duration) time.Duration {
 	third := r.job.usableTTL() / 3
 	at := r.job.usableTTL() - third + rand.N(third/10+1)
 	if took := r.job.usableTTL() - left; took > third/5 { // slow store: send early, so that the response arrives on time

@@ -8,8 +8,9 @@ import (
 	"github.com/raftlease/raftlease/internal/renewal"
 )
 
-// starterFor returns the Starter that renews the grants of s. If the store has registered none, Start calls Renew
-// and blocks. Its Schedule is therefore nil, and each renewal runs on the goroutine of its own timer.
+// starterFor returns the Starter that renews the grants of s. If the store has not registered a Starter, starterFor
+// returns one whose Start calls s.Renew and blocks. That Starter has no Schedule, so that each renewal runs on the
+// goroutine of its own timer and blocks no other job.
 func starterFor(s Store) renewal.Starter[Grant] {
 	if wrapper, ok := s.(semaphoreStore); ok { // the wrapper does not override Renew
 		s = wrapper.Store
@@ -29,8 +30,9 @@ func starterFor(s Store) renewal.Starter[Grant] {
 	}}
 }
 
-// growStack(-1) grows the stack of a new goroutine to 16 kB in one step. The cost of growing a stack depends on its
-// number of frames, so deep inside a store it would exceed that of the renewal itself.
+// growStack, called with -1, grows the stack of a new goroutine to 16 kB in one step. The cost of growing a stack
+// depends on its number of frames. If the stack grew later, deep inside a store's code, that would cost more than the
+// renewal itself.
 //
 //go:noinline
 func growStack(i int) byte {

@@ -18,10 +18,10 @@ import (
 // starterStore registers a renewal.Starter, as a node and a client do.
 type starterStore struct {
 	*faultyStore
-	schedule renewal.Schedule
-	started  atomic.Int64
-	// before runs on the caller's goroutine before a renewal starts. It may be nil.
-	before func(name string)
+	schedule     renewal.Schedule
+	startedCount atomic.Int64
+	// beforeStart runs on the caller's goroutine before a renewal starts. It may be nil.
+	beforeStart func(name string)
 }
 
 func init() {
@@ -31,15 +31,16 @@ func init() {
 }
 
 func (s *starterStore) start(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
-	s.started.Add(1)
-	if s.before != nil {
-		s.before(g.Name)
+	s.startedCount.Add(1)
+	if s.beforeStart != nil {
+		s.beforeStart(g.Name)
 	}
 	t.Go(func(ctx context.Context) { done(s.faultyStore.Renew(ctx, g, ttl)) })
 }
 
-// startedTTL is the TTL of the jobs in this file, whose second renewal is the first in the store's schedule.
-const startedTTL = 12 * time.Second
+// starterJobTTL is the TTL of the jobs in this file. Their first renewal runs on a timer, and the later ones use the
+// store's shared schedule.
+const starterJobTTL = 12 * time.Second
 
 func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 	type wrapper struct{ *starterStore }
@@ -49,17 +50,17 @@ func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 		started bool
 	}{"store": {started: true}, "slots": {slots: 2, started: true}, "wrapper": {wrap: true}} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, f *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 				s := &starterStore{faultyStore: f}
 				var store lease.Store = s
 				if c.wrap {
 					store = wrapper{s}
 				}
-				err := lease.Run(bg, store, lease.Job{Name: "job", TTL: startedTTL, Slots: c.slots}, func(_ context.Context, g lease.Grant) error {
-					time.Sleep(10 * startedTTL)
+				err := lease.Run(bg, store, lease.Job{Name: "job", TTL: starterJobTTL, Slots: c.slots}, func(_ context.Context, g lease.Grant) error {
+					time.Sleep(10 * starterJobTTL)
 					return g.Check()
 				})
-				renewals, started := f.count("renew"), s.started.Load()
+				renewals, started := f.callCount("renew"), s.startedCount.Load()
 				if err != nil || renewals < 30 || renewals > 36 || (started > 0) != c.started {
 					t.Errorf("%v after %d renewals, %d of them by the starter", err, renewals, started)
 				}
@@ -68,13 +69,13 @@ func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 	}
 }
 
-// Starting a renewal blocks for half of the jobs. The others renew on time, and each blocked one learns of
-// its loss at its deadline.
+// For half of the jobs, the call that starts a renewal blocks. The other jobs still renew on time, and each blocked job
+// is canceled at its deadline.
 func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 		var blocking atomic.Bool
 		unblock := make(chan struct{})
-		s := &starterStore{faultyStore: f, before: func(name string) {
+		s := &starterStore{faultyStore: f, beforeStart: func(name string) {
 			if blocking.Load() && name[0] == '1' {
 				<-unblock
 			}
@@ -82,7 +83,7 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 		ctx, cancel := context.WithCancel(bg)
 		var jobs sync.WaitGroup
 		for i := range 40 {
-			job, blocked := lease.Job{Name: fmt.Sprint(i%2, " job ", i), TTL: startedTTL}, i%2 == 1
+			job, blocked := lease.Job{Name: fmt.Sprint(i%2, " job ", i), TTL: starterJobTTL}, i%2 == 1
 			var renewed atomic.Pointer[time.Time]
 			job.Events = func(e lease.HoldEvent) {
 				if e.Kind != lease.HoldRenewed {
@@ -90,14 +91,14 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 				}
 				now := time.Now()
 				last := renewed.Swap(&now)
-				if !blocked && last != nil && now.Sub(*last) > startedTTL/3+10*time.Millisecond {
+				if !blocked && last != nil && now.Sub(*last) > starterJobTTL/3+10*time.Millisecond {
 					t.Errorf("%s: %v between two renewals", job.Name, now.Sub(*last))
 				}
 			}
 			jobs.Go(func() {
 				err := lease.Run(ctx, s, job, func(ctx context.Context, _ lease.Grant) error {
 					<-ctx.Done()
-					if held := time.Since(*renewed.Load()); blocked && held != lease.Shorter(startedTTL) {
+					if held := time.Since(*renewed.Load()); blocked && held != lease.Shorter(starterJobTTL) {
 						t.Errorf("%s: canceled %v after its last renewal", job.Name, held)
 					}
 					return nil
@@ -107,9 +108,9 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(startedTTL)
+		time.Sleep(starterJobTTL)
 		blocking.Store(true)
-		time.Sleep(3 * startedTTL)
+		time.Sleep(3 * starterJobTTL)
 		close(unblock)
 		cancel()
 		jobs.Wait()
@@ -118,10 +119,10 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 
 // Rule 11: a renewal that the store executed is of no use if its response arrives after the deadline.
 func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 		respond := make(chan struct{})
-		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, g lease.Grant) error {
-			time.Sleep(startedTTL)
+		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, g lease.Grant) error {
+			time.Sleep(starterJobTTL)
 			f.configure(func() {
 				f.onRenew = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 					g, err := call(bg)
@@ -140,15 +141,15 @@ func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
 	})
 }
 
-// Rule 8: a job whose renewal waits in the schedule notices a suspend.
+// Rule 8: a job notices a suspend even while its next renewal is waiting in the store's shared schedule.
 func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faultyStore) {
-		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: startedTTL}, func(ctx context.Context, _ lease.Grant) error {
-			time.Sleep(startedTTL/3 + time.Millisecond)
+	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
+		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, _ lease.Grant) error {
+			time.Sleep(starterJobTTL/3 + time.Millisecond)
 			f.clock.jump(time.Hour, 0)
 			jumped := time.Now()
 			<-ctx.Done()
-			if took := time.Since(jumped); took > startedTTL/15 {
+			if took := time.Since(jumped); took > starterJobTTL/15 {
 				t.Errorf("canceled %v after the jump", took)
 			}
 			return nil
@@ -157,9 +158,9 @@ func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
 	})
 }
 
-// Started renewals have no timeout of their own, so the renewer must cancel them.
+// A renewal that runs through a renewal.Starter may have no timeout of its own, so the renewer must cancel it.
 func TestRun_CancelsStartedRenewalsThatHang(t *testing.T) {
-	inBubble(t, func(t *testing.T, f *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 		var inFlight atomic.Int64
 		f.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			inFlight.Add(1)
@@ -170,7 +171,7 @@ func TestRun_CancelsStartedRenewalsThatHang(t *testing.T) {
 		err := lease.Run(bg, &starterStore{faultyStore: f}, job, func(context.Context, lease.Grant) error {
 			time.Sleep(4 * time.Minute)
 			synctest.Wait()
-			if n, all := inFlight.Load(), f.count("renew"); n != 3 || all < 10 {
+			if n, all := inFlight.Load(), f.callCount("renew"); n != 3 || all < 10 {
 				t.Errorf("%d of %d renewals are in flight, want 3 of at least 10", n, all)
 			}
 			return nil

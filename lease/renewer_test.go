@@ -11,14 +11,14 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// slowRenewals is a store whose nth renewal takes delay(n) to respond.
-type slowRenewals struct {
+// slowRenewalStore is a store whose nth renewal takes delay(n) to respond.
+type slowRenewalStore struct {
 	lease.Store
 	calls atomic.Int32
 	delay func(n int32) time.Duration
 }
 
-func (s *slowRenewals) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (s *slowRenewalStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	g, err := s.Store.Renew(ctx, g, ttl)
 	select {
 	case <-time.After(s.delay(s.calls.Add(1))):
@@ -37,7 +37,7 @@ func TestRun_RetriesASlowRenewalConcurrently(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := memstore.New()
 				defer store.Close()
-				err := lease.Run(t.Context(), &slowRenewals{Store: store, delay: delay}, lease.Job{Name: "job"}, func(ctx context.Context, _ lease.Grant) error {
+				err := lease.Run(t.Context(), &slowRenewalStore{Store: store, delay: delay}, lease.Job{Name: "job"}, func(ctx context.Context, _ lease.Grant) error {
 					time.Sleep(5 * time.Minute)
 					return context.Cause(ctx)
 				})

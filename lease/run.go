@@ -67,10 +67,10 @@ func RunLoop(ctx context.Context, store Store, job Job, f func(context.Context, 
 			return err
 		}
 		pause := r.job.Pause
-		if e.yielded {
-			pause = max(pause, r.job.yieldDelay(e.result))
+		if e.yieldedLease {
+			pause = max(pause, r.job.yieldDelay(e.attemptResult))
 		}
-		if err := r.job.idle(ctx, r.store, pause); err != nil {
+		if err := r.job.waitBetweenRuns(ctx, r.store, pause); err != nil {
 			return err
 		}
 	}

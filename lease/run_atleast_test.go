@@ -11,7 +11,7 @@ import (
 
 // The lease stays held for AtLeast after a short job.
 func TestRun_AtLeast(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		start := time.Now()
 		job := lease.Job{Name: "x", TTL: ttl, AtLeast: time.Minute}
 		time.AfterFunc(59*time.Second, func() { assertHeld(t, s, "x") })
@@ -26,7 +26,7 @@ func TestRun_AtLeast(t *testing.T) {
 }
 
 func TestRun_AtLeastOutlivesTheShutdown(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		start := time.Now()
 		time.AfterFunc(time.Second, cancel)
@@ -50,7 +50,7 @@ func TestRun_AtLeastOutlivesTheShutdown(t *testing.T) {
 
 // Losing the lease after the job has returned does not turn its success into an error.
 func TestRun_LossDuringAtLeastIsNoError(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		time.AfterFunc(time.Second, func() {
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Error(err)
@@ -95,7 +95,7 @@ func TestRun_AtLeastSurvivesFaults(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				ctx, cancel := context.WithCancel(bg)
 				defer cancel()
 				start := time.Now()
@@ -117,9 +117,9 @@ func TestRun_AtLeastSurvivesFaults(t *testing.T) {
 	}
 }
 
-// A lease that is not free is not reported as released.
+// If the release fails, the job emits HoldExpiring instead of HoldReleased.
 func TestRun_FailedReleaseReportsExpiring(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		s.onRelease = func(context.Context, func(context.Context) error) error { return lease.ErrUnavailable }
 		var rec eventRecorder
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(context.Context, lease.Grant) error { return nil })
@@ -136,9 +136,9 @@ func TestRun_FailedReleaseReportsExpiring(t *testing.T) {
 	})
 }
 
-// A handler that counts held leases needs an event for the end of each one.
+// A loss during Job.AtLeast emits HoldLost, so that a handler that counts held leases sees the end of each one.
 func TestRun_LostWhileKeptForAtLeast(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		job := lease.Job{Name: "x", TTL: ttl, AtLeast: time.Minute, Events: rec.add}
 		if err := lease.Run(bg, s, job, s.Store.Release); err != nil {

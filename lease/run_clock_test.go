@@ -24,9 +24,9 @@ func delayResponse(d time.Duration) interceptor {
 // The job ends at that deadline, and the response does not revive it.
 // This is case 3 of docs/design/decisions.md.
 func TestRun_RenewalResponseIsLate(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
-		s.onRenew = delayResponse(ttl * 9 / 10) // the renewed grant is still briefly live on arrival
+		s.onRenew = delayResponse(ttl * 9 / 10) // the response arrives shortly before the renewed grant expires
 		start := time.Now()
 		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			<-ctx.Done()
@@ -48,7 +48,7 @@ func TestRun_RenewalResponseIsLate(t *testing.T) {
 // Rule 11: the process freezes during a renewal, and resumes with the response after the old deadline but before
 // the new one. The lease is lost, although no timer or Check observed the old deadline.
 func TestRun_FrozenDuringARenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
@@ -73,7 +73,7 @@ func TestRun_FrozenDuringARenewal(t *testing.T) {
 // This is case 3 of docs/design/decisions.md.
 func TestRun_AcquireResponseIsLate(t *testing.T) {
 	for _, wait := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			s.onAcquire = delayResponse(ttl + time.Second)
 			time.AfterFunc(ttl/2, s.clearFaults)
 			var store lease.Store = s
@@ -95,7 +95,7 @@ func TestRun_AcquireResponseIsLate(t *testing.T) {
 }
 
 func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		s.onAcquire = delayResponse(ttl - time.Second) // within the TTL, but not within the TTL minus the margin
 		time.AfterFunc(time.Second, s.clearFaults)
 		job := lease.Job{Name: "x", TTL: ttl, Margin: 2 * time.Second, NoWait: true}
@@ -109,8 +109,8 @@ func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
 	})
 }
 
-// G4, rule 8: suspends and steps of the wall clock. Timers stop during a suspend, and here too, because
-// the jump takes no virtual time.
+// G4, rule 8: the job notices suspends and steps of the wall clock. As in a real suspend, no timer advances during the
+// jump, because it takes no virtual time.
 // This is case 22 of docs/design/decisions.md.
 func TestRun_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
@@ -125,7 +125,7 @@ func TestRun_ClocksThatJump(t *testing.T) {
 		{"suspended for a moment", 4 * time.Second, 4 * time.Second, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 					time.Sleep(time.Minute)
 					s.clock.jump(c.boot, c.wall)
@@ -134,7 +134,7 @@ func TestRun_ClocksThatJump(t *testing.T) {
 						time.Sleep(time.Minute)
 						return errors.Join(ctx.Err(), g.Check())
 					}
-					<-ctx.Done() // before anything called Check
+					<-ctx.Done() // the context must end without a call to Check
 					if d := time.Since(jumped); d > ttl/15 {
 						t.Errorf("the context ended %v after the jump", d)
 					}
@@ -155,7 +155,7 @@ func TestRun_ClocksThatJump(t *testing.T) {
 
 // G4: the first Check after a freeze fails and cancels the job's context.
 func TestRun_FirstCheckAfterAFreeze(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for range 200 {
 			err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 				s.clock.jump(ttl, 0)
@@ -175,7 +175,7 @@ func TestRun_FirstCheckAfterAFreeze(t *testing.T) {
 
 // Run reports a loss if the job was frozen past the deadline, even if it returns before anything reads the clock.
 func TestRun_ReturnsAfterAFreeze(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(context.Context, lease.Grant) error {
 			s.clock.jump(ttl, 0)
 			return nil
@@ -184,11 +184,11 @@ func TestRun_ReturnsAfterAFreeze(t *testing.T) {
 	})
 }
 
-// A freezes, B acquires the lease and dies, and A resumes. A's old job is canceled with a loss, and its
-// new grant has a higher token than both earlier ones.
+// Process A freezes, process B acquires the lease and dies, and A resumes. A's old job is canceled with a LostError,
+// and A's new grant has a higher token than both earlier grants.
 // This is case 21 of docs/design/decisions.md.
 func TestRunLoop_FreezesAndWakes(t *testing.T) {
-	inBubble(t, func(t *testing.T, a *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, a *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		b := a.otherProcess()
@@ -224,7 +224,7 @@ func TestRunLoop_FreezesAndWakes(t *testing.T) {
 
 // A store that ignores its ctx cannot delay the detection of the deadline (G4).
 func TestRun_RenewalThatHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		free := make(chan struct{})
 		s.onRenew = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			<-free
@@ -245,7 +245,7 @@ func TestRun_RenewalThatHangs(t *testing.T) {
 
 // G4, rule 8: a hanging store can neither hide a suspend nor delay the report of the loss.
 func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		s.onRenew = delayResponse(time.Hour)
 		start := time.Now()
@@ -261,7 +261,7 @@ func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
 			return nil
 		})
 		assertLost(t, err, lease.ReasonExpired)
-		if got := s.count("renew"); got > 4 {
+		if got := s.callCount("renew"); got > 4 {
 			t.Errorf("%d renewals, want one for each fifth of the TTL that they hung", got)
 		}
 	})

@@ -13,9 +13,9 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// holdMany runs n jobs, each on its own goroutine, and returns when all hold their leases. stop ends them. Each job
+// startManyJobs runs n jobs, each on its own goroutine, and returns when all hold their leases. stop ends them. Each job
 // calls ended when its context ends.
-func holdMany(s lease.Store, n int, ended func()) (stop func()) {
+func startManyJobs(s lease.Store, n int, ended func()) (stop func()) {
 	ctx, cancel := context.WithCancel(bg)
 	var held, done sync.WaitGroup
 	held.Add(n)
@@ -37,7 +37,7 @@ func holdMany(s lease.Store, n int, ended func()) (stop func()) {
 	}
 }
 
-// A held lease needs a goroutine besides the job's own only during a renewal.
+// Between renewals, a held lease needs no goroutine other than the one that runs the job.
 func TestRun_NoGoroutinePerIdleLease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -47,7 +47,7 @@ func TestRun_NoGoroutinePerIdleLease(t *testing.T) {
 		before := runtime.NumGoroutine()
 		s := memstore.New()
 		defer s.Close()
-		stop := holdMany(s, n, func() {})
+		stop := startManyJobs(s, n, func() {})
 		defer stop()
 		for range 5 {
 			time.Sleep(ttl)
@@ -68,7 +68,7 @@ func BenchmarkRun_TenThousandHeld(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		s := memstore.New()
-		stop := holdMany(s, n, func() {})
+		stop := startManyJobs(s, n, func() {})
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		b.ReportMetric(float64(runtime.NumGoroutine()-goroutines)/n, "goroutines/job")

@@ -40,7 +40,7 @@ func TestRun_HandsOver(t *testing.T) {
 		err  error
 	}{{"nil", nil}, {"the end of its context", context.Canceled}, {"an error", errInjected}} {
 		t.Run(returns.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				var rec eventRecorder
 				var grant lease.Grant
 				var requested, done, got time.Time
@@ -113,10 +113,10 @@ func TestRun_HandsOver(t *testing.T) {
 	}
 }
 
-// The loop queues behind the new holder, whatever the job returned.
+// After a handover, RunLoop waits for the lease again, regardless of what the job returned.
 func TestRunLoop_ContinuesAfterAHandover(t *testing.T) {
 	for _, returns := range []error{nil, context.Canceled, errInjected} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithCancel(bg)
 			defer cancel()
 			held := make(chan lease.Grant, 1)
@@ -137,7 +137,7 @@ func TestRunLoop_ContinuesAfterAHandover(t *testing.T) {
 					if err != nil {
 						t.Error(err)
 					}
-					held <- g // left to expire
+					held <- g // the new holder never releases this grant, so it expires
 				}()
 				synctest.Wait()
 				s.requestHandover("b")
@@ -155,7 +155,7 @@ func TestRunLoop_ContinuesAfterAHandover(t *testing.T) {
 
 // A loop returns nil if its context ends during a handover.
 func TestRunLoop_EndsDuringAHandover(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		s.requestHandover("b")
@@ -173,7 +173,7 @@ func TestRunLoop_EndsDuringAHandover(t *testing.T) {
 
 // A handover does not shorten Job.AtLeast.
 func TestRun_AtLeastOutlivesTheHandover(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		start := time.Now()
 		s.requestHandover("b")
 		job := lease.Job{Name: "x", TTL: ttl, AtLeast: time.Minute}
@@ -191,7 +191,7 @@ func TestRun_AtLeastOutlivesTheHandover(t *testing.T) {
 
 // A loss during a handover is reported as a loss.
 func TestRun_LostWhileItHandsOver(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		s.requestHandover("b")
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {

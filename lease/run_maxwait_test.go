@@ -26,14 +26,14 @@ func TestRun_MaxWaitBoundsAStoreOutage(t *testing.T) {
 			{"one try in half a second", lease.Job{NoWait: true, MaxWait: 500 * time.Millisecond}, 500 * time.Millisecond},
 		} {
 			for name, run := range map[string]func(lease.Store, lease.Job) error{
-				"Run": func(s lease.Store, j lease.Job) error { return lease.Run(bg, s, j, notCalled(t)) },
+				"Run": func(s lease.Store, j lease.Job) error { return lease.Run(bg, s, j, failIfCalled(t)) },
 				"Once": func(s lease.Store, j lease.Job) error {
-					_, err := lease.Once(bg, s, j, noon, notCalled(t))
+					_, err := lease.Once(bg, s, j, noon, failIfCalled(t))
 					return err
 				},
 			} {
 				t.Run(name+" "+c.name+" "+ttl.String(), func(t *testing.T) {
-					inBubble(t, func(t *testing.T, s *faultyStore) {
+					inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 						s.disconnect()
 						s.configure(func() { s.onAcquire = hangCall })
 						job := c.job
@@ -72,7 +72,7 @@ func (unreadableStore) Get(ctx context.Context, _ string) (lease.Record, error) 
 // returned.
 // This is case 16 of docs/design/decisions.md.
 func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		outageEnd := time.Now().Add(3 * time.Second)
 		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
@@ -82,7 +82,7 @@ func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 			return g, err
 		}
 		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Second}
-		if err := lease.Run(bg, s, job, notCalled(t)); !errors.Is(err, lease.ErrUnknownOutcome) {
+		if err := lease.Run(bg, s, job, failIfCalled(t)); !errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("%v, want ErrUnknownOutcome", err)
 		}
 		assertHeld(t, s, "x")
@@ -93,14 +93,14 @@ func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 
 // The store fails right after the acquire, so the slot cannot be marked. Once still returns within MaxWait.
 func TestOnce_StoreFailsAfterTheAcquire(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		failing := putInterceptor{s, func(func() error) error {
 			s.disconnect()
 			return lease.ErrUnavailable
 		}}
 		start := time.Now()
 		job := lease.Job{Name: "x", TTL: 24 * time.Hour, MaxWait: time.Minute, ReleaseTimeout: time.Minute}
-		didRun, err := lease.Once(bg, failing, job, noon, notCalled(t))
+		didRun, err := lease.Once(bg, failing, job, noon, failIfCalled(t))
 		if didRun || !errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("%v, %v, want ErrUnavailable", didRun, err)
 		}
@@ -117,7 +117,7 @@ func TestOnce_StoreFailsAfterTheAcquire(t *testing.T) {
 // owner can start, even if the release is slow.
 func TestRun_ContextEndsBeforeTheRelease(t *testing.T) {
 	for _, end := range []string{"return", "panic"} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var left context.Context
 			s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 				synctest.Wait()
@@ -142,7 +142,7 @@ func TestRun_ContextEndsBeforeTheRelease(t *testing.T) {
 // never end the lease of the next, and no lease remains at the end (G1, rules 15 and 18).
 func TestRun_GivesUpAtRandomMoments(t *testing.T) {
 	seed := rand.Uint64()
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
 		s.onAcquire = randomLatency(rng, mu, time.Second)
 		s.onRenew = s.onAcquire

@@ -43,8 +43,8 @@ func sleepCtx(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// None of 1,000 runs that are canceled at random moments leaves a lease, a goroutine or a later call to the store
-// behind.
+// Run is canceled 1,000 times at random moments. It never leaves a lease held or a goroutine running, and never calls
+// the store after it has returned.
 // These are cases 16, 19 and 20 of docs/design/decisions.md.
 func TestRun_CancelledAtRandomMoments(t *testing.T) {
 	seed := rand.Uint64()
@@ -94,10 +94,10 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 
 // overlapChecker checks that the holders of a lease never work at the same time.
 type overlapChecker struct {
-	mu        sync.Mutex
-	working   map[string]uint64 // tokens of the holders that are working
-	lastToken uint64
-	count     int
+	mu          sync.Mutex
+	working     map[string]uint64 // tokens of the holders that are working
+	lastToken   uint64
+	tenureCount int
 }
 
 func (o *overlapChecker) enter(t testing.TB, owner string, token uint64) (leave func()) {
@@ -110,7 +110,7 @@ func (o *overlapChecker) enter(t testing.TB, owner string, token uint64) (leave 
 		t.Errorf("%s has token %d after %d (G2)", owner, token, o.lastToken)
 	}
 	o.working[owner], o.lastToken = token, token
-	o.count++
+	o.tenureCount++
 	return func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -121,7 +121,7 @@ func (o *overlapChecker) enter(t testing.TB, owner string, token uint64) (leave 
 // The work of many holders never overlaps, even with slow and failing connections and clocks that jump (G1, G4).
 func TestRunLoop_NoOverlap(t *testing.T) {
 	for range 20 {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			seed := rand.Uint64()
 			rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
 			draw := func(n int) int {
@@ -171,8 +171,8 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 			if t.Failed() {
 				t.Logf("seed %d", seed)
 			}
-			if o.count < 5 {
-				t.Errorf("seed %d: %d tenures in a quarter of an hour", seed, o.count)
+			if o.tenureCount < 5 {
+				t.Errorf("seed %d: %d tenures in a quarter of an hour", seed, o.tenureCount)
 			}
 			time.Sleep(2 * ttl) // the last release may have failed
 			assertFree(t, s, "x")
@@ -180,10 +180,11 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 	}
 }
 
-// A job needs at most one goroutine besides its own. Renewals share ticks, but do not all fall on the same one.
+// Each job needs at most one goroutine besides its own. The jobs' renewals are grouped at shared instants, but do not
+// all happen at the same instant.
 func TestRun_ManyJobs(t *testing.T) {
 	const jobs = 200
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		renewals := map[time.Duration]int{}
 		start := time.Now()

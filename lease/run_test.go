@@ -16,7 +16,7 @@ import (
 
 // A job holds its lease for as long as it runs, and no longer.
 func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		began := false
 		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add},
@@ -55,15 +55,15 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 		if e, _ := rec.first(t, lease.HoldReleased); e.Err != nil || e.Remaining != 0 {
 			t.Errorf("released: %+v", e)
 		}
-		// Every third of a ttl, or up to a fifth earlier.
-		if n := s.count("renew"); n < 600*3/10 || n > 600*3/10*5/4+2 {
+		// The lease is renewed every third of the TTL, or at intervals that are up to a fifth shorter.
+		if n := s.callCount("renew"); n < 600*3/10 || n > 600*3/10*5/4+2 {
 			t.Errorf("%d renewals in ten minutes", n)
 		}
 	})
 }
 
 func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var kept lease.Grant
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 			kept = g
@@ -85,7 +85,7 @@ func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
 // This is case 13 of docs/design/decisions.md.
 func TestRun_StoreIsCutOff(t *testing.T) {
 	for _, margin := range []time.Duration{0, 3 * time.Second} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var rec eventRecorder
 			job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Margin: margin, Events: rec.add}
 			var sent, stopped time.Time
@@ -160,7 +160,7 @@ func TestRun_OneRenewalFails(t *testing.T) {
 		}},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				var rec eventRecorder
 				var now atomic.Pointer[lease.Grant]
 				var calls atomic.Int32
@@ -191,7 +191,7 @@ func TestRun_OneRenewalFails(t *testing.T) {
 // The job keeps its lease while the store briefly has no leader.
 // This is case 4 of docs/design/decisions.md.
 func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			for range 20 {
 				s.configure(func() { s.onRenew = failCall })
@@ -212,7 +212,7 @@ func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
 
 // Failed renewals are retried quickly at first and then with backoff. A success resets the backoff.
 func TestRun_RenewalsBackOff(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var at []time.Time
 		s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			at = append(at, time.Now())
@@ -239,7 +239,7 @@ func TestRun_RenewalsBackOff(t *testing.T) {
 
 // WithMargin returns a copy with a fixed deadline, which does not track renewals.
 func TestRun_GrantWithMargin(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
 			early := g.WithMargin(time.Second)
 			if got, want := early.Remaining(), g.Remaining()-time.Second; got != want {
@@ -263,7 +263,7 @@ func TestRun_GrantWithMargin(t *testing.T) {
 
 // A refused renewal ends the job immediately, and the error names the new holder.
 func TestRun_RefusedRenewal(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
 		var kept lease.Grant
 		start := time.Now()
@@ -290,7 +290,7 @@ func TestRun_RefusedRenewal(t *testing.T) {
 		}
 		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldLost)
 		assertLost(t, kept.Check(), lease.ReasonTaken)
-		if n := s.count("release"); n != 0 {
+		if n := s.callCount("release"); n != 0 {
 			t.Errorf("%d releases of a lease that another owner holds", n)
 		}
 		assertHeld(t, s, "x")
@@ -298,7 +298,7 @@ func TestRun_RefusedRenewal(t *testing.T) {
 }
 
 func TestRun_BrokenByAnOperator(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
 			if _, err := s.Break(bg, "x"); err != nil {
 				t.Fatal(err)
@@ -313,7 +313,7 @@ func TestRun_BrokenByAnOperator(t *testing.T) {
 }
 
 func TestRun_StoreWasClosed(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			s.Close()
 			<-ctx.Done()
@@ -326,7 +326,7 @@ func TestRun_StoreWasClosed(t *testing.T) {
 // During a shutdown, a slow job keeps the lease until it returns.
 // This is case 17 of docs/design/decisions.md.
 func TestRun_SlowJobOnShutdown(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		var returned time.Time
 		var releasedAt time.Time
@@ -364,7 +364,7 @@ func TestRun_SlowJobOnShutdown(t *testing.T) {
 // This is case 16 of docs/design/decisions.md.
 func TestRun_CancelledDuringARenewal(t *testing.T) {
 	for _, done := range []bool{false, true} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			ctx, cancel := context.WithCancel(bg)
 			var slow time.Duration
 			var inFlight atomic.Bool
@@ -407,7 +407,7 @@ func TestRun_CancelledDuringARenewal(t *testing.T) {
 // A failed release is retried. If it keeps failing, Run reports it, gives up after ReleaseTimeout and returns no
 // error.
 func TestRun_ReleaseFails(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		n := 0
 		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 			n++
@@ -453,7 +453,7 @@ func TestRun_RenewingStops(t *testing.T) {
 		{"panic", func() { panic("boom") }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				func() {
 					defer func() {
 						if r := recover(); (r != nil) != (c.name == "panic") || r != nil && r != "boom" {
@@ -467,12 +467,12 @@ func TestRun_RenewingStops(t *testing.T) {
 						return nil
 					})
 				}()
-				renewals := s.count("renew")
+				renewals := s.callCount("renew")
 				if renewals == 0 {
 					t.Error("never renewed")
 				}
 				time.Sleep(time.Hour)
-				if n := s.count("renew"); n != renewals {
+				if n := s.callCount("renew"); n != renewals {
 					t.Errorf("%d renewals after the end", n-renewals)
 				}
 			})
@@ -481,7 +481,7 @@ func TestRun_RenewingStops(t *testing.T) {
 }
 
 func TestRun_JobThatEndsItsGoroutine(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)

@@ -22,7 +22,7 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 	if f == nil {
 		panic("lease: RunAll: the function is nil")
 	}
-	if err := validateAll(store, job, names); err != nil {
+	if err := validateRunAll(store, job, names); err != nil {
 		return fmt.Errorf("run under leases %q: %w", names, err)
 	}
 	group := &leaseGroup{Store: store, names: names}
@@ -43,7 +43,7 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 	}
 	var held []Grant
 	work := r.withRetries(func(ctx context.Context, _ Grant) error { return f(ctx, held) })
-	// Each lease has its own tenure, nested within that of the previous name.
+	// Each lease has its own tenure, which runs inside the tenure of the previous lease in names.
 	var runNested func(ctx context.Context, i int) error
 	runNested = func(ctx context.Context, i int) error {
 		nested := *r
@@ -63,7 +63,7 @@ func RunAll(ctx context.Context, store Store, job Job, names []string, f func(co
 	return runNested(ctx, 0)
 }
 
-func validateAll(store Store, job Job, names []string) error {
+func validateRunAll(store Store, job Job, names []string) error {
 	var f Faults
 	f.Names(names)
 	if job.Name != "" {
@@ -85,20 +85,20 @@ func validateAll(store Store, job Job, names []string) error {
 // Release releases all grants.
 type leaseGroup struct {
 	Store
-	names     []string
-	grants    []Grant // the result of the last successful acquire
-	blockedOn string  // the name that caused the last refusal
+	names        []string
+	grants       []Grant // the result of the last successful acquire
+	blockingName string  // the name that caused the last refusal
 
-	hint        chan struct{} // signaled when blockedOn may have become free
+	freedSignal chan struct{} // signaled when blockingName may have become free
 	unsubscribe func()        // ends the subscription for hint; nil if there is none
 }
 
-// Acquire implements Store. The grant of the first name represents all of them.
+// Acquire implements Store. It acquires all leases, and returns the grant of the first to stand for the group.
 func (t *leaseGroup) Acquire(ctx context.Context, _, owner string, ttl time.Duration) (Grant, error) {
 	grants, err := t.Store.(MultiStore).AcquireAll(ctx, t.names, owner, ttl)
 	var held *HeldError
-	if errors.As(err, &held) && held.Name != t.blockedOn {
-		t.blockedOn = held.Name
+	if errors.As(err, &held) && held.Name != t.blockingName {
+		t.blockingName = held.Name
 		if t.unsubscribe != nil {
 			t.unsubscribe()
 			t.subscribe()
@@ -124,16 +124,16 @@ func (t *leaseGroup) Release(ctx context.Context, _ Grant) error {
 // Released implements Notifier. It watches only the name that caused the last refusal, because an acquire cannot
 // succeed until that name is free.
 func (t *leaseGroup) Released(string) (<-chan struct{}, func()) {
-	t.hint = make(chan struct{}, 1)
+	t.freedSignal = make(chan struct{}, 1)
 	t.subscribe()
-	return t.hint, func() {
+	return t.freedSignal, func() {
 		t.unsubscribe()
 		t.unsubscribe = nil
 	}
 }
 
 func (t *leaseGroup) subscribe() {
-	t.unsubscribe = notifyOnRelease(t.Store, t.hint, t.blockedOn, t.blockedOn)
+	t.unsubscribe = notifyOnRelease(t.Store, t.freedSignal, t.blockingName, t.blockingName)
 }
 
 // Hold implements Drainer.

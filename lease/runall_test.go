@@ -16,7 +16,7 @@ import (
 var accounts = []string{"account/1", "account/2", "account/3"}
 
 func TestRunAll(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		other, err := s.Store.Acquire(bg, accounts[1], "other", time.Hour)
 		if err != nil {
 			t.Fatal(err)
@@ -66,10 +66,10 @@ func (w *watchCounter) Watch(ctx context.Context, prefix string, after uint64, f
 	return w.faultyStore.Watch(ctx, prefix, after, fn)
 }
 
-// A member serves only a few hundred watches, so a call that waits for many names uses one watch, on the name that
-// blocks it.
+// A member serves only a few hundred watches. RunAll therefore uses a single watch while it waits, on the lease that
+// caused the last refusal.
 func TestRunAll_WaitsWithOneWatch(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		w, began := &watchCounter{faultyStore: s}, time.Now()
 		for i, name := range []string{accounts[1], accounts[0], accounts[2]} {
 			other, err := s.Store.Acquire(bg, name, "other", time.Hour)
@@ -97,7 +97,7 @@ func TestRunAll_WaitsWithOneWatch(t *testing.T) {
 func TestRunAll_EndsWhenAnyIsLost(t *testing.T) {
 	for i, name := range accounts {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				time.AfterFunc(time.Minute, func() {
 					if _, err := s.Break(bg, name); err != nil {
 						t.Error(err)
@@ -128,7 +128,7 @@ func TestRunAll_EndsWhenAnyIsLost(t *testing.T) {
 
 // Dining philosophers: five callers each need two adjacent forks, and none waits forever.
 func TestRunAll_NoDeadlock(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		const philosophers, meals = 5, 20
 		var forks [philosophers]atomic.Int32
 		var all sync.WaitGroup
@@ -158,7 +158,7 @@ func TestRunAll_NoDeadlock(t *testing.T) { // G1
 
 // RunAll releases the grants of an acquire that it abandoned with an unknown outcome (rule 18).
 func TestRunAll_ReleasesAfterALostResponse(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			s.configure(func() { s.onAcquire = nil })
@@ -181,7 +181,7 @@ func TestRunAll_ReleasesAfterALostResponse(t *testing.T) {
 }
 
 func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		tries := 0
 		job := lease.Job{Disabled: true, Retry: func(error) time.Duration { return time.Second }}
 		err := lease.RunAll(bg, nil, job, accounts, func(_ context.Context, all []lease.Grant) error {

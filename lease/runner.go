@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// runner runs the tenures of one call to a job function such as Run.
+// runner is the state of one call to Run, RunLoop or another job function. It runs one tenure after another.
 type runner struct {
 	store  Store
 	job    Job
 	f      func(context.Context, Grant) error
 	events *eventQueue
-	result *result // shared by the runners of one RunAll
+	result *attemptResult // shared by the runners of one RunAll
 
-	// waitSlotDone, if not nil, runs concurrently with the acquire and cancels it by returning true. It blocks until
-	// another call has marked the slot, or returns false when ctx ends. Only Once and RunSchedule set it.
+	// waitSlotDone blocks until another call has recorded the slot as run, and returns false if ctx ends first. It runs
+	// concurrently with the acquire, which is canceled if the result is true. Only Once and RunSchedule set it.
 	waitSlotDone func(ctx context.Context) bool
 
-	// returnBy is the time at which the call stops waiting for its release. It is the end of Job.MaxWait if Once did
-	// not call its function, and zero otherwise.
-	returnBy time.Time
+	// releaseWaitDeadline is the time at which the runner stops waiting for the release. Once sets it to the end of
+	// Job.MaxWait if it did not call its function. Otherwise it is zero, which means no limit.
+	releaseWaitDeadline time.Time
 
 	// lastToken is the token of the previous tenure. That grant must not be used again even if the store returns it,
 	// because its release may still be in flight (rules 11 and 15).
@@ -31,21 +31,21 @@ type runner struct {
 
 // tenureEnd describes how a tenure ended.
 type tenureEnd struct {
-	result
+	attemptResult
 	err               error
-	started           bool  // f was called
-	lost              bool  // the lease was lost while f ran
+	functionCalled    bool  // f was called
+	leaseLost         bool  // the lease was lost while f ran
 	handoverRequested bool  // a handover was requested
 	closeErr          error // the reason why the store is closing; nil if it is not
 }
 
-// endsLoop reports whether a loop of tenures must stop after this one, and the error that it then returns. A loop
-// continues after a loss, a handover or yielding the lease.
+// endsLoop reports whether RunLoop or RunSchedule must stop after this tenure, and the error to return if so. The loop
+// continues if the lease was lost, handed over, or given up after too many failures.
 func (e tenureEnd) endsLoop(ctx context.Context) (stop bool, err error) {
-	leaseMovedOn := e.started && (e.lost || e.handoverRequested || e.yielded)
+	leaseMovedOn := e.functionCalled && (e.leaseLost || e.handoverRequested || e.yieldedLease)
 	switch {
 	case ctx.Err() != nil:
-		if !e.started || leaseMovedOn || errors.Is(e.err, ctx.Err()) || errors.Is(e.err, context.Cause(ctx)) {
+		if !e.functionCalled || leaseMovedOn || errors.Is(e.err, ctx.Err()) || errors.Is(e.err, context.Cause(ctx)) {
 			return true, nil
 		}
 		return true, e.err
@@ -65,7 +65,7 @@ func newRunner(s Store, j Job, f func(context.Context, Grant) error) (*runner, e
 	if j.Slots > 0 {
 		s = semaphoreStore{s, j.Slots}
 	}
-	r := &runner{store: s, job: j.withDefaults(), events: &eventQueue{job: j}, result: &result{}}
+	r := &runner{store: s, job: j.withDefaults(), events: &eventQueue{job: j}, result: &attemptResult{}}
 	r.f = r.withRetries(f)
 	err := j.Validate()
 	if err == nil && !j.Disabled {
@@ -90,7 +90,7 @@ func (r *runner) close() { r.events.wait() }
 
 // runTenure acquires the lease, runs the job and releases the lease.
 func (r *runner) runTenure(ctx context.Context) tenureEnd {
-	*r.result = result{}
+	*r.result = attemptResult{}
 	if r.job.Disabled {
 		return r.runWithoutLease(ctx)
 	}
@@ -118,7 +118,7 @@ func (r *runner) acquire(ctx, drain context.Context) (Grant, error) {
 	if r.waitSlotDone != nil {
 		slotPoller.Go(func() {
 			if r.waitSlotDone(waitCtx) {
-				cancel(errSlotTaken)
+				cancel(errSlotAlreadyMarked)
 			}
 		})
 	}
@@ -129,7 +129,8 @@ func (r *runner) acquire(ctx, drain context.Context) (Grant, error) {
 	return g, err
 }
 
-// runJob runs f under g. It releases the lease in a deferred call, so that a panic propagates with its stack.
+// runJob runs r.f under g, and renews g meanwhile. It releases the lease in a deferred call, so that a panic in r.f
+// keeps its stack trace.
 func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) tenureEnd {
 	jobCtx, cancel := context.WithCancelCause(ctx)
 	began := time.Now()
@@ -140,8 +141,8 @@ func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) ten
 	returned := false
 	defer func() {
 		stop()
-		cancel(nil) // cancel what f left running before another owner starts
-		t.jobDone()
+		cancel(nil) // stop any work that f left running, before another owner starts
+		t.markJobReturned()
 		renewer.wait() // a renewal in flight must not arrive after the release
 		r.endGrant(ctx, drain, t, began.Add(r.job.AtLeast), returned)
 	}()
@@ -149,10 +150,10 @@ func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) ten
 	err := r.f(jobCtx, t.jobGrant())
 	returned = true
 	t.remaining() // ends t if the deadline has passed
-	lost, handover, closeErr := t.lost(), t.handover(), drainError(r.job.Name, drain)
+	lost, handover, closeErr := t.lossCause(), t.handoverCause(), drainError(r.job.Name, drain)
 	return tenureEnd{
-		result: *r.result, err: r.tenureError(ctx, err, lost, handover, closeErr), started: true,
-		lost: lost != nil, handoverRequested: handover != nil, closeErr: closeErr,
+		attemptResult: *r.result, err: r.tenureError(ctx, err, lost, handover, closeErr), functionCalled: true,
+		leaseLost: lost != nil, handoverRequested: handover != nil, closeErr: closeErr,
 	}
 }
 
@@ -182,7 +183,7 @@ func (r *runner) tenureError(ctx context.Context, err error, lost *LostError, ha
 	return err
 }
 
-// runWithoutLease runs f with Job.Disabled.
+// runWithoutLease runs r.f without calling the store, for a job with Job.Disabled.
 func (r *runner) runWithoutLease(ctx context.Context) tenureEnd {
 	if ctx.Err() != nil {
 		return tenureEnd{err: fmt.Errorf("run %q: %w", r.job.Name, context.Cause(ctx))}
@@ -190,13 +191,13 @@ func (r *runner) runWithoutLease(ctx context.Context) tenureEnd {
 	jobCtx, cancel := context.WithCancelCause(ctx)
 	t := newTenure(Grant{Name: r.job.Name, Owner: r.job.Owner, TTL: r.job.TTL}, cancel)
 	t.disabled = true
-	g := t.latest()
+	g := t.latestGrant()
 	r.events.add(HoldEvent{Kind: HoldAcquired, Grant: g, Remaining: g.TTL})
 	defer func() {
 		cancel(nil)
-		t.jobDone()
+		t.markJobReturned()
 		r.events.add(HoldEvent{Kind: HoldReleased, Grant: g.WithOutcome(r.outcomeToRecord())})
 	}()
 	err := r.f(jobCtx, t.jobGrant())
-	return tenureEnd{result: *r.result, err: err, started: true}
+	return tenureEnd{attemptResult: *r.result, err: err, functionCalled: true}
 }

@@ -37,7 +37,7 @@ func RunSchedule(ctx context.Context, store Store, job Job, schedule Schedule, f
 		job = job.withDefaultMaxFailures()
 	}
 	loop := &scheduleLoop{store: store, job: job, schedule: schedule, f: f}
-	loop.job.Latest = loop.latestDue
+	loop.job.Latest = loop.latestDueSlot
 	return loop.run(ctx)
 }
 
@@ -48,19 +48,19 @@ type scheduleLoop struct {
 	schedule Schedule
 	f        func(ctx context.Context, slot time.Time, g Grant) error
 
-	slot    time.Time     // the slot to attempt next; zero when the schedule has ended
-	delay   time.Duration // extra wait once slot is due, so that another replica gets the lease first
-	repeats int           // this replica's unsuccessful runs of slot (Job.UntilSuccess)
+	slot             time.Time     // the slot to attempt next; zero when the schedule has ended
+	extraDelay       time.Duration // added after the slot is due, so that another replica gets the lease first
+	unsuccessfulRuns int           // this replica's unsuccessful runs of slot (Job.UntilSuccess)
 }
 
-// run attempts one slot after another, until ctx or the schedule ends or an error is final.
+// run attempts one slot after another, until ctx ends, the schedule ends, or a permanent error occurs.
 func (l *scheduleLoop) run(ctx context.Context) (err error) {
 	l.slot, err = l.schedule.firstSlot(ctx, l.store, l.job)
 	if err != nil {
 		return err
 	}
 	for {
-		if err := l.wait(ctx); err != nil {
+		if err := l.waitUntilDue(ctx); err != nil {
 			return err
 		}
 		if l.slot.IsZero() || ctx.Err() != nil {
@@ -71,7 +71,7 @@ func (l *scheduleLoop) run(ctx context.Context) (err error) {
 			return err
 		}
 		if lostBeforeRun(attempt, end) {
-			l.delay = backoff(0, attempt.job.TTL) // try the slot again, because it may still be open
+			l.extraDelay = backoff(0, attempt.job.TTL) // try the slot again, because it may still be open
 			continue
 		}
 		reportIfSkipped(ctx, attempt, end)
@@ -79,8 +79,9 @@ func (l *scheduleLoop) run(ctx context.Context) (err error) {
 	}
 }
 
-// latestDue implements Job.Latest. It returns the latest slot after slot that is due, or slot if there is none.
-func (l *scheduleLoop) latestDue(slot time.Time) time.Time {
+// latestDueSlot implements Job.Latest. It returns the most recent slot that is due, or its argument if no later slot is
+// due.
+func (l *scheduleLoop) latestDueSlot(slot time.Time) time.Time {
 	now := l.job.now()
 	if latest := slotmark.LatestDue(l.schedule, slot, now); !latest.After(now) {
 		return latest
@@ -88,14 +89,14 @@ func (l *scheduleLoop) latestDue(slot time.Time) time.Time {
 	return slot
 }
 
-// wait blocks until l.slot is due and l.delay has passed, or until ctx ends. It returns ErrClosed if the store
-// starts to close.
-func (l *scheduleLoop) wait(ctx context.Context) (err error) {
+// waitUntilDue blocks until l.slot is due and l.extraDelay has passed, or until ctx ends. It returns ErrClosed if the
+// store starts to close.
+func (l *scheduleLoop) waitUntilDue(ctx context.Context) (err error) {
 	l.slot, err = l.schedule.waitForSlot(ctx, l.store, l.job, l.slot)
-	if err != nil || l.delay <= 0 {
+	if err != nil || l.extraDelay <= 0 {
 		return err
 	}
-	return l.job.idle(ctx, l.store, l.delay)
+	return l.job.waitBetweenRuns(ctx, l.store, l.extraDelay)
 }
 
 // attemptSlot tries to run l.slot as Once does. If a later slot becomes due while it waits for the lease, that slot
@@ -110,12 +111,13 @@ func (l *scheduleLoop) attemptSlot(ctx context.Context) (*slotRun, tenureEnd) {
 	})
 	l.slot = attempt.slot
 	if l.needsRepeat(attempt) && (l.job.Retry == nil || end.outcome != OutcomeFailed) {
-		end.yielded = true // Job.Retry has not declared the error final
+		end.yieldedLease = true // keep the loop running: Job.Retry has not ruled out another attempt
 	}
 	return attempt, end
 }
 
-// needsRepeat reports whether the function ran without a recorded success, and Job.UntilSuccess requires one.
+// needsRepeat reports whether the slot must run again: Job.UntilSuccess is set, and the function ran without a recorded
+// success.
 func (l *scheduleLoop) needsRepeat(attempt *slotRun) bool {
 	return l.job.UntilSuccess && attempt.ran && !attempt.slotDone
 }
@@ -125,16 +127,16 @@ func (l *scheduleLoop) needsRepeat(attempt *slotRun) bool {
 func (l *scheduleLoop) advance(attempt *slotRun, end tenureEnd) {
 	next := slotmark.LatestDue(l.schedule, l.slot, l.job.now())
 	untilNext := next.Sub(l.job.now())
-	yieldDelay := attempt.job.yieldDelay(result{})
-	repeatDelay := max(end.retryDelay, min(yieldDelay<<min(l.repeats, 16), maxRepeatDelay))
+	yieldDelay := attempt.job.yieldDelay(attemptResult{})
+	repeatDelay := max(end.retryDelay, min(yieldDelay<<min(l.unsuccessfulRuns, 16), maxRepeatDelay))
 	if l.needsRepeat(attempt) && (next.IsZero() || repeatDelay < untilNext) {
-		l.delay = repeatDelay
-		l.repeats++
+		l.extraDelay = repeatDelay
+		l.unsuccessfulRuns++
 		return
 	}
-	l.slot, l.repeats, l.delay = next, 0, 0
-	if end.yielded {
-		l.delay = l.schedule.limitDelay(yieldDelay, next, l.job.now())
+	l.slot, l.unsuccessfulRuns, l.extraDelay = next, 0, 0
+	if end.yieldedLease {
+		l.extraDelay = l.schedule.limitDelay(yieldDelay, next, l.job.now())
 	}
 }
 
@@ -149,11 +151,11 @@ func endsSchedule(ctx context.Context, attempt *slotRun, end tenureEnd) (stop bo
 
 // lostBeforeRun reports whether the lease was acquired, but lost or handed over before the function was called.
 func lostBeforeRun(attempt *slotRun, end tenureEnd) bool {
-	return !attempt.ran && end.started && (end.handoverRequested || errors.Is(end.err, ErrLost))
+	return !attempt.ran && end.functionCalled && (end.handoverRequested || errors.Is(end.err, ErrLost))
 }
 
-// reportIfSkipped reports HoldSkipped if an error kept this replica from running an open slot. A lease that another
-// replica holds and a canceled ctx are not reported.
+// reportIfSkipped emits HoldSkipped if an error kept this replica from running a slot that has not run elsewhere. It
+// emits nothing if another replica holds the lease or ctx was canceled.
 func reportIfSkipped(ctx context.Context, attempt *slotRun, end tenureEnd) {
 	if attempt.ran || attempt.slotDone || end.err == nil || ctx.Err() != nil || errors.Is(end.err, ErrHeld) {
 		return
@@ -163,8 +165,8 @@ func reportIfSkipped(ctx context.Context, attempt *slotRun, end tenureEnd) {
 	attempt.close() // waits until the event is delivered
 }
 
-// limitDelay caps a delay before slot at half of the time until the following slot, so that yielding to other
-// replicas never causes the slot to be missed.
+// limitDelay shortens a delay that is added to slot, to at most half of the time until the following slot. A replica
+// that lets the others go first therefore never misses the slot.
 func (s Schedule) limitDelay(delay time.Duration, slot, now time.Time) time.Duration {
 	if slot.IsZero() {
 		return delay
@@ -176,9 +178,9 @@ func (s Schedule) limitDelay(delay time.Duration, slot, now time.Time) time.Dura
 	return min(delay, following.Sub(slot)/2, following.Sub(now)/2)
 }
 
-// waitForSlot waits until slot is due or ctx ends, and returns the slot. If the local clock is set back meanwhile,
-// the slot came from a wrong clock, and waitForSlot switches to the next slot by the new time. Only the mark keeps
-// slots from running twice, so a job without one (Job.Disabled) keeps its slot.
+// waitForSlot waits until slot is due or ctx ends, and returns the slot to run. If the local clock is set back
+// meanwhile, slot was computed from a wrong time, and waitForSlot switches to the next slot after the corrected time. A
+// job with Job.Disabled never switches, because it has no record of past slots and could run one twice.
 func (s Schedule) waitForSlot(ctx context.Context, store Store, job Job, slot time.Time) (time.Time, error) {
 	var before time.Time
 	for !slot.IsZero() && ctx.Err() == nil {
@@ -192,15 +194,15 @@ func (s Schedule) waitForSlot(ctx context.Context, store Store, job Job, slot ti
 			}
 		}
 		before = now
-		if err := job.idle(ctx, store, min(slot.Sub(now), time.Minute)); err != nil {
+		if err := job.waitBetweenRuns(ctx, store, min(slot.Sub(now), time.Minute)); err != nil {
 			return slot, err
 		}
 	}
 	return slot, nil
 }
 
-// firstSlot returns the slot with which a replica starts: the latest one missed since the job last ran, or else the
-// next one. The only error that it returns is ErrInvalid.
+// firstSlot returns the slot with which a replica starts. That is the latest slot missed since the job last ran or, if
+// none was missed, the next slot. The only error that firstSlot returns is ErrInvalid.
 func (s Schedule) firstSlot(ctx context.Context, store Store, job Job) (time.Time, error) {
 	now := job.now()
 	next := s(now)
@@ -217,8 +219,8 @@ func (s Schedule) firstSlot(ctx context.Context, store Store, job Job) (time.Tim
 	}
 	o, waiting := &slotRun{runner: r, slot: now}, acquisition{runner: r}
 	var m slotmark.Mark
-	if err = o.setStore(store); err == nil {
-		err = o.job.retry(ctx, func(call context.Context) (err error) {
+	if err = o.setStoreAndValidate(store); err == nil {
+		err = o.job.retryStoreCall(ctx, func(call context.Context) (err error) {
 			m, err = o.readMark(call)
 			if err != nil && ctx.Err() == nil && !errors.Is(err, ErrInvalid) {
 				waiting.reportWaiting(err)

@@ -12,7 +12,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// With UntilSuccess, one failed run must not cost later slots, nor start a slot that later ones have superseded.
+// With Job.UntilSuccess, the backoff after one failed run must not make later slots be missed. The failed slot must
+// also not be repeated once a later slot is due.
 func TestRunSchedule_OneFailureCostsNoLaterSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const period = 2 * time.Second

@@ -48,7 +48,7 @@ func runScheduleFor(t *testing.T, s lease.Store, schedule lease.Schedule, d time
 }
 
 func TestRunSchedule_EveryReplicaWasDown(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) { // virtual time starts at midnight on January 1
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) { // virtual time starts at midnight on January 1
 		for _, c := range []struct {
 			name             string
 			down, outage, up time.Duration
@@ -71,7 +71,7 @@ func TestRunSchedule_EveryReplicaWasDown(t *testing.T) {
 }
 
 func TestRunSchedule_DownForManySlots(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		calls := 0
 		seconds := func(after time.Time) time.Time {
 			calls++
@@ -92,7 +92,7 @@ func TestRunSchedule_DownForManySlots(t *testing.T) {
 }
 
 func TestRunSchedule_LostBeforeTheSlotWasMarked(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		const outageEnd = 3*time.Hour + time.Minute
 		time.AfterFunc(3*time.Hour+time.Second, s.disconnect)
 		time.AfterFunc(outageEnd, s.clearFaults)
@@ -104,7 +104,7 @@ func TestRunSchedule_LostBeforeTheSlotWasMarked(t *testing.T) {
 }
 
 func TestRunSchedule_RejectsAnInvalidJobImmediately(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for _, job := range []lease.Job{{}, {Name: "x", TTL: -1}, {Name: "x", Slots: 2}} {
 			start := time.Now()
 			err := lease.RunSchedule(bg, s, job, lease.Every(day), func(context.Context, time.Time, lease.Grant) error { return nil })
@@ -136,7 +136,7 @@ func TestRun_StoreStopsBetweenTwoRuns(t *testing.T) {
 			return lease.RunSchedule(bg, s, job, lease.Every(day), func(context.Context, time.Time, lease.Grant) error { return nil })
 		},
 	} {
-		inBubble(t, func(t *testing.T, s *faultyStore) {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			drain, cancel := context.WithTimeoutCause(bg, time.Second, errInjected)
 			defer cancel()
 			start := time.Now()

@@ -95,7 +95,7 @@ func TestRunSchedule_RunsOnlyTheLatestMissedSlot(t *testing.T) {
 
 // A replica that cannot acquire the lease in time reports the slot as skipped and continues with the next one.
 func TestRunSchedule_SkipsASlotThatItCannotAcquire(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		start := time.Now()
 		store := outageStore{s, s, s, start.Add(time.Minute), start.Add(90 * time.Minute)}
 		ctx, stop := context.WithTimeout(t.Context(), 150*time.Minute)

@@ -20,23 +20,23 @@ type hourlyReplicas struct {
 	start    time.Time
 	replicas sync.WaitGroup
 
-	mu      sync.Mutex
-	runs    map[int]int // by the hour of the slot
-	onTime  int         // runs that began within a minute after their slot, by the true clock
-	skipped []int       // the hours of the slots reported as skipped
+	mu           sync.Mutex
+	runs         map[int]int // the number of runs, keyed by the hour of the slot
+	onTimeRuns   int         // runs that began within a minute after their slot, by the true clock
+	skippedHours []int       // the hours of the slots reported as skipped
 }
 
 func newHourlyReplicas(t *testing.T, s *faultyStore) *hourlyReplicas {
 	return &hourlyReplicas{t: t, store: s, start: time.Now(), runs: map[int]int{}}
 }
 
-// add starts a replica that runs for the duration d. Its clock is wrong by offset().
-func (h *hourlyReplicas) add(d time.Duration, offset func() time.Duration) {
+// startReplica starts a replica that runs for the duration d. Its clock is wrong by offset().
+func (h *hourlyReplicas) startReplica(d time.Duration, offset func() time.Duration) {
 	job := lease.WithWallClock(lease.Job{Name: "x", Events: func(e lease.HoldEvent) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if e.Kind == lease.HoldSkipped {
-			h.skipped = append(h.skipped, int(e.Slot.Sub(h.start).Hours()))
+			h.skippedHours = append(h.skippedHours, int(e.Slot.Sub(h.start).Hours()))
 		}
 	}}, func() time.Time { return time.Now().Add(offset()) })
 	h.replicas.Go(func() {
@@ -51,7 +51,7 @@ func (h *hourlyReplicas) add(d time.Duration, offset func() time.Duration) {
 				h.t.Errorf("slot %d ran twice", hour)
 			}
 			if late := time.Since(slot); late >= 0 && late < time.Minute {
-				h.onTime++
+				h.onTimeRuns++
 			}
 			return nil
 		})
@@ -61,7 +61,7 @@ func (h *hourlyReplicas) add(d time.Duration, offset func() time.Duration) {
 	})
 }
 
-func offBy(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
+func fixedClockOffset(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
 
 func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 	const year, total = 365 * day, 48*time.Hour + 30*time.Minute
@@ -70,22 +70,22 @@ func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 		onTime        int
 		reported      int // a slot that must be reported as skipped; 0 for none
 	}{
-		"9 hours ahead for a moment": {9 * time.Hour, time.Minute, 47, 11}, // slot 11 ran early, and only then
+		"9 hours ahead for a moment": {9 * time.Hour, time.Minute, 47, 11}, // slot 11 runs early, not when due
 		"a year ahead for a moment":  {year, time.Minute, 48, 0},
 		"a year ahead all the time":  {year, 46 * time.Hour, 48, 0},
 		"9 hours behind":             {-9 * time.Hour, 46 * time.Hour, 48, 0},
 		"a year behind":              {-year, 46 * time.Hour, 48, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				h := newHourlyReplicas(t, s)
-				h.add(total, offBy(0))
-				h.add(total, offBy(0))
+				h.startReplica(total, fixedClockOffset(0))
+				h.startReplica(total, fixedClockOffset(0))
 				time.Sleep(150 * time.Minute)
-				h.add(c.lasts, offBy(c.offset))
+				h.startReplica(c.lasts, fixedClockOffset(c.offset))
 				h.replicas.Wait()
-				if h.onTime != c.onTime || c.reported != 0 && !slices.Contains(h.skipped, c.reported) {
-					t.Errorf("%d runs on time, want %d; reported as skipped: %v", h.onTime, c.onTime, h.skipped)
+				if h.onTimeRuns != c.onTime || c.reported != 0 && !slices.Contains(h.skippedHours, c.reported) {
+					t.Errorf("%d runs on time, want %d; reported as skipped: %v", h.onTimeRuns, c.onTime, h.skippedHours)
 				}
 			})
 		})
@@ -93,53 +93,54 @@ func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 }
 
 func TestRunSchedule_ContinuesWhenItsOwnClockIsCorrected(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		h := newHourlyReplicas(t, s)
-		h.add(12*time.Hour+time.Minute, func() time.Duration {
+		h.startReplica(12*time.Hour+time.Minute, func() time.Duration {
 			if d := time.Since(h.start); d > 150*time.Minute && d < 155*time.Minute {
 				return 365 * day
 			}
 			return 0
 		})
 		h.replicas.Wait()
-		if h.onTime < 11 {
-			t.Errorf("%d of 12 runs on time: %v", h.onTime, h.runs)
+		if h.onTimeRuns < 11 {
+			t.Errorf("%d of 12 runs on time: %v", h.onTimeRuns, h.runs)
 		}
 	})
 }
 
 func TestRunSchedule_ReportsMissedSlotsOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		h := newHourlyReplicas(t, s)
 		for range 2 {
 			for range 3 {
-				h.add(150*time.Minute, offBy(0))
+				h.startReplica(150*time.Minute, fixedClockOffset(0))
 			}
 			time.Sleep(6*time.Hour + time.Minute)
 		}
 		h.replicas.Wait()
-		if !slices.Equal(h.skipped, []int{3}) || len(h.runs) != 5 {
-			t.Errorf("runs %v, skipped from %v; want 1, 2, 6, 7, 8 and one report from 3", h.runs, h.skipped)
+		if !slices.Equal(h.skippedHours, []int{3}) || len(h.runs) != 5 {
+			t.Errorf("runs %v, skipped from %v; want 1, 2, 6, 7, 8 and one report from 3", h.runs, h.skippedHours)
 		}
 	})
 }
 
-// The mark of an older release does not record which earlier slots ran, so a future mark blocks them.
+// The record of slots that an older release wrote has only the latest slot. If that slot is in the future, it blocks
+// all earlier slots.
 func TestOnce_FutureMarkOfAnOlderRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
-		g := holdAsOther(t, s, time.Minute)
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		g := acquireAsOtherOwner(t, s, time.Minute)
 		if err := errors.Join(s.Store.Put(bg, g, []byte("raftlease-once/1 2001-01-01T00:00:00Z")), s.Store.Release(bg, g)); err != nil {
 			t.Fatal(err)
 		}
-		ran, err := lease.Once(bg, s, lease.Job{Name: "x"}, time.Now(), notCalled(t))
+		ran, err := lease.Once(bg, s, lease.Job{Name: "x"}, time.Now(), failIfCalled(t))
 		if ran || !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), "clear the lease's data") {
 			t.Errorf("%v, %v; want ErrInvalid with advice", ran, err)
 		}
 		h := newHourlyReplicas(t, s)
-		h.add(150*time.Minute, offBy(0))
+		h.startReplica(150*time.Minute, fixedClockOffset(0))
 		h.replicas.Wait()
-		if !slices.Equal(h.skipped, []int{1, 2}) {
-			t.Errorf("reported as skipped: %v, want 1 and 2", h.skipped)
+		if !slices.Equal(h.skippedHours, []int{1, 2}) {
+			t.Errorf("reported as skipped: %v, want 1 and 2", h.skippedHours)
 		}
 	})
 }
@@ -181,7 +182,7 @@ func TestRunSchedule_UntilSuccess(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				first(t, s)
 				var successes atomic.Int32
 				var replicas sync.WaitGroup
@@ -204,7 +205,7 @@ func TestRunSchedule_UntilSuccess(t *testing.T) {
 }
 
 func TestRunSchedule_UntilSuccessBacksOffAndMovesOn(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var e eventRecorder
 		began, failures, successes := time.Now(), 0, 0
 		runNightly(t, s, 2*day, e.add, func(context.Context) error {
@@ -222,9 +223,10 @@ func TestRunSchedule_UntilSuccessBacksOffAndMovesOn(t *testing.T) {
 	})
 }
 
-// A replica that gets the lease after another's success must not appear as a second run in the history.
+// A replica that acquires the lease after another replica's successful run records no outcome. Otherwise the history
+// would show a second run.
 func TestOnce_UntilSuccessRecordsOnlyRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		store := outcomeRecorder{s, make(chan lease.Outcome, 10)}
 		var calls atomic.Int32
 		var hosts sync.WaitGroup

@@ -41,7 +41,7 @@ func Daily(hour, minute int, zone *time.Location) Schedule {
 // twice. The returned schedule has each such time exactly once, like [Daily]. A schedule that fires
 // every hour keeps firing through the repeated hour.
 //
-// A wall that adds a fixed interval to its argument, as "@every 1h" does, becomes [Every] with that
+// If wall adds a fixed interval to its argument, as "@every 1h" does, InZone returns [Every] with that
 // interval, so that all replicas compute the same slots.
 //
 // wall must use the time zone of its argument. InZone returns [ErrInvalid] if zone is nil or wall
@@ -69,7 +69,8 @@ func InZone(zone *time.Location, wall Schedule) (Schedule, error) {
 				next = at
 			}
 		}
-		// Near a change of the offset, an earlier wall clock time can lie after this instant.
+		// Start from the smaller of the nearby UTC offsets: around a daylight saving change, a time that reads earlier
+		// on the wall clock can still be in the future.
 		offset := min(offsetAt(after.Add(-maxDSTJump), zone), offsetAt(after.Add(maxDSTJump), zone))
 		for w := wall(after.UTC().Add(offset)); !w.IsZero(); w = wall(w) {
 			at := fromWallClock(w, zone)
@@ -99,7 +100,8 @@ func offsetAt(t time.Time, zone *time.Location) time.Duration {
 // wallClock returns what the clocks in zone show at t, as a time in UTC.
 func wallClock(t time.Time, zone *time.Location) time.Time { return t.UTC().Add(offsetAt(t, zone)) }
 
-// fromWallClock is the inverse of wallClock. A time that the clocks skip maps to one after the jump.
+// fromWallClock is the inverse of wallClock. If daylight saving time skips w, the result is w plus the length of the
+// jump.
 func fromWallClock(w time.Time, zone *time.Location) time.Time {
 	at := time.Date(w.Year(), w.Month(), w.Day(), w.Hour(), w.Minute(), w.Second(), w.Nanosecond(), zone)
 	return at.Add(max(w.Sub(wallClock(at, zone)), 0))

@@ -67,7 +67,7 @@ func TestDaily_DaylightSavingTime(t *testing.T) {
 
 // With three replicas that restart periodically, every slot runs exactly once.
 func TestRunSchedule_RunsEachSlotOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		defer cancel()
 		var mu sync.Mutex
@@ -111,7 +111,7 @@ func TestRunSchedule_RunsEachSlotOnce(t *testing.T) {
 
 // Of the slots missed during a long run or an outage of the store, only the latest runs.
 func TestRunSchedule_CatchesUpOnMissedSlots(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var slots []time.Duration
 		start := time.Now().Truncate(time.Minute)
 		ctx, cancel := context.WithTimeout(bg, 20*time.Minute+time.Second)
@@ -138,7 +138,7 @@ func TestRunSchedule_CatchesUpOnMissedSlots(t *testing.T) {
 }
 
 func TestRunSchedule_Ends(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		job := lease.Job{Name: "x", TTL: ttl}
 		run := func(schedule lease.Schedule, err error) error {
 			return lease.RunSchedule(bg, s, job, schedule, func(context.Context, time.Time, lease.Grant) error { return err })
@@ -187,7 +187,7 @@ func TestJob_Retry(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *faultyStore) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				n := 0
 				job := lease.Job{Name: "x", TTL: ttl, Retry: func(err error) time.Duration {
 					if errors.Is(err, errInjected) {

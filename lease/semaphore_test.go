@@ -16,7 +16,7 @@ import (
 var gpus = []string{"gpu/1", "gpu/2", "gpu/ü"}
 
 func TestAcquireAny(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var got []lease.Grant
 		for i, name := range gpus {
 			g, err := lease.AcquireAny(bg, s, gpus, fmt.Sprint("owner ", i), time.Duration(9-i)*time.Second)
@@ -41,7 +41,7 @@ func TestAcquireAny(t *testing.T) {
 }
 
 func TestAcquireAny_AnotherOwnerIsFaster(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			_, _ = s.Store.Acquire(ctx, "gpu/1", "faster", ttl)
 			return call(ctx)
@@ -53,16 +53,16 @@ func TestAcquireAny_AnotherOwnerIsFaster(t *testing.T) { // G1
 }
 
 func TestAcquireAny_Invalid(t *testing.T) { // G8
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for _, err := range []error{
 			errOf(lease.AcquireAny(bg, s, nil, "me", ttl)),
 			errOf(lease.AcquireAny(bg, s, gpus, "", ttl)),
 			errOf(lease.AcquireAny(bg, polledStore{s}, gpus, "me", ttl)),
 			errOf(lease.AcquireAny(bg, s, []string{""}, "me", ttl)),
-			lease.Run(bg, s, lease.Job{Name: "x", Slots: -1}, notCalled(t)),
-			lease.Run(bg, polledStore{s}, lease.Job{Name: "x", Slots: 2}, notCalled(t)),
+			lease.Run(bg, s, lease.Job{Name: "x", Slots: -1}, failIfCalled(t)),
+			lease.Run(bg, polledStore{s}, lease.Job{Name: "x", Slots: 2}, failIfCalled(t)),
 			lease.Spread(bg, s, lease.Job{Name: "x", Slots: 2}, lease.Shards{Names: gpus}, func(context.Context, string, lease.Grant) error { return nil }),
-			errOf(lease.Once(bg, s, lease.Job{Name: "x", Slots: 2}, time.Now(), notCalled(t))),
+			errOf(lease.Once(bg, s, lease.Job{Name: "x", Slots: 2}, time.Now(), failIfCalled(t))),
 		} {
 			if !errors.Is(err, lease.ErrInvalid) {
 				t.Errorf("%v, want lease.ErrInvalid", err)
@@ -76,7 +76,7 @@ func errOf[T any](_ T, err error) error { return err }
 // At most three callers run at a time, all three permits stay in use while callers wait, and every caller
 // eventually runs.
 func TestRun_Slots(t *testing.T) { // G1
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		const callers, slots, work = 12, 3, time.Minute
 		var mu sync.Mutex
 		at := map[string]int{}
@@ -114,7 +114,7 @@ func TestRun_Slots(t *testing.T) { // G1
 
 // An acquire whose response was lost does not lead to a second permit (G6).
 func TestRun_LostResponseTakesOnePermit(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		first, err := s.Store.Acquire(bg, "x/slot/1", "other", time.Hour)
 		if err != nil {
 			t.Fatal(err)

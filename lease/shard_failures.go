@@ -8,41 +8,41 @@ import "time"
 // replicas without costing any of them its other shards.
 type shardFailures struct {
 	basePenalty time.Duration
-	offers      map[string]offer              // assigned shards that are still free, by name
-	failures    map[string]map[string]failure // by shard, then by owner
+	offers      map[string]shardOffer              // assigned shards that are still free, by name
+	failures    map[string]map[string]shardFailure // by shard, then by owner
 }
 
-// offer records that a free shard has been assigned to owner since the given time.
-type offer struct {
+// shardOffer records since when a free shard has been assigned to owner, which has not acquired it yet.
+type shardOffer struct {
 	owner string
 	since time.Time
 }
 
-type failure struct {
+type shardFailure struct {
 	since   time.Time
 	penalty time.Duration
 }
 
 func newShardFailures(ttl time.Duration) shardFailures {
-	return shardFailures{basePenalty: 10 * ttl, offers: map[string]offer{}, failures: map[string]map[string]failure{}}
+	return shardFailures{basePenalty: 10 * ttl, offers: map[string]shardOffer{}, failures: map[string]map[string]shardFailure{}}
 }
 
-// checkOffers records a failure for each replica that has left an assigned shard free for longer than timeout. It
-// ignores this replica (self), whose failures startShard records.
-func (b *shardFailures) checkOffers(shards []string, assignment map[string]string, held map[string]shardHolder, self string, timeout time.Duration, due *wakeup) {
+// recordTimedOutOffers records a failure for each replica that has left an assigned shard free for longer than timeout.
+// It ignores this replica (self), because startShard records this replica's failures.
+func (b *shardFailures) recordTimedOutOffers(shards []string, assignment map[string]string, held map[string]shardHolder, self string, timeout time.Duration, nextReplan *replanTimer) {
 	for _, shard := range shards {
 		o, known := b.offers[shard]
 		switch owner := assignment[shard]; {
 		case held[shard].owner != "" || owner == self || owner == "":
 			delete(b.offers, shard)
 		case !known || o.owner != owner:
-			o = offer{owner, time.Now()}
+			o = shardOffer{owner, time.Now()}
 			b.offers[shard] = o
-			due.elapsed(o.since, timeout)
-		case due.elapsed(o.since, timeout):
+			nextReplan.elapsedOrSchedule(o.since, timeout)
+		case nextReplan.elapsedOrSchedule(o.since, timeout):
 			b.add(shard, owner)
 			delete(b.offers, shard)
-			due.next = 0
+			nextReplan.delay = 0
 		}
 	}
 }
@@ -50,21 +50,22 @@ func (b *shardFailures) checkOffers(shards []string, assignment map[string]strin
 // add records that owner failed to acquire or keep shard. Each repetition doubles the penalty, up to a limit.
 func (b *shardFailures) add(shard, owner string) {
 	if b.failures[shard] == nil {
-		b.failures[shard] = map[string]failure{}
+		b.failures[shard] = map[string]shardFailure{}
 	}
 	previous := b.failures[shard][owner].penalty
-	b.failures[shard][owner] = failure{time.Now(), max(b.basePenalty, min(2*previous, 16*b.basePenalty))}
+	b.failures[shard][owner] = shardFailure{time.Now(), max(b.basePenalty, min(2*previous, 16*b.basePenalty))}
 }
 
-// active returns, by shard, the owners whose penalty has not yet ended. It also returns the unhealthy owners: those
-// that are alone in having failed some shard. If several owners failed a shard, the shard is at fault.
-func (b *shardFailures) active(due *wakeup) (failed map[string]map[string]bool, unhealthy map[string]bool) {
+// activePenalties returns, for each shard, the owners that are still excluded from it. It also returns the unhealthy
+// owners. An owner is unhealthy if some shard has failed only on that owner. If a shard has failed on several owners,
+// the shard is assumed to be the cause.
+func (b *shardFailures) activePenalties(nextReplan *replanTimer) (failed map[string]map[string]bool, unhealthy map[string]bool) {
 	failed, unhealthy = map[string]map[string]bool{}, map[string]bool{}
 	for shard, owners := range b.failures {
 		penalized := map[string]bool{}
 		for owner, f := range owners {
 			switch {
-			case !due.elapsed(f.since, f.penalty):
+			case !nextReplan.elapsedOrSchedule(f.since, f.penalty):
 				penalized[owner] = true
 			case time.Since(f.since) > 3*f.penalty:
 				delete(owners, owner)
@@ -78,14 +79,15 @@ func (b *shardFailures) active(due *wakeup) (failed map[string]map[string]bool, 
 	return failed, unhealthy
 }
 
-// wakeup collects the shortest delay after which the plan must be computed again.
-type wakeup struct{ next time.Duration }
+// replanTimer collects the shortest delay after which the shard assignment must be computed again.
+type replanTimer struct{ delay time.Duration }
 
-// elapsed reports whether d has passed since the given time. If not, it schedules a wakeup for that moment.
-func (a *wakeup) elapsed(since time.Time, d time.Duration) bool {
+// elapsedOrSchedule reports whether d has passed since the given time. If not, it shortens the delay so that the
+// assignment is computed again when d has passed.
+func (a *replanTimer) elapsedOrSchedule(since time.Time, d time.Duration) bool {
 	left := d - time.Since(since)
 	if left > 0 {
-		a.next = min(a.next, left)
+		a.delay = min(a.delay, left)
 	}
 	return left <= 0
 }

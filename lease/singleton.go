@@ -62,14 +62,14 @@ func (c SingletonConfig) New(store ReadableStore) SingletonStore {
 	return &singleton{store: store}
 }
 
-// singleton looks up the token that the store requires before each renewal and release. The
-// store checks that token atomically, so a lease that moves in between is not touched.
+// singleton implements SingletonStore. The store requires a token for each renewal and release, so singleton first
+// reads the token. The store checks it atomically, so a lease that has changed owners since the read is not affected.
 type singleton struct {
 	store ReadableStore
-	// releasing maps a singletonKey to the Grant whose release has an unknown outcome. The store
+	// pendingReleases maps a singletonKey to the Grant whose release has an unknown outcome. The store
 	// may still execute that release. If the owner extended the grant first, it would lose the
 	// lease without noticing, so every later call completes the release before anything else.
-	releasing sync.Map
+	pendingReleases sync.Map
 }
 
 type singletonKey struct{ name, owner string }
@@ -83,7 +83,7 @@ func (s *singleton) TryAcquire(ctx context.Context, name, owner string, duration
 	if err := s.finishRelease(ctx, name, owner); err != nil {
 		return false, err
 	}
-	return stillHeld(s.store.Acquire(ctx, name, owner, wholeTTL(duration)))
+	return stillHeld(s.store.Acquire(ctx, name, owner, roundUpTTL(duration)))
 }
 
 func (s *singleton) Renew(ctx context.Context, name, owner string, duration time.Duration) (bool, error) {
@@ -94,7 +94,7 @@ func (s *singleton) Renew(ctx context.Context, name, owner string, duration time
 	if !held {
 		return false, err
 	}
-	return stillHeld(s.store.Renew(ctx, g, wholeTTL(duration)))
+	return stillHeld(s.store.Renew(ctx, g, roundUpTTL(duration)))
 }
 
 func (s *singleton) Release(ctx context.Context, name, owner string) error {
@@ -107,7 +107,7 @@ func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	}
 	err = s.store.Release(ctx, g)
 	if errors.Is(err, ErrUnknownOutcome) {
-		s.releasing.Store(singletonKey{name, owner}, g)
+		s.pendingReleases.Store(singletonKey{name, owner}, g)
 	}
 	return err
 }
@@ -126,19 +126,19 @@ func (s *singleton) findGrant(ctx context.Context, name, owner string) (g Grant,
 
 func (s *singleton) finishRelease(ctx context.Context, name, owner string) error {
 	key := singletonKey{name, owner}
-	g, ok := s.releasing.Load(key)
+	g, ok := s.pendingReleases.Load(key)
 	if !ok {
 		return nil
 	}
 	if err := s.store.Release(ctx, g.(Grant)); err != nil {
 		return err
 	}
-	s.releasing.CompareAndDelete(key, g)
+	s.pendingReleases.CompareAndDelete(key, g)
 	return nil
 }
 
-// stillHeld converts the result of an acquire or a renewal. A grant that expired before the
-// response arrived counts as not held.
+// stillHeld reports whether an acquire or a renewal with this result leaves the caller holding the lease. A refusal is
+// not an error, and a grant that expired before the response arrived counts as not held.
 func stillHeld(g Grant, err error) (bool, error) {
 	if errors.Is(err, ErrHeld) || errors.Is(err, ErrLost) {
 		return false, nil
@@ -146,8 +146,8 @@ func stillHeld(g Grant, err error) (bool, error) {
 	return err == nil && g.Check() == nil, err
 }
 
-// wholeTTL rounds d up to whole milliseconds, so that the store accepts a computed duration.
-func wholeTTL(d time.Duration) time.Duration {
+// roundUpTTL rounds d up to whole milliseconds, so that the store accepts a computed duration.
+func roundUpTTL(d time.Duration) time.Duration {
 	return max(d, (d + ttlUnit - 1).Truncate(ttlUnit)) // the sum may overflow
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// The contract on every store is TestSingleton_Contract in test/external/sql.
+// TestSingleton_Contract in test/external/sql tests the SingletonStore contract on every kind of store.
 
 func TestSingleton_DisabledCallsNoStore(t *testing.T) {
 	ctx := t.Context()
@@ -32,28 +32,29 @@ func TestSingleton_DisabledCallsNoStore(t *testing.T) {
 	}
 }
 
-// singletonNetwork delays the response to each acquire, and holds back the first release.
-type singletonNetwork struct {
+// delayingStore delays the response to each acquire. It does not execute the first release, but saves its grant and
+// returns ErrUnknownOutcome, so that the test can execute that release later.
+type delayingStore struct {
 	*memstore.Store
-	delay time.Duration
-	late  *lease.Grant
+	delay          time.Duration
+	delayedRelease *lease.Grant
 }
 
-func (n *singletonNetwork) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (n *delayingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	defer time.Sleep(n.delay)
 	return n.Store.Acquire(ctx, name, owner, ttl)
 }
 
-func (n *singletonNetwork) Release(ctx context.Context, g lease.Grant) error {
-	if n.late == nil {
-		n.late = &g
+func (n *delayingStore) Release(ctx context.Context, g lease.Grant) error {
+	if n.delayedRelease == nil {
+		n.delayedRelease = &g
 		return lease.ErrUnknownOutcome
 	}
 	return n.Store.Release(ctx, g)
 }
 
 func TestSingleton_LateReleaseSparesTheNextLease(t *testing.T) {
-	ctx, n := t.Context(), &singletonNetwork{Store: memstore.New()}
+	ctx, n := t.Context(), &delayingStore{Store: memstore.New()}
 	defer n.Close()
 	s := lease.NewSingleton(n)
 	tryAcquire := func(owner string, want bool) {
@@ -67,7 +68,7 @@ func TestSingleton_LateReleaseSparesTheNextLease(t *testing.T) {
 		t.Fatalf("release: error %v, want lease.ErrUnknownOutcome", err)
 	}
 	tryAcquire("a", true)
-	if err := n.Store.Release(ctx, *n.late); err != nil {
+	if err := n.Store.Release(ctx, *n.delayedRelease); err != nil {
 		t.Fatal(err)
 	}
 	tryAcquire("b", false)
@@ -75,7 +76,7 @@ func TestSingleton_LateReleaseSparesTheNextLease(t *testing.T) {
 
 func TestSingleton_ResponseAfterTheExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &singletonNetwork{Store: memstore.New(), delay: 2 * time.Minute}
+		n := &delayingStore{Store: memstore.New(), delay: 2 * time.Minute}
 		defer n.Close()
 		if ok, err := lease.NewSingleton(n).TryAcquire(t.Context(), "job", "a", time.Minute); ok || err != nil {
 			t.Errorf("%t, error %v, want false for a lease that has already expired", ok, err)

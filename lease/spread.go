@@ -26,7 +26,7 @@ type Shards struct {
 	// table, it defaults to 80% of the TTL, at most 12 s.
 	Settle time.Duration
 
-	// Owner is a human-readable name of this replica, with which the owners of its leases start.
+	// Owner is a human-readable name of this replica. The owner of each of its leases starts with it.
 	// Defaults to the host name and process ID.
 	Owner string
 }
@@ -49,7 +49,7 @@ func (s Shards) Validate() error {
 	}
 	names := slices.Sorted(slices.Values(s.Names))
 	for i, name := range names {
-		f.identifier("Names", name)
+		f.checkIdentifier("Names", name)
 		if i > 0 && name == names[i-1] {
 			f.Add("Names", name, "no duplicate shards")
 		}

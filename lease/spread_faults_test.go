@@ -16,20 +16,20 @@ import (
 // One shard fails on every replica. The other shards do not move, and a new replica still gets its share of them.
 func TestSpread_ShardThatFailsEverywhere(t *testing.T) {
 	withSpreadSim(t, 40, false, func(t *testing.T, w *spreadSim) {
-		w.failingShard = w.names[0]
+		w.failingShard = w.shardNames[0]
 		others := func() (lo, hi int) {
-			n := w.counts()
+			n := w.shardCounts()
 			return n[0], n[len(n)-1]
 		}
 		for range 4 {
-			w.add(t, lease.Shards{})
+			w.startReplica(t, lease.Shards{})
 		}
 		time.Sleep(7 * time.Minute)
 		if lo, hi := others(); lo < 9 || hi > 10 || len(w.idleSince) > 1 {
 			t.Errorf("%d to %d each, %d idle", lo, hi, len(w.idleSince))
 		}
 		moves, _ := w.measure(func() {
-			w.add(t, lease.Shards{})
+			w.startReplica(t, lease.Shards{})
 			time.Sleep(7 * time.Minute)
 		})
 		if lo, hi := others(); lo < 7 || hi > 9 || moves > 8 {
@@ -42,13 +42,13 @@ func TestSpread_ShardThatFailsEverywhere(t *testing.T) {
 func TestSpread_ReplicaThatFails(t *testing.T) {
 	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
 		for range 3 {
-			w.add(t, lease.Shards{})
+			w.startReplica(t, lease.Shards{})
 		}
 		time.Sleep(3 * time.Minute)
 		moves, gap := w.measure(func() {
-			m := w.add(t, lease.Shards{})
+			m := w.startReplica(t, lease.Shards{})
 			w.mu.Lock()
-			m.fail = true
+			m.failsAllShards = true
 			w.mu.Unlock()
 			time.Sleep(5 * time.Minute)
 		})
@@ -58,10 +58,10 @@ func TestSpread_ReplicaThatFails(t *testing.T) {
 	})
 }
 
-// A moved shard's context has a HandoverError that names the receiver. Without failures, only a shutdown cancels it
-// otherwise.
+// When a shard moves, its context is canceled with a HandoverError that names the receiving replica. In the absence of
+// failures, the only other cause of a cancellation is a shutdown.
 func TestSpread_HandoverNamesTheReceiver(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
 		why := errors.New("shutting down")
 		var mu sync.Mutex
@@ -109,17 +109,17 @@ func TestSpread_HandoverNamesTheReceiver(t *testing.T) {
 func TestSpread_Weights(t *testing.T) {
 	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
 		for _, weight := range []int{0, 2, 3} {
-			w.add(t, lease.Shards{Weight: weight})
+			w.startReplica(t, lease.Shards{Weight: weight})
 		}
 		time.Sleep(5 * time.Minute)
-		if n := w.counts(); !slices.Equal(n, []int{5, 10, 15}) {
+		if n := w.shardCounts(); !slices.Equal(n, []int{5, 10, 15}) {
 			t.Errorf("%v shards", n)
 		}
 	})
 }
 
 func TestSpread_BadInput(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		for _, c := range []struct {
 			field  string
 			store  lease.Store
@@ -153,7 +153,7 @@ func TestSpread_BadInput(t *testing.T) {
 }
 
 func TestSpread_StoreCloses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		d := newDrainingStore(s)
 		time.AfterFunc(time.Minute, d.drainAndClose)
 		n := 0
@@ -175,7 +175,7 @@ func TestSpread_StoreCloses(t *testing.T) {
 
 // A single instance runs all shards, without a store.
 func TestSpread_Disabled(t *testing.T) {
-	inBubble(t, func(t *testing.T, _ *faultyStore) {
+	inVirtualTime(t, func(t *testing.T, _ *faultyStore) {
 		ctx, cancel := context.WithTimeout(bg, time.Minute)
 		defer cancel()
 		var mu sync.Mutex
@@ -200,7 +200,7 @@ func TestSpread_LongTTL(t *testing.T) {
 		withSpreadSim(t, 30, pollOnly, func(t *testing.T, w *spreadSim) {
 			w.ttl = 24 * time.Hour
 			for range 3 {
-				w.add(t, lease.Shards{})
+				w.startReplica(t, lease.Shards{})
 			}
 			moves, _ := w.measure(func() { time.Sleep(10 * time.Second) })
 			w.assertBalanced(t, "start")

@@ -19,20 +19,20 @@ const roundTrip = 2 * time.Millisecond
 
 // spreadSim simulates the replicas of a Spread on one store, and measures their moves, gaps and overlaps.
 type spreadSim struct {
-	store       *memstore.Store
-	pollOnly    bool // the store is neither a Waiter nor a Watcher
-	ttl         time.Duration
-	lag         time.Duration // replicas added from now on get events only this often, as on a follower
-	unavailable atomic.Bool
-	calls       atomic.Int64
-	names       []string
-	replicas    []*simReplica
+	store         *memstore.Store
+	pollOnly      bool // the store is neither a Waiter nor a Watcher
+	ttl           time.Duration
+	eventInterval time.Duration // new replicas receive watch events only at this interval, like followers
+	unavailable   atomic.Bool
+	calls         atomic.Int64
+	shardNames    []string
+	replicas      []*simReplica
 
 	mu           sync.Mutex
 	grants       map[string]map[*simReplica]lease.Grant
 	idleSince    map[string]time.Time // when each shard that is not running became idle
-	moves        int                  // grants under which work started, excluding failingShard
-	lastStart    time.Time            // the time of the last start
+	moves        int                  // how often a replica started a shard, excluding failingShard
+	lastStart    time.Time            // when a replica last started a shard
 	maxGap       time.Duration        // the longest time that a shard was idle
 	overlaps     int                  // starts of a shard while another replica's grant was still live
 	failingShard string               // a shard whose job fails on every replica
@@ -40,11 +40,11 @@ type spreadSim struct {
 
 // simReplica is one process that calls Spread. It can be frozen or crashed.
 type simReplica struct {
-	w    *spreadSim
-	stop context.CancelFunc
-	done chan struct{}
-	lag  time.Duration
-	fail bool // its jobs return immediately
+	sim            *spreadSim
+	stop           context.CancelFunc
+	done           chan struct{}
+	eventInterval  time.Duration
+	failsAllShards bool // the function of every shard returns immediately on this replica
 
 	mu        sync.Mutex
 	frozen    chan struct{} // nil unless frozen; closed when the replica resumes
@@ -57,11 +57,11 @@ func withSpreadSim(t *testing.T, shards int, pollOnly bool, test func(t *testing
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &spreadSim{
-			store: memstore.New(), pollOnly: pollOnly, names: lease.Numbered(shards),
+			store: memstore.New(), pollOnly: pollOnly, shardNames: lease.Numbered(shards),
 			grants: map[string]map[*simReplica]lease.Grant{}, idleSince: map[string]time.Time{},
 		}
 		defer w.store.Close()
-		w.addShards(w.names)
+		w.addShards(w.shardNames)
 		test(t, w)
 		if w.overlaps > 0 {
 			t.Errorf("a shard had two holders %d times (G1, G4)", w.overlaps)
@@ -84,9 +84,9 @@ func (w *spreadSim) addShards(names []string) {
 	}
 }
 
-// add starts a replica.
-func (w *spreadSim) add(t testing.TB, shards lease.Shards) *simReplica {
-	m := &simReplica{w: w, lag: w.lag, done: make(chan struct{})}
+// startReplica starts a replica.
+func (w *spreadSim) startReplica(t testing.TB, shards lease.Shards) *simReplica {
+	m := &simReplica{sim: w, eventInterval: w.eventInterval, done: make(chan struct{})}
 	m.reconnect()
 	w.mu.Lock()
 	w.replicas = append(w.replicas, m)
@@ -96,7 +96,7 @@ func (w *spreadSim) add(t testing.TB, shards lease.Shards) *simReplica {
 		store = &pollingConn{m}
 	}
 	if shards.Names == nil {
-		shards.Names = w.names
+		shards.Names = w.shardNames
 	}
 	ctx, stop := context.WithCancel(bg)
 	m.stop = stop
@@ -114,7 +114,7 @@ func (m *simReplica) runShard(ctx context.Context, shard string, g lease.Grant) 
 	if !m.waitRunnable(bg) {
 		return nil
 	}
-	w := m.w
+	w := m.sim
 	w.mu.Lock()
 	for other, o := range w.grants[shard] {
 		if other != m && o.Check() == nil {
@@ -127,7 +127,7 @@ func (m *simReplica) runShard(ctx context.Context, shard string, g lease.Grant) 
 	}
 	w.lastStart = time.Now()
 	w.updateIdle(shard)
-	fails := m.fail || shard == w.failingShard
+	fails := m.failsAllShards || shard == w.failingShard
 	w.mu.Unlock()
 	if !fails {
 		<-ctx.Done()
@@ -158,8 +158,8 @@ func (w *spreadSim) updateIdle(shard string) {
 	}
 }
 
-// counts returns the number of shards of each live replica, in ascending order.
-func (w *spreadSim) counts() []int {
+// shardCounts returns the number of shards of each live replica, in ascending order.
+func (w *spreadSim) shardCounts() []int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var n []int
@@ -206,7 +206,7 @@ func (w *spreadSim) measure(do func()) (moves int, gap time.Duration) {
 // assertBalanced checks that all shards are running and that the replicas' counts differ by at most one.
 func (w *spreadSim) assertBalanced(t testing.TB, when string) {
 	t.Helper()
-	n := w.counts()
+	n := w.shardCounts()
 	if len(w.idleSince) > 0 || n[len(n)-1]-n[0] > 1 {
 		t.Errorf("%s: %d replicas have %v shards, and %d shards are idle", when, len(n), n, len(w.idleSince))
 	}
@@ -233,7 +233,7 @@ func (m *simReplica) crash() {
 	m.dead = true
 	m.mu.Unlock()
 	m.reconnect()
-	m.w.counts()
+	m.sim.shardCounts()
 	m.stop()
 }
 
@@ -242,13 +242,13 @@ func (m *simReplica) freeze(d time.Duration) {
 	m.mu.Lock()
 	m.frozen = make(chan struct{})
 	m.mu.Unlock()
-	m.w.counts()
+	m.sim.shardCounts()
 	time.AfterFunc(d, func() {
 		m.mu.Lock()
 		close(m.frozen)
 		m.frozen = nil
 		m.mu.Unlock()
-		m.w.counts()
+		m.sim.shardCounts()
 	})
 }
 
@@ -272,20 +272,20 @@ func (m *simReplica) waitRunnable(ctx context.Context) bool {
 // pollingConn is a replica's connection to a store that, like a SQL table, can only be polled. watchingConn adds
 // Waiter and Watcher.
 type (
-	pollingConn  struct{ m *simReplica }
+	pollingConn  struct{ replica *simReplica }
 	watchingConn struct{ pollingConn }
 )
 
 func (o *pollingConn) call(ctx context.Context, f func(context.Context) error) error {
-	o.m.w.calls.Add(1)
-	if !o.m.waitRunnable(ctx) {
+	o.replica.sim.calls.Add(1)
+	if !o.replica.waitRunnable(ctx) {
 		return lease.ErrUnavailable
 	}
 	time.Sleep(roundTrip / 2)
-	o.m.mu.Lock()
-	conn := o.m.conn
-	o.m.mu.Unlock()
-	if o.m.w.unavailable.Load() || ctx.Err() != nil || conn.Err() != nil {
+	o.replica.mu.Lock()
+	conn := o.replica.conn
+	o.replica.mu.Unlock()
+	if o.replica.sim.unavailable.Load() || ctx.Err() != nil || conn.Err() != nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -293,7 +293,7 @@ func (o *pollingConn) call(ctx context.Context, f func(context.Context) error) e
 	defer context.AfterFunc(conn, cancel)()
 	err := f(ctx)
 	time.Sleep(roundTrip / 2)
-	if !o.m.waitRunnable(ctx) && err == nil {
+	if !o.replica.waitRunnable(ctx) && err == nil {
 		return lease.ErrUnknownOutcome
 	}
 	return err
@@ -303,7 +303,7 @@ func (o *pollingConn) Guarantee() lease.Guarantee { return lease.Exclusive }
 
 func (o *pollingConn) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 	err = o.call(ctx, func(ctx context.Context) error {
-		g, err = o.m.w.store.Acquire(ctx, name, owner, ttl)
+		g, err = o.replica.sim.store.Acquire(ctx, name, owner, ttl)
 		return err
 	})
 	return g, err
@@ -311,7 +311,7 @@ func (o *pollingConn) Acquire(ctx context.Context, name, owner string, ttl time.
 
 func (o *watchingConn) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 	err = o.call(ctx, func(ctx context.Context) error {
-		g, err = o.m.w.store.AcquireWait(ctx, name, owner, ttl)
+		g, err = o.replica.sim.store.AcquireWait(ctx, name, owner, ttl)
 		return err
 	})
 	return g, err
@@ -319,19 +319,19 @@ func (o *watchingConn) AcquireWait(ctx context.Context, name, owner string, ttl 
 
 func (o *pollingConn) Renew(ctx context.Context, was lease.Grant, ttl time.Duration) (g lease.Grant, err error) {
 	err = o.call(ctx, func(ctx context.Context) error {
-		g, err = o.m.w.store.Renew(ctx, was, ttl)
+		g, err = o.replica.sim.store.Renew(ctx, was, ttl)
 		return err
 	})
 	return g, err
 }
 
 func (o *pollingConn) Release(ctx context.Context, g lease.Grant) error {
-	return o.call(ctx, func(ctx context.Context) error { return o.m.w.store.Release(ctx, g) })
+	return o.call(ctx, func(ctx context.Context) error { return o.replica.sim.store.Release(ctx, g) })
 }
 
 func (o *pollingConn) Get(ctx context.Context, name string) (r lease.Record, err error) {
 	err = o.call(ctx, func(ctx context.Context) error {
-		r, err = o.m.w.store.Get(ctx, name)
+		r, err = o.replica.sim.store.Get(ctx, name)
 		return err
 	})
 	return r, err
@@ -339,7 +339,7 @@ func (o *pollingConn) Get(ctx context.Context, name string) (r lease.Record, err
 
 func (o *pollingConn) List(ctx context.Context, prefix string) (all []lease.Record, err error) {
 	err = o.call(ctx, func(ctx context.Context) error {
-		all, err = o.m.w.store.List(ctx, prefix)
+		all, err = o.replica.sim.store.List(ctx, prefix)
 		return err
 	})
 	return all, err
@@ -347,9 +347,9 @@ func (o *pollingConn) List(ctx context.Context, prefix string) (all []lease.Reco
 
 func (o *watchingConn) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	return o.call(ctx, func(ctx context.Context) error {
-		return o.m.w.store.Watch(ctx, prefix, after, func(e lease.Event) error {
-			time.Sleep(time.Until(time.Now().Add(o.m.lag - 1).Truncate(o.m.lag)))
-			if !o.m.waitRunnable(ctx) {
+		return o.replica.sim.store.Watch(ctx, prefix, after, func(e lease.Event) error {
+			time.Sleep(time.Until(time.Now().Add(o.replica.eventInterval - 1).Truncate(o.replica.eventInterval)))
+			if !o.replica.waitRunnable(ctx) {
 				return lease.ErrUnavailable
 			}
 			return fn(e)

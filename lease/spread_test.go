@@ -19,7 +19,7 @@ func TestSpread(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		pollOnly       bool
-		maxHandoverGap time.Duration // the maximum gap of a shard that is handed over gracefully
+		maxHandoverGap time.Duration // the longest time that a shard may be idle during a handover
 		shortLife      time.Duration // a lifetime shorter than the default of Shards.Settle
 	}{{"a store that can wait and watch", false, 5 * time.Millisecond, 20 * time.Second}, {"a store that can only be listed", true, 2 * time.Second, 2 * time.Second}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -31,20 +31,20 @@ func TestSpread(t *testing.T) {
 						t.Errorf("%s: %d moves and a gap of %v, want %d and %v at most", what, moves, gap, maxMoves, maxGap)
 					}
 					w.assertBalanced(t, what)
-					t.Logf("%s: %d moves, gap %v, %v", what, moves, gap, w.counts())
+					t.Logf("%s: %d moves, gap %v, %v", what, moves, gap, w.shardCounts())
 				}
 				check("start", 30, 7*time.Second, func() {
 					for range 3 {
-						w.add(t, lease.Shards{})
+						w.startReplica(t, lease.Shards{})
 						time.Sleep(time.Second)
 					}
 				})
-				check("one more", 7, c.maxHandoverGap, func() { w.add(t, lease.Shards{}) })
+				check("one more", 7, c.maxHandoverGap, func() { w.startReplica(t, lease.Shards{}) })
 				check("one leaves", 8, c.maxHandoverGap, func() { w.remove(w.replicas[0], false) })
 				check("one crashes and comes back", 11, 16*time.Second, func() {
 					w.remove(w.replicas[0], true)
 					time.Sleep(5 * time.Second)
-					w.add(t, lease.Shards{})
+					w.startReplica(t, lease.Shards{})
 				})
 				check("one freezes", 22, 16*time.Second, func() {
 					w.replicas[0].freeze(30 * time.Second)
@@ -52,14 +52,14 @@ func TestSpread(t *testing.T) {
 				})
 				check("all are replaced", 32, c.maxHandoverGap, func() {
 					for range 3 {
-						w.add(t, lease.Shards{})
+						w.startReplica(t, lease.Shards{})
 						time.Sleep(10 * time.Second)
 						w.remove(w.replicas[0], false)
 					}
 				})
 				check("a new replica in a crash loop", 2, 16*time.Second, func() {
 					for range 5 {
-						m := w.add(t, lease.Shards{})
+						m := w.startReplica(t, lease.Shards{})
 						time.Sleep(c.shortLife)
 						w.remove(m, true)
 						time.Sleep(10 * time.Second)
@@ -80,11 +80,11 @@ func TestSpread(t *testing.T) {
 
 func TestSpread_JoinsAndStopsQuicklyOnAPolledStore(t *testing.T) {
 	withSpreadSim(t, 16, true, func(t *testing.T, w *spreadSim) {
-		w.measure(func() { w.add(t, lease.Shards{}) })
+		w.measure(func() { w.startReplica(t, lease.Shards{}) })
 		for range 3 {
 			began := time.Now()
-			w.add(t, lease.Shards{})
-			for w.counts()[0] < 16/len(w.replicas) && time.Since(began) < time.Minute {
+			w.startReplica(t, lease.Shards{})
+			for w.shardCounts()[0] < 16/len(w.replicas) && time.Since(began) < time.Minute {
 				time.Sleep(100 * time.Millisecond)
 			}
 			if took := time.Since(began); took > 17*time.Second {
@@ -102,9 +102,9 @@ func TestSpread_JoinsAndStopsQuicklyOnAPolledStore(t *testing.T) {
 // A replica that learns of changes late still queues for a shard before it is released.
 func TestSpread_NoGapOnAFollower(t *testing.T) {
 	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
-		w.measure(func() { w.add(t, lease.Shards{}) })
-		w.lag = 100 * time.Millisecond
-		_, joins := w.measure(func() { w.add(t, lease.Shards{}) })
+		w.measure(func() { w.startReplica(t, lease.Shards{}) })
+		w.eventInterval = 100 * time.Millisecond
+		_, joins := w.measure(func() { w.startReplica(t, lease.Shards{}) })
 		_, leaves := w.measure(func() { w.remove(w.replicas[0], false) })
 		if max(joins, leaves) > 3*roundTrip {
 			t.Errorf("a gap of %v when a replica joins, and of %v when one leaves", joins, leaves)
@@ -112,12 +112,13 @@ func TestSpread_NoGapOnAFollower(t *testing.T) {
 	})
 }
 
-// A replica that has seen another one hold shards skips the startup delay when that one leaves.
+// If a new replica has seen an old one hold shards, it takes them over without the startup delay when the old one
+// stops.
 func TestSpread_NoGapWhenAllAreReplacedAtOnce(t *testing.T) {
 	withSpreadSim(t, 4, false, func(t *testing.T, w *spreadSim) {
-		w.measure(func() { w.add(t, lease.Shards{}) })
+		w.measure(func() { w.startReplica(t, lease.Shards{}) })
 		_, gap := w.measure(func() {
-			w.add(t, lease.Shards{})
+			w.startReplica(t, lease.Shards{})
 			time.Sleep(time.Second)
 			w.remove(w.replicas[0], false)
 		})
@@ -127,11 +128,11 @@ func TestSpread_NoGapWhenAllAreReplacedAtOnce(t *testing.T) {
 	})
 }
 
-// A stopping replica stops waiting for the shards of one that left just before.
+// A replica that is stopping no longer waits for the shards of another replica that stopped just before it.
 func TestSpread_StartsNoShardWhileStopping(t *testing.T) {
 	withSpreadSim(t, 30, false, func(t *testing.T, w *spreadSim) {
-		first, second := w.add(t, lease.Shards{}), w.add(t, lease.Shards{})
-		w.measure(func() { w.add(t, lease.Shards{}) })
+		first, second := w.startReplica(t, lease.Shards{}), w.startReplica(t, lease.Shards{})
+		w.measure(func() { w.startReplica(t, lease.Shards{}) })
 		moves, _ := w.measure(func() {
 			first.stop()
 			time.Sleep(50 * time.Millisecond)
@@ -143,24 +144,25 @@ func TestSpread_StartsNoShardWhileStopping(t *testing.T) {
 	})
 }
 
-// A rollout adds 50% more shards. The shards of stopping replicas go to the new replicas, which would get them
-// anyway. The minimum is 150 moves, and the first new replica initially takes all the new shards.
+// A rollout adds 50% more shards. The shards of stopping replicas go directly to the new replicas, so that they need
+// not move twice. The minimum would be 150 moves. The test allows more, because the first new replica initially takes
+// all new shards.
 func TestSpread_MoreShards(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	withSpreadSim(t, 100, false, func(t *testing.T, w *spreadSim) {
 		for range 10 {
-			w.add(t, lease.Shards{})
+			w.startReplica(t, lease.Shards{})
 		}
 		time.Sleep(3 * time.Minute)
 		for i := range 50 {
-			w.names = append(w.names, fmt.Sprint("new ", i))
+			w.shardNames = append(w.shardNames, fmt.Sprint("new ", i))
 		}
-		w.addShards(w.names)
+		w.addShards(w.shardNames)
 		moves, gap := w.measure(func() {
 			for range 10 {
-				w.add(t, lease.Shards{})
+				w.startReplica(t, lease.Shards{})
 				time.Sleep(10 * time.Second)
 				w.remove(w.replicas[0], false)
 			}
@@ -172,7 +174,8 @@ func TestSpread_MoreShards(t *testing.T) {
 	})
 }
 
-// With two names, such as "3" and "03", a partition would have two holders during a rollout.
+// Shard names must not depend on the number of shards. If a partition were named "3" by old replicas and "03" by new
+// ones, it would have two holders during a rollout.
 func TestNumbered_KeepsNamesWhenThereAreMore(t *testing.T) { // G1
 	if few, many := lease.Numbered(8), lease.Numbered(16); !slices.Equal(few, many[:8]) {
 		t.Errorf("8 shards are %q, and 16 are %q", few, many)
@@ -189,14 +192,14 @@ func TestSpread_Chaos(t *testing.T) {
 		members, shards := 2+rand.IntN(10), 1+rand.IntN(120)
 		withSpreadSim(t, shards, i%3 == 2, func(t *testing.T, w *spreadSim) {
 			for range members {
-				w.add(t, lease.Shards{})
+				w.startReplica(t, lease.Shards{})
 			}
 			for start := time.Now(); time.Since(start) < 10*time.Minute; {
 				time.Sleep(rand.N(20 * time.Second))
 				m := w.replicas[rand.IntN(len(w.replicas))]
 				switch x := rand.IntN(10); {
 				case x < 4:
-					w.add(t, lease.Shards{})
+					w.startReplica(t, lease.Shards{})
 				case x < 7 && len(w.replicas) > 1:
 					w.remove(m, x == 4)
 				case x == 7 && m.isRunning():

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// spreader is the state of one call to Spread. Every replica computes the same plan from the store's list of
-// leases, and follows it. All work runs inside Run, so the lease guarantees (G1 to G4) hold regardless of the plan.
+// spreader is the state of one call to Spread. Every replica computes the same assignment of shards from the store's
+// list of leases, and follows it. All work runs inside Run, so the lease guarantees (G1 to G4) hold even if the
+// assignment is wrong.
 type spreader struct {
 	store         Store
 	job           Job // the settings of each shard; all owners of this replica's leases start with job.Owner
@@ -21,37 +22,38 @@ type spreader struct {
 	spreadTiming
 
 	viewChanged chan struct{} // signaled when the view has changed
-	listNow     chan struct{} // signaled when the view is too old
+	listNow     chan struct{} // signaled to refresh the view immediately on a polled store
 	wg          sync.WaitGroup
 
 	abort func(error) // ends Spread with an error that no retry can fix
 
-	mu          sync.Mutex
-	present     bool   // this replica holds its presence lease
-	joinedToken uint64 // this replica's presence token when it last saw a replica hold a shard
-	view        view
-	failures    shardFailures
-	runs        map[string]*shardRun
+	mu                   sync.Mutex
+	holdsPresenceLease   bool   // this replica holds its presence lease
+	tokenAtLastSeenShard uint64 // the token of this replica's presence lease when it last saw a shard being held
+	view                 spreadView
+	failures             shardFailures
+	runs                 map[string]*shardRun
 }
 
 // spreadTiming holds the intervals that depend on the TTL and on the kind of store.
 type spreadTiming struct {
 	baseTTL       time.Duration // the TTL, capped at DefaultTTL so that a long TTL does not slow down moves
-	settle        time.Duration // see Shards.Settle
+	settleTime    time.Duration // see Shards.Settle
 	startupDelay  time.Duration // how long to wait for other replicas at startup and after an outage
 	listInterval  time.Duration // interval between calls to List; 0 if the store is a Watcher
 	handoverDelay time.Duration // delay before releasing a reassigned shard, so that its new owner can queue
 	offerTimeout  time.Duration // how long an assigned shard may stay free before its assignee counts as failed
 }
 
-// watchHandoverDelay is the handoverDelay on a Watcher. A follower learns of a commit up to 0.1 s after the leader.
+// watchHandoverDelay is the handoverDelay if the store is a Watcher. It allows for a follower, which learns of a commit
+// up to 0.1 s after the leader.
 const watchHandoverDelay = 150 * time.Millisecond
 
 const (
 	// maxStopDelay is the longest that a stopping replica waits for the others to queue for its shards.
 	maxStopDelay = 500 * time.Millisecond
-	// manyShards is the number of shards above which a store without a watch is listed less often.
-	manyShards = 256
+	// slowListShardThreshold is the number of shards above which a store without a watch is listed less often.
+	slowListShardThreshold = 256
 )
 
 // shardRun is the state of a shard that this replica holds or waits for.
@@ -65,28 +67,28 @@ func newSpreader(store Store, job Job, shards Shards, f func(context.Context, st
 	defaultPoll := job.Poll == 0
 	job.Owner = shards.Owner
 	job = job.withDefaults().withDefaultMaxFailures()
-	job.runsUntilCanceled, job.RecordFailuresOnly = true, true // a shard that moves is not an interrupted run
+	job.runsUntilCanceled, job.RecordFailuresOnly = true, true // record no outcome for a shard that merely moves
 	baseTTL := min(job.TTL, DefaultTTL)
 	if defaultPoll {
-		job.Poll = baseTTL / 30 // the receiver of a shard polls during the handover
+		job.Poll = baseTTL / 30 // poll often, because a handover waits for the receiver's next poll
 	}
 	s := &spreader{
 		store: store, job: job, f: f, shards: slices.Sorted(slices.Values(shards.Names)),
-		spreadTiming: spreadTiming{baseTTL: baseTTL, settle: shards.Settle, startupDelay: baseTTL / 5, handoverDelay: watchHandoverDelay, offerTimeout: 1750 * time.Millisecond},
+		spreadTiming: spreadTiming{baseTTL: baseTTL, settleTime: shards.Settle, startupDelay: baseTTL / 5, handoverDelay: watchHandoverDelay, offerTimeout: 1750 * time.Millisecond},
 		viewChanged:  make(chan struct{}, 1), listNow: make(chan struct{}, 1),
-		view: view{name: job.Name, held: map[string]shardHolder{}, presences: map[string]presence{}}, failures: newShardFailures(baseTTL), runs: map[string]*shardRun{},
+		view: spreadView{jobName: job.Name, holders: map[string]shardHolder{}, presences: map[string]presence{}}, failures: newShardFailures(baseTTL), runs: map[string]*shardRun{},
 	}
 	s.presenceLease = presenceName(job.Name, s.shards, max(shards.Weight, 1), rand.Text()[:8])
 	settle := 2 * baseTTL
 	if _, ok := store.(Watcher); !ok {
 		settle, s.listInterval = baseTTL*4/5, baseTTL/15
-		if len(s.shards) > manyShards {
+		if len(s.shards) > slowListShardThreshold {
 			s.listInterval = baseTTL / 5
 		}
 		s.handoverDelay = s.listInterval * 5 / 4
 		s.offerTimeout += baseTTL / 4
 	}
-	s.settle = cmp.Or(s.settle, settle)
+	s.settleTime = cmp.Or(s.settleTime, settle)
 	return s
 }
 
@@ -134,8 +136,8 @@ func (s *spreader) stopWaiting() {
 	}
 }
 
-// holdPresence holds this replica's presence lease until ctx ends. Its TTL is half of baseTTL if the store allows
-// that, so that a dead replica leaves the plan before its shards become free.
+// holdPresence holds this replica's presence lease until ctx ends. The lease's TTL is half of baseTTL if the store
+// allows that, so that the others notice a dead replica before its shards become free.
 func (s *spreader) holdPresence(ctx context.Context) error {
 	job := Job{
 		Name: s.presenceLease, Owner: s.job.Owner, Require: s.job.Require, Pause: minJobTTL, ReleaseTimeout: time.Second,
@@ -144,7 +146,7 @@ func (s *spreader) holdPresence(ctx context.Context) error {
 	setPresent := func(present bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.present = present
+		s.holdsPresenceLease = present
 		notify(s.listNow)
 		notify(s.viewChanged)
 	}
@@ -173,7 +175,7 @@ func (s *spreader) planLoop(ctx context.Context) {
 		case <-s.viewChanged:
 			sleep(ctx, 5*time.Millisecond) // batch changes that arrive together
 		case <-timer.C:
-			if s.listInterval > 0 { // list first, so that no timeout is judged on a stale view
+			if s.listInterval > 0 { // refresh the view first, so that no timeout is based on stale data
 				notify(s.listNow)
 				continue
 			}
@@ -187,12 +189,12 @@ func (s *spreader) planLoop(ctx context.Context) {
 func (s *spreader) replan(ctx context.Context) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due := &wakeup{next: time.Hour}
-	if !s.ready(due) {
-		return due.next
+	nextReplan := &replanTimer{delay: time.Hour}
+	if !s.mayMoveShards(nextReplan) {
+		return nextReplan.delay
 	}
-	assignment := s.buildPlan(due).assign()
-	s.failures.checkOffers(s.shards, assignment, s.view.held, s.job.Owner, s.offerTimeout, due)
+	assignment := s.buildPlan(nextReplan).assign()
+	s.failures.recordTimedOutOffers(s.shards, assignment, s.view.holders, s.job.Owner, s.offerTimeout, nextReplan)
 	for _, shard := range s.shards {
 		run := s.runs[shard]
 		switch mine := assignment[shard] == s.job.Owner; {
@@ -203,54 +205,54 @@ func (s *spreader) replan(ctx context.Context) time.Duration {
 		case run == nil || assignment[shard] == "":
 		case run.grant.Token == 0:
 			run.stop(nil) // not held yet, so just stop waiting
-		case s.view.held[shard].token < run.grant.Token: // the view is older than the grant
+		case s.view.holders[shard].token < run.grant.Token: // the view is older than the grant
 		default:
 			if run.reassignedAt.IsZero() {
 				run.reassignedAt = time.Now()
 			}
-			if g := run.grant; due.elapsed(run.reassignedAt, s.handoverDelay) {
+			if g := run.grant; nextReplan.elapsedOrSchedule(run.reassignedAt, s.handoverDelay) {
 				run.stop(&HandoverError{Name: g.Name, Owner: g.Owner, Token: g.Token, To: assignment[shard]})
 			}
 		}
 	}
-	return due.next
+	return nextReplan.delay
 }
 
-// ready reports whether this replica may acquire and release shards: it is present, its view is complete, and the
-// other replicas have had time to start or to return after an outage.
-func (s *spreader) ready(due *wakeup) bool {
+// mayMoveShards reports whether this replica may acquire and release shards. It must hold its presence lease and have a
+// complete view, and the other replicas must have had time to start or to return after an outage.
+func (s *spreader) mayMoveShards(nextReplan *replanTimer) bool {
 	me, ok := s.view.presences[s.presenceLease]
-	if !s.present || !s.view.synced || !ok || !due.elapsed(s.view.recoveredAt, s.startupDelay) {
+	if !s.holdsPresenceLease || !s.view.synced || !ok || !nextReplan.elapsedOrSchedule(s.view.recoveredAt, s.startupDelay) {
 		return false
 	}
 	for _, p := range s.view.presences {
-		for _, h := range s.view.held {
+		for _, h := range s.view.holders {
 			if h.owner == p.owner {
-				s.joinedToken = me.token
+				s.tokenAtLastSeenShard = me.presenceToken
 				return true // a present replica already holds a shard
 			}
 		}
 	}
-	return s.joinedToken == me.token || due.elapsed(me.since, s.startupDelay)
+	return s.tokenAtLastSeenShard == me.presenceToken || nextReplan.elapsedOrSchedule(me.firstSeen, s.startupDelay)
 }
 
-// buildPlan returns the input of the assignment, taken from the current view.
-func (s *spreader) buildPlan(due *wakeup) plan {
-	p := plan{shards: s.shards, held: s.view.held, moveAllAtOnce: s.listInterval > 0}
+// buildPlan collects the replicas, holders and failures in the current view, from which shards are then assigned.
+func (s *spreader) buildPlan(nextReplan *replanTimer) shardPlan {
+	p := shardPlan{shards: s.shards, holders: s.view.holders, moveAllAtOnce: s.listInterval > 0}
 	var unhealthy map[string]bool
-	p.failed, unhealthy = s.failures.active(due)
+	p.failedOwners, unhealthy = s.failures.activePenalties(nextReplan)
 	var newest presence // during a rollout, the newest replica has the new shard list
 	for _, r := range s.view.presences {
-		if r.token > newest.token {
+		if r.presenceToken > newest.presenceToken {
 			newest = r
 		}
 	}
 	for _, r := range s.view.presences {
-		r.settled = due.elapsed(r.since, s.settle)
-		r.pinned = r.shardListHash != newest.shardListHash || unhealthy[r.owner]
+		r.settled = nextReplan.elapsedOrSchedule(r.firstSeen, s.settleTime)
+		r.keepsShardCount = r.shardListHash != newest.shardListHash || unhealthy[r.owner]
 		p.replicas = append(p.replicas, r.replica)
 	}
-	slices.SortFunc(p.replicas, func(a, b replica) int { return int(a.token) - int(b.token) })
+	slices.SortFunc(p.replicas, func(a, b replica) int { return int(a.presenceToken) - int(b.presenceToken) })
 	return p
 }
 

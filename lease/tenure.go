@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// tenure is the state of one cycle of acquiring a lease, running the job and releasing: the latest grant, and why
-// it ended. The renewer, late responses and the job's own Check all consult the tenure. The first of them to detect
-// its end makes that end final for all (rule 11).
+// tenure is the state of one cycle of acquiring a lease, running the job and releasing the lease. It holds the latest
+// grant and the reason why the cycle ended. The renewer, the handlers of late responses and Grant.Check all consult it.
+// Once any of them detects the end of the tenure, the end is final for all (rule 11).
 type tenure struct {
 	cancel   context.CancelCauseFunc // cancels the job's context
 	onEnd    func()                  // called with mu held when endCause is set
@@ -29,7 +29,7 @@ func newTenure(g Grant, cancel context.CancelCauseFunc) *tenure {
 
 // jobGrant returns the Grant that the job's function receives, which tracks the renewals.
 func (t *tenure) jobGrant() Grant {
-	g := t.latest()
+	g := t.latestGrant()
 	g.tenure, g.deadline = t, nil
 	return g
 }
@@ -45,7 +45,7 @@ func (t *tenure) checkDeadline() (time.Duration, *LostError) {
 	}
 	left := t.grant.Remaining()
 	if left <= 0 {
-		t.end(t.lostError(ReasonExpired), false)
+		t.end(t.newLostError(ReasonExpired), false)
 	}
 	return left, t.endCause
 }
@@ -63,7 +63,7 @@ func (t *tenure) end(lost *LostError, jobReturned bool) {
 	}
 }
 
-func (t *tenure) lostError(r Reason) *LostError {
+func (t *tenure) newLostError(r Reason) *LostError {
 	return &LostError{Name: t.grant.Name, Owner: t.grant.Owner, Token: t.grant.Token, Reason: r}
 }
 
@@ -118,11 +118,11 @@ func (t *tenure) applyRenewal(g Grant) (time.Duration, error) {
 	return newLeft, nil
 }
 
-// endIfLost ends t if err, the error of a renewal, means that the lease is lost. It reports whether that is so.
+// endIfLost reports whether err, the error of a renewal, means that the lease is lost. If so, it ends t.
 func (t *tenure) endIfLost(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lost := t.lostError(ReasonGone)
+	lost := t.newLostError(ReasonGone)
 	var refusal *LostError
 	switch {
 	case errors.As(err, &refusal):
@@ -150,23 +150,24 @@ func (t *tenure) requestHandover(owner string) *HandoverError {
 	return t.handoverErr
 }
 
-// handover returns the cause that requestHandover set, or nil.
-func (t *tenure) handover() *HandoverError {
+// handoverCause returns the HandoverError with which the job's context was canceled, or nil if no handover was
+// requested.
+func (t *tenure) handoverCause() *HandoverError {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.handoverErr
 }
 
-// jobDone ends t because the job has returned, unless t has already ended.
-func (t *tenure) jobDone() {
+// markJobReturned ends t because the job has returned, unless t has already ended.
+func (t *tenure) markJobReturned() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.checkDeadline()
-	t.end(t.lostError(ReasonReleased), true)
+	t.end(t.newLostError(ReasonReleased), true)
 }
 
-// lost returns why the job lost the lease while it ran, or nil.
-func (t *tenure) lost() *LostError {
+// lossCause returns why the job lost the lease while it ran, or nil.
+func (t *tenure) lossCause() *LostError {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.endCause == nil || t.jobReturned {
@@ -176,8 +177,8 @@ func (t *tenure) lost() *LostError {
 	return &lost
 }
 
-// latest returns the grant of the latest renewal. The result does not track later renewals.
-func (t *tenure) latest() Grant {
+// latestGrant returns the grant of the latest renewal. The result does not track later renewals.
+func (t *tenure) latestGrant() Grant {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.grant

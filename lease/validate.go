@@ -15,15 +15,15 @@ import (
 // Limits on lease names, owners, tokens and TTLs. They are the same in all stores, so that stores
 // are interchangeable.
 const (
-	MaxNameLen    = 255            // the maximum length in bytes of a lease name or an owner
-	MaxToken      = 1<<53 - 1      // the maximum fencing token; JavaScript numbers are exact up to this value
-	MaxNames      = 64             // the maximum number of names in one AcquireAll or RunAll
-	DefaultMin    = time.Second    // the default of Limits.MinTTL
-	DefaultMax    = 24 * time.Hour // the default of Limits.MaxTTL
-	ttlUnit       = time.Millisecond
-	lowestMinTTL  = time.Millisecond
-	highestMaxTTL = 365 * 24 * time.Hour
-	maxShownBytes = 64
+	MaxNameLen           = 255            // the maximum length in bytes of a lease name or an owner
+	MaxToken             = 1<<53 - 1      // the maximum fencing token; JavaScript numbers are exact up to this value
+	MaxNames             = 64             // the maximum number of names in one AcquireAll or RunAll
+	DefaultMin           = time.Second    // the default of Limits.MinTTL
+	DefaultMax           = 24 * time.Hour // the default of Limits.MaxTTL
+	ttlUnit              = time.Millisecond
+	lowestAllowedMinTTL  = time.Millisecond
+	highestAllowedMaxTTL = 365 * 24 * time.Hour
+	maxFaultValueBytes   = 64
 )
 
 // Limits is the range of TTLs that a store accepts. It is part of a store's configuration. The zero
@@ -59,8 +59,8 @@ type Faults struct{ list []Fault }
 func (f *Faults) Add(field string, value any, allowed string) {
 	shown := fmt.Sprint(value)
 	if s, ok := value.(string); ok {
-		if len(s) > maxShownBytes {
-			shown = fmt.Sprintf("%q… (%d bytes)", s[:maxShownBytes], len(s))
+		if len(s) > maxFaultValueBytes {
+			shown = fmt.Sprintf("%q… (%d bytes)", s[:maxFaultValueBytes], len(s))
 		} else {
 			shown = strconv.Quote(s)
 		}
@@ -78,7 +78,7 @@ func (f *Faults) Err() error {
 
 // Name checks that a lease name is 1 to [MaxNameLen] bytes of UTF-8, without control characters and
 // without leading or trailing white space.
-func (f *Faults) Name(name string) { f.identifier("name", name) }
+func (f *Faults) Name(name string) { f.checkIdentifier("name", name) }
 
 // Names checks that names contains 1 to [MaxNames] distinct, valid lease names.
 func (f *Faults) Names(names []string) {
@@ -87,7 +87,7 @@ func (f *Faults) Names(names []string) {
 		return
 	}
 	for i, name := range names {
-		f.identifier("names", name)
+		f.checkIdentifier("names", name)
 		if slices.Contains(names[:i], name) {
 			f.Add("names", name, "no duplicate names")
 		}
@@ -95,7 +95,7 @@ func (f *Faults) Names(names []string) {
 }
 
 // Owner checks an owner by the same rules as [Faults.Name].
-func (f *Faults) Owner(owner string) { f.identifier("owner", owner) }
+func (f *Faults) Owner(owner string) { f.checkIdentifier("owner", owner) }
 
 // Prefix checks that a name prefix is at most [MaxNameLen] bytes of UTF-8. It may be empty.
 func (f *Faults) Prefix(prefix string) {
@@ -104,7 +104,7 @@ func (f *Faults) Prefix(prefix string) {
 	}
 }
 
-func (f *Faults) identifier(field, s string) {
+func (f *Faults) checkIdentifier(field, s string) {
 	switch {
 	case s == "" || len(s) > MaxNameLen:
 		f.Add(field, s, fmt.Sprintf("1 to %d bytes", MaxNameLen))
@@ -120,9 +120,9 @@ func (f *Faults) identifier(field, s string) {
 // Limits checks that l, with defaults applied, is a range within 1 ms to 365 days.
 func (f *Faults) Limits(l Limits) {
 	l = l.WithDefaults()
-	if l.MinTTL < lowestMinTTL || l.MinTTL > l.MaxTTL || l.MaxTTL > highestMaxTTL {
+	if l.MinTTL < lowestAllowedMinTTL || l.MinTTL > l.MaxTTL || l.MaxTTL > highestAllowedMaxTTL {
 		f.Add("Limits", fmt.Sprintf("%v to %v", l.MinTTL, l.MaxTTL),
-			fmt.Sprintf("a range within %v to %v, with MinTTL at most MaxTTL", lowestMinTTL, highestMaxTTL))
+			fmt.Sprintf("a range within %v to %v, with MinTTL at most MaxTTL", lowestAllowedMinTTL, highestAllowedMaxTTL))
 	}
 }
 
@@ -187,7 +187,7 @@ func CheckAcquireAll(names []string, owner string, ttl time.Duration, l Limits) 
 // for store authors.
 func CheckRenew(g Grant, ttl time.Duration, l Limits) error {
 	var f Faults
-	f.grant(g)
+	f.checkGrant(g)
 	f.TTL(ttl, l)
 	return f.Err()
 }
@@ -197,8 +197,8 @@ func CheckRenew(g Grant, ttl time.Duration, l Limits) error {
 // use [Grant.Check].
 func CheckGrant(g Grant) error {
 	var f Faults
-	f.grant(g)
-	f.outcome(g.outcome)
+	f.checkGrant(g)
+	f.checkOutcome(g.outcome)
 	return f.Err()
 }
 
@@ -206,7 +206,7 @@ func CheckGrant(g Grant) error {
 // for store authors.
 func CheckPut(g Grant, data []byte) error {
 	var f Faults
-	f.grant(g)
+	f.checkGrant(g)
 	f.Data(data)
 	if g.dataIsMark {
 		if _, ok := slotmark.ParseMark(data); !ok {
@@ -221,7 +221,7 @@ func CheckPut(g Grant, data []byte) error {
 func CheckHandover(name, to string) error {
 	var f Faults
 	f.Name(name)
-	f.identifier("to", to)
+	f.checkIdentifier("to", to)
 	return f.Err()
 }
 
@@ -240,7 +240,7 @@ func CheckPrefix(prefix string) error {
 	return f.Err()
 }
 
-func (f *Faults) grant(g Grant) {
+func (f *Faults) checkGrant(g Grant) {
 	f.Name(g.Name)
 	f.Owner(g.Owner)
 	f.Token(g.Token)

@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// view is one replica's knowledge of the leases of a Spread: the holder of each shard, and which replicas are
-// present. A replica is present while it holds a presence lease, whose name encodes a hash of its shard list and
-// its weight.
-type view struct {
-	name        string    // the Job.Name passed to Spread
+// spreadView is one replica's knowledge of the leases of a Spread: the holder of each shard, and which replicas are
+// present. A replica is present while it holds a presence lease. The name of that lease encodes the replica's weight
+// and a hash of its shard list.
+type spreadView struct {
+	jobName     string    // the Job.Name passed to Spread
 	synced      bool      // false until the store's first complete response
 	recoveredAt time.Time // when the view was last restored after a long outage
 
-	held      map[string]shardHolder // by shard
+	holders   map[string]shardHolder // by shard
 	presences map[string]presence    // by the name of the presence lease
 }
 
 type presence struct {
 	replica
 	shardListHash string
-	since         time.Time // when this replica first saw the presence lease
+	firstSeen     time.Time // when this replica first saw the presence lease
 }
 
 // replicaOf strips the random suffix from owner, which leaves the prefix that all owners of one replica share. The
@@ -45,39 +45,41 @@ func presenceName(name string, shards []string, weight int, id string) string {
 	return fmt.Sprintf("%s%016x/%d/%s", presencePrefix(name), h.Sum64(), weight, id)
 }
 
-// add records a held lease. A presence that is also in previous keeps the time at which it was first seen.
-func (v *view) add(r Record, previous map[string]presence) {
-	if shard, ok := strings.CutPrefix(r.Name, shardPrefix(v.name)); ok {
-		v.held[shard] = shardHolder{replicaOf(r.Owner), r.Token}
+// add records the holder of a shard lease or a presence lease. If the presence lease is also in previous, its firstSeen
+// time is kept.
+func (v *spreadView) add(r Record, previous map[string]presence) {
+	if shard, ok := strings.CutPrefix(r.Name, shardPrefix(v.jobName)); ok {
+		v.holders[shard] = shardHolder{replicaOf(r.Owner), r.Token}
 		return
 	}
 	var list, id string
 	var weight int
-	text := strings.ReplaceAll(strings.TrimPrefix(r.Name, presencePrefix(v.name)), "/", " ")
+	text := strings.ReplaceAll(strings.TrimPrefix(r.Name, presencePrefix(v.jobName)), "/", " ")
 	if n, _ := fmt.Sscan(text, &list, &weight, &id); n != 3 || weight < 1 {
 		return // not a presence lease
 	}
 	p, ok := previous[r.Name]
-	if !ok || p.token != r.Token {
-		p = presence{replica{owner: replicaOf(r.Owner), weight: weight, token: r.Token}, list, time.Now()}
+	if !ok || p.presenceToken != r.Token {
+		p = presence{replica{owner: replicaOf(r.Owner), weight: weight, presenceToken: r.Token}, list, time.Now()}
 	}
 	v.presences[r.Name] = p
 }
 
 // remove records that a lease has ended.
-func (v *view) remove(r Record) {
-	delete(v.held, strings.TrimPrefix(r.Name, shardPrefix(v.name)))
+func (v *spreadView) remove(r Record) {
+	delete(v.holders, strings.TrimPrefix(r.Name, shardPrefix(v.jobName)))
 	delete(v.presences, r.Name)
 }
 
-// replace rebuilds the view from a complete list. outageStart is when the store became unreadable, or zero. After
-// an outage longer than maxOutage, other replicas may not have returned yet, so replace sets recoveredAt.
-func (v *view) replace(all []Record, outageStart time.Time, maxOutage time.Duration) {
+// replace rebuilds the view from a complete list of leases. outageStart is when the store became unreadable, or zero if
+// it did not. After an outage longer than maxOutage, replace sets recoveredAt, so that the other replicas get time to
+// return before shards move.
+func (v *spreadView) replace(all []Record, outageStart time.Time, maxOutage time.Duration) {
 	if !outageStart.IsZero() && time.Since(outageStart) > maxOutage {
 		v.recoveredAt = time.Now()
 	}
 	previous := v.presences
-	v.held, v.presences, v.synced = map[string]shardHolder{}, map[string]presence{}, true
+	v.holders, v.presences, v.synced = map[string]shardHolder{}, map[string]presence{}, true
 	for _, r := range all {
 		if r.Held() {
 			v.add(r, previous)
@@ -144,7 +146,7 @@ func (s *spreader) pollLeases(ctx context.Context, inspector Inspector) {
 	}
 }
 
-// logReadFailure logs the start of a period in which the replica cannot read the leases of its job.
+// logReadFailure logs that the replica cannot read the leases of its job. It is called once per outage.
 func (s *spreader) logReadFailure(ctx context.Context, err error) {
 	if ctx.Err() == nil && !errors.Is(err, ErrClosed) {
 		s.job.logger().Warn("cannot read the leases of the shards, retrying", "lease", s.job.Name, "error", err)

@@ -6,15 +6,15 @@ var acquireCases = []testCase{
 	{"G1 a free name is granted", 0, freeNameIsGranted},
 	{"G1 a second owner is refused and told who holds the name", 0, secondOwnerIsRefused},
 	{"G2 tokens rise across releases", 0, tokensRiseAcrossReleases},
-	{"G6 the owner acquires again with the same token", 0, ownerAcquiresAgain},
-	{"G3 acquiring again extends the promise", 0, acquiringAgainExtends},
-	{"G3 acquiring again with a shorter ttl shortens no promise", 0, shorterAcquireShortensNothing},
+	{"G6 the owner acquires again with the same token", 0, repeatedAcquireKeepsToken},
+	{"G3 acquiring again extends the promise", 0, repeatedAcquireExtendsGrant},
+	{"G3 acquiring again with a shorter ttl shortens no promise", 0, shorterAcquireKeepsExpiry},
 	{"the guarantee is exclusive or eventual", 0, guaranteeIsKnown},
 }
 
 func freeNameIsGranted(e *env) {
 	for _, s := range e.stores {
-		name := e.name("free")
+		name := e.leaseName("free")
 		g := e.acquire(s, name, "a", e.longTTL)
 		if err := g.Check(); err != nil {
 			e.Errorf("Check of a new grant with a TTL of %v: %v", e.longTTL, err)
@@ -24,10 +24,10 @@ func freeNameIsGranted(e *env) {
 }
 
 func secondOwnerIsRefused(e *env) {
-	g := e.acquire(e.store(0), e.name("held"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("held"), "a", e.longTTL)
 	for _, s := range e.stores {
 		for range 2 { // a refusal changes nothing
-			e.assertHeldUntil(s, g, g.sent.Add(e.longTTL), e.longTTL)
+			e.assertHeldUntil(s, g, g.sentAt.Add(e.longTTL), e.longTTL)
 		}
 	}
 	if err := g.Check(); err != nil {
@@ -40,15 +40,15 @@ func tokensRiseAcrossReleases(e *env) {
 	var last lease.Grant
 	for i := range 12 {
 		owner := []string{"a", "a", "b"}[i%3] // includes the same owner twice in a row
-		g := e.acquire(e.store(i), e.name("passed on"), owner, e.longTTL)
+		g := e.acquire(e.store(i), e.leaseName("passed on"), owner, e.longTTL)
 		e.assertHigherToken(g.Grant, last)
 		e.release(e.store(i), g.Grant)
 		last = g.Grant
 	}
 }
 
-func ownerAcquiresAgain(e *env) {
-	name := e.name("again")
+func repeatedAcquireKeepsToken(e *env) {
+	name := e.leaseName("again")
 	first := e.acquire(e.store(0), name, "a", e.longTTL)
 	for _, s := range e.stores {
 		again := e.acquire(s, name, "a", e.longTTL)
@@ -59,18 +59,18 @@ func ownerAcquiresAgain(e *env) {
 	e.renew(e.store(0), first.Grant, e.longTTL) // both results are the same grant
 }
 
-func acquiringAgainExtends(e *env) {
-	name := e.name("again")
+func repeatedAcquireExtendsGrant(e *env) {
+	name := e.leaseName("again")
 	e.acquire(e.store(0), name, "a", e.longTTL)
 	again := e.acquire(e.store(0), name, "a", 2*e.longTTL)
-	e.assertHeldUntil(e.store(1), again, again.sent.Add(2*e.longTTL), 2*e.longTTL)
+	e.assertHeldUntil(e.store(1), again, again.sentAt.Add(2*e.longTTL), 2*e.longTTL)
 }
 
-func shorterAcquireShortensNothing(e *env) {
-	name := e.name("again")
+func shorterAcquireKeepsExpiry(e *env) {
+	name := e.leaseName("again")
 	first := e.acquire(e.store(0), name, "a", e.longTTL)
 	again := e.acquire(e.store(0), name, "a", e.shortTTL)
-	e.assertHeldUntil(e.store(1), again, first.sent.Add(e.longTTL), e.longTTL)
+	e.assertHeldUntil(e.store(1), again, first.sentAt.Add(e.longTTL), e.longTTL)
 }
 
 func guaranteeIsKnown(e *env) {

@@ -33,8 +33,8 @@ func (e *env) assertHeld(s lease.Store, g timedGrant) *lease.HeldError {
 	return h
 }
 
-// assertHeldUntil is like assertHeld, and also checks the remaining time in the refusal: it must reach at least to
-// until, and must not exceed maxTTL plus drift.
+// assertHeldUntil is like assertHeld, and also checks HeldError.Remaining. The lease must not expire before the time
+// until, and the remaining time must not exceed maxTTL plus drift.
 func (e *env) assertHeldUntil(s lease.Store, g timedGrant, until time.Time, maxTTL time.Duration) {
 	e.Helper()
 	h := e.assertHeld(s, g)

@@ -19,8 +19,8 @@ func forgeGrant(name, owner string, token uint64, ttl time.Duration) lease.Grant
 	return lease.AnchorOn(bubbleClock{}).Grant(name, owner, token, ttl, 0)
 }
 
-// grantToAll breaks G1.
-func grantToAll(s *memstore.Store) hooks {
+// grantHeldLeases grants a lease even if another owner holds it, which violates G1.
+func grantHeldLeases(s *memstore.Store) hooks {
 	return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		g, err := s.Acquire(ctx, name, owner, ttl)
 		var held *lease.HeldError
@@ -58,7 +58,7 @@ func alterGrant(change func(g lease.Grant) lease.Grant) func(s *memstore.Store) 
 	}
 }
 
-// reuseToken reports a new grant with the previous token of the lease, if keep returns true.
+// reuseToken makes a new grant carry the previous token of the lease whenever keep returns true.
 func reuseToken(keep func(before, g lease.Grant) bool) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		var mu sync.Mutex
@@ -102,8 +102,9 @@ func reuseToken(keep func(before, g lease.Grant) bool) func(s *memstore.Store) h
 	}
 }
 
-// lastTTLWins reports the expiry that the latest call requested, even if an earlier call requested a later one.
-func lastTTLWins(s *memstore.Store) hooks {
+// reportLatestRequestedExpiry makes refusals report the expiry that the most recent call requested, even if an earlier
+// call requested a longer TTL.
+func reportLatestRequestedExpiry(s *memstore.Store) hooks {
 	var mu sync.Mutex
 	until := map[string]time.Time{}
 	note := func(name string, ttl time.Duration) {
@@ -142,8 +143,8 @@ func expireEarly(s *memstore.Store) hooks {
 	}}
 }
 
-// checkThenAct checks that a lease is free and later takes it by force.
-func checkThenAct(s *memstore.Store) hooks {
+// acquireNonAtomically checks that a lease is free, pauses, and then takes the lease even if it is held by then.
+func acquireNonAtomically(s *memstore.Store) hooks {
 	return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 		if _, err := s.Get(ctx, name); !errors.Is(err, lease.ErrNotFound) {
 			return s.Acquire(ctx, name, owner, ttl)
@@ -175,7 +176,7 @@ var acquireMutants = []mutant{
 	{"grants without a deadline", "G1 a free name is granted", alterGrant(func(g lease.Grant) lease.Grant {
 		return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: g.TTL}
 	})},
-	{"grants a held name", "G1 a second owner is refused and told who holds the name", grantToAll},
+	{"grants a held name", "G1 a second owner is refused and told who holds the name", grantHeldLeases},
 	{"refuses with a bare ErrHeld", "G1 a second owner is refused and told who holds the name", alterHeldError(func(*lease.HeldError) error { return lease.ErrHeld })},
 	{"refuses without the holder", "G1 a second owner is refused and told who holds the name", alterHeldError(func(h *lease.HeldError) error {
 		h.Owner = ""
@@ -210,7 +211,7 @@ var acquireMutants = []mutant{
 			return s.Acquire(ctx, name, owner, ttl)
 		}}
 	}},
-	{"shortens with a shorter acquire", "G3 acquiring again with a shorter ttl shortens no promise", lastTTLWins},
+	{"shortens with a shorter acquire", "G3 acquiring again with a shorter ttl shortens no promise", reportLatestRequestedExpiry},
 	{"has no guarantee", "the guarantee is exclusive or eventual", func(*memstore.Store) hooks {
 		return hooks{guarantee: func() lease.Guarantee { return 0 }}
 	}},
@@ -223,8 +224,8 @@ var acquireMutants = []mutant{
 	{"keeps a grant live past its TTL", "G4 a grant expires on the local clock", doubleDeadline},
 	{"measures the deadline from the response", "G4 a deadline is measured from before the request is sent", measureFromResponse},
 	{"measures a renewal's deadline from the response", "G4 a renewal's deadline is measured from before the request is sent", measureFromResponse},
-	{"has two winners", "G1 of 64 contenders one wins", checkThenAct},
-	{"lets contenders overlap", "G1 contenders that take turns never overlap", checkThenAct},
+	{"has two winners", "G1 of 64 contenders one wins", acquireNonAtomically},
+	{"lets contenders overlap", "G1 contenders that take turns never overlap", acquireNonAtomically},
 	{"forgets names when it has many", "G1 many names are held at once", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if all, err := s.List(ctx, ""); err == nil && len(all) > 100 {

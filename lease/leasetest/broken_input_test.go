@@ -117,7 +117,7 @@ func alterInvalidError(change func(bad *lease.InvalidError) error) func(s *memst
 
 var bareErrInvalid = alterInvalidError(func(*lease.InvalidError) error { return lease.ErrInvalid })
 
-// alterArguments changes the arguments of an acquire instead of rejecting them.
+// alterArguments makes Acquire silently change its arguments, as a store might do instead of rejecting them.
 func alterArguments(change func(name, owner string, ttl time.Duration) (string, string, time.Duration)) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {

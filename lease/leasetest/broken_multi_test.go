@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// hookAcquireAll replaces only AcquireAll.
+// hookAcquireAll returns hooks that replace AcquireAll with acquire and leave the other methods unchanged.
 func hookAcquireAll(acquire func(s *memstore.Store, ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error)) func(*memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{acquireAll: func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
@@ -25,7 +25,7 @@ var multiMutants = []mutant{
 			for _, name := range names {
 				g, err := s.Acquire(ctx, name, owner, ttl)
 				if err != nil {
-					return nil, err // without releasing the others
+					return nil, err // the bug: the leases acquired so far are not released
 				}
 				got = append(got, g)
 			}
@@ -72,7 +72,7 @@ var multiMutants = []mutant{
 			return s.AcquireAll(ctx, slices.Compact(slices.Sorted(slices.Values(names))), owner, ttl)
 		})},
 	{"lists nothing and grants to all", "G1 AcquireAny of three names admits at most three owners", func(s *memstore.Store) hooks {
-		h := grantToAll(s)
+		h := grantHeldLeases(s)
 		h.list = func(context.Context, string) ([]lease.Record, error) { return nil, nil }
 		return h
 	}},

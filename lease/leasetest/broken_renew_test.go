@@ -42,7 +42,8 @@ func reviveLost(reason lease.Reason) func(s *memstore.Store) hooks {
 	})
 }
 
-// asLiveGrant gives g the owner and token of the lease's live grant, if same accepts its record.
+// asLiveGrant returns g with the owner and token of the lease's live grant, if same returns true for the lease's
+// record. Otherwise it returns g unchanged.
 func asLiveGrant(s *memstore.Store, g lease.Grant, same func(r lease.Record) bool) lease.Grant {
 	if r, err := s.Get(bg, g.Name); err == nil && r.Held() && same(r) {
 		g.Owner, g.Token = r.Owner, r.Token
@@ -50,8 +51,8 @@ func asLiveGrant(s *memstore.Store, g lease.Grant, same func(r lease.Record) boo
 	return g
 }
 
-// renewLoosely renews the live grant for any caller that same accepts.
-func renewLoosely(same func(r lease.Record, g lease.Grant) bool) func(s *memstore.Store) hooks {
+// renewForWrongCaller lets a caller renew a live grant that is not its own, whenever same returns true.
+func renewForWrongCaller(same func(r lease.Record, g lease.Grant) bool) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 			got, err := s.Renew(ctx, asLiveGrant(s, g, func(r lease.Record) bool { return same(r, g) }), ttl)
@@ -63,8 +64,8 @@ func renewLoosely(same func(r lease.Record, g lease.Grant) bool) func(s *memstor
 	}
 }
 
-// fakeRenewals acknowledges renewals without executing them.
-func fakeRenewals(s *memstore.Store) hooks {
+// ignoreRenewals acknowledges renewals without executing them.
+func ignoreRenewals(s *memstore.Store) hooks {
 	return hooks{renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 		if r, err := s.Get(ctx, g.Name); err != nil || r.Token != g.Token {
 			return s.Renew(ctx, g, ttl)
@@ -74,16 +75,16 @@ func fakeRenewals(s *memstore.Store) hooks {
 }
 
 var renewMutants = []mutant{
-	{"renews nothing", "G3 renewing extends the promise", fakeRenewals},
-	{"renews nothing for a busy holder", "G3 a renewed lease outlives its first ttl", fakeRenewals},
-	{"shortens with a shorter renewal", "G3 renewing with a shorter ttl shortens no promise", lastTTLWins},
+	{"renews nothing", "G3 renewing extends the promise", ignoreRenewals},
+	{"renews nothing for a busy holder", "G3 a renewed lease outlives its first ttl", ignoreRenewals},
+	{"shortens with a shorter renewal", "G3 renewing with a shorter ttl shortens no promise", reportLatestRequestedExpiry},
 	{"renews a lease that another owner holds", "G6 renewing after a take-over is lost", reviveLost(lease.ReasonTaken)},
 	{"renews a released grant", "G6 renewing after release is lost", reviveLost(lease.ReasonReleased)},
 	{"renews an expired grant", "G6 renewing after expiry is lost though nobody took the name", reviveLost(lease.ReasonExpired)},
 	{"renews a grant that never existed", "G6 renewing a name that never was held is lost", reviveLost(lease.ReasonGone)},
-	{"renews for another owner", "G6 renewing by another owner is lost", renewLoosely(func(r lease.Record, g lease.Grant) bool { return r.Token == g.Token })},
-	{"renews with any token", "G6 renewing with an old token is lost", renewLoosely(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner })},
-	{"renews with any token that is larger", "G6 renewing with an old token is lost", renewLoosely(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner && r.Token < g.Token })},
+	{"renews for another owner", "G6 renewing by another owner is lost", renewForWrongCaller(func(r lease.Record, g lease.Grant) bool { return r.Token == g.Token })},
+	{"renews with any token", "G6 renewing with an old token is lost", renewForWrongCaller(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner })},
+	{"renews with any token that is larger", "G6 renewing with an old token is lost", renewForWrongCaller(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner && r.Token < g.Token })},
 	{"returns a bare ErrLost", "G6 renewing after a take-over is lost", alterLostError(func(*lease.LostError) error { return lease.ErrLost })},
 	{"reports a loss without a token", "G6 renewing after a take-over is lost", alterLostError(func(l *lease.LostError) error {
 		l.Token = 0
@@ -147,8 +148,8 @@ var renewMutants = []mutant{
 	}},
 }
 
-// releaseLoosely releases the live grant for any caller that same accepts.
-func releaseLoosely(same func(r lease.Record, g lease.Grant) bool) func(s *memstore.Store) hooks {
+// releaseForWrongCaller lets a caller release a live grant that is not its own, whenever same returns true.
+func releaseForWrongCaller(same func(r lease.Record, g lease.Grant) bool) func(s *memstore.Store) hooks {
 	return func(s *memstore.Store) hooks {
 		return hooks{release: func(ctx context.Context, g lease.Grant) error {
 			return s.Release(ctx, asLiveGrant(s, g, func(r lease.Record) bool { return same(r, g) }))
@@ -168,9 +169,9 @@ var releaseMutants = []mutant{
 			return nil
 		}}
 	}},
-	{"releases for another owner", "G1 a release by another owner changes nothing", releaseLoosely(func(r lease.Record, g lease.Grant) bool { return r.Token == g.Token })},
-	{"releases with any token", "G1 a release with an old token changes nothing", releaseLoosely(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner })},
-	{"releases by name", "G6 releasing twice frees no later grant", releaseLoosely(anyCaller)},
+	{"releases for another owner", "G1 a release by another owner changes nothing", releaseForWrongCaller(func(r lease.Record, g lease.Grant) bool { return r.Token == g.Token })},
+	{"releases with any token", "G1 a release with an old token changes nothing", releaseForWrongCaller(func(r lease.Record, g lease.Grant) bool { return r.Owner == g.Owner })},
+	{"releases by name", "G6 releasing twice frees no later grant", releaseForWrongCaller(anyCaller)},
 	{"rejects the release of a free lease", "G6 a release of what is not held is no error", func(s *memstore.Store) hooks {
 		return hooks{release: func(ctx context.Context, g lease.Grant) error {
 			if r, err := s.Get(ctx, g.Name); err != nil || r.Token != g.Token {

@@ -85,7 +85,7 @@ var waitMutants = []mutant{
 	{"serves waiters before expiry", "G3 a waiter is granted the name after expiry and not before", hookWait(breakAfterWaiting)},
 	{"serves the last waiter first", "waiters are served first come first served", hookWait(serveLastFirst)},
 	{"lets waiters overlap", "G1 every waiter is served and none overlap", hookWait(func(s *memstore.Store) acquireFunc {
-		return checkThenAct(s).acquire
+		return acquireNonAtomically(s).acquire
 	})},
 	{"keeps the grant of a waiter that left", "a waiter whose context ended is never left with a grant", hookWait(func(s *memstore.Store) acquireFunc {
 		return func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {

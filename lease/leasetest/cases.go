@@ -1,8 +1,8 @@
 package leasetest
 
-// testCase is one case of the suite. Its name states the expected behavior, after the number of the guarantee if
-// there is one. Users select cases by name, so the names must not change. The case is skipped if the store lacks a
-// capability in needs.
+// testCase is one case of the suite. Its name states the expected behavior, and starts with the number of a guarantee
+// (G1 to G8) if one applies. Users select cases by name, so the names must not change. The case is skipped if the store
+// lacks a capability in needs.
 type testCase struct {
 	name  string
 	needs capabilities
@@ -14,7 +14,7 @@ func allCases() []testCase {
 	var all []testCase
 	for _, group := range [][]testCase{
 		acquireCases, expiryCases, renewCases, releaseCases, retryCases, deadlineCases,
-		contextCases, invalidCases, nameCases, concurrentCases, openCases,
+		contextCases, invalidCases, nameCases, concurrentCases, reopenAndCloseCases,
 		waitCases, multiCases, inspectCases, dataCases, watchCases, spreadCases,
 	} {
 		all = append(all, group...)

@@ -10,13 +10,13 @@ import (
 )
 
 var concurrentCases = []testCase{
-	{"G1 of 64 contenders one wins", 0, oneWinner},
-	{"G1 contenders that take turns never overlap", 0, turnsNeverOverlap},
+	{"G1 of 64 contenders one wins", 0, onlyOneContenderWins},
+	{"G1 contenders that take turns never overlap", 0, contendersNeverOverlap},
 }
 
-func oneWinner(e *env) {
+func onlyOneContenderWins(e *env) {
 	const n = 64
-	name := e.name("contended")
+	name := e.leaseName("contended")
 	won := make([]timedGrant, n)
 	refusals := make([]*lease.HeldError, n)
 	e.parallel(n, func(i int) {
@@ -51,25 +51,25 @@ func oneWinner(e *env) {
 // criticalSection checks that the holders of one lease never overlap and have increasing tokens. The zero value is
 // ready to use.
 type criticalSection struct {
-	inside atomic.Int32
-	token  atomic.Uint64
+	holdersInside atomic.Int32
+	lastToken     atomic.Uint64
 }
 
 func (t *criticalSection) enter(e *env, g timedGrant) {
 	e.Helper()
-	if n := t.inside.Add(1); n != 1 {
+	if n := t.holdersInside.Add(1); n != 1 {
 		e.Errorf("%d owners hold %q at once (G1)", n, g.Name)
 	}
-	if before := t.token.Swap(g.Token); g.Token <= before {
+	if before := t.lastToken.Swap(g.Token); g.Token <= before {
 		e.Errorf("%q: token %d granted after %d, want a higher token (G2)", g.Name, g.Token, before)
 	}
 	e.sleepSince(time.Now(), time.Millisecond) // long enough to detect an overlap
-	t.inside.Add(-1)
+	t.holdersInside.Add(-1)
 }
 
-func turnsNeverOverlap(e *env) {
+func contendersNeverOverlap(e *env) {
 	const contenders, rounds = 8, 8
-	name := e.name("turns")
+	name := e.leaseName("turns")
 	var section criticalSection
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)

@@ -37,7 +37,7 @@ func (e *env) assertCanceled(what string, err error) {
 }
 
 func canceledAcquire(e *env) {
-	name := e.name("not granted")
+	name := e.leaseName("not granted")
 	g, err := e.store(0).Acquire(canceledContext(), name, "a", e.longTTL)
 	e.assertCanceled("acquire", err)
 	if g != (lease.Grant{}) {
@@ -50,7 +50,7 @@ func canceledAcquire(e *env) {
 }
 
 func canceledRenewAndRelease(e *env) {
-	g := e.acquire(e.store(0), e.name("stays"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("stays"), "a", e.longTTL)
 	_, err := e.store(0).Renew(canceledContext(), g.Grant, 2*e.longTTL)
 	e.assertCanceled("renew", err)
 	e.assertHeld(e.store(1), g)
@@ -63,9 +63,9 @@ func canceledRenewAndRelease(e *env) {
 }
 
 func canceledReadsAndWrites(e *env) {
-	g := e.acquire(e.store(0), e.name("others"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("others"), "a", e.longTTL)
 	if w, ok := e.store(0).(lease.Waiter); ok {
-		_, err := w.AcquireWait(canceledContext(), e.name("not granted"), "a", e.longTTL)
+		_, err := w.AcquireWait(canceledContext(), e.leaseName("not granted"), "a", e.longTTL)
 		e.assertCanceled("acquire and wait", err)
 	}
 	if d, ok := e.store(0).(lease.DataStore); ok {
@@ -85,7 +85,7 @@ func canceledReadsAndWrites(e *env) {
 
 func canceledInFlight(e *env) {
 	for i := range 32 {
-		name := e.name(fmt.Sprint("midway ", i))
+		name := e.leaseName(fmt.Sprint("midway ", i))
 		ctx, cancel := context.WithCancelCause(context.Background())
 		go cancel(errCanceledByTest)
 		g, err := e.store(i).Acquire(ctx, name, "a", e.longTTL)

@@ -21,7 +21,7 @@ var dataCases = []testCase{
 
 func (e *env) tryPut(s lease.Store, g lease.Grant, data []byte) error {
 	e.Helper()
-	return e.call("put "+g.Name, func(ctx context.Context) error { return s.(lease.DataStore).Put(ctx, g, data) })
+	return e.callWithRetry("put "+g.Name, func(ctx context.Context) error { return s.(lease.DataStore).Put(ctx, g, data) })
 }
 
 func (e *env) put(s lease.Store, g lease.Grant, data []byte) {
@@ -49,7 +49,7 @@ func dataRoundTrip(e *env) {
 	for i := range every {
 		every[i] = byte(i)
 	}
-	g := e.acquire(e.store(0), e.name("data"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("data"), "a", e.longTTL)
 	for i, data := range [][]byte{
 		every, []byte("text"), {0}, []byte(" space "), []byte("\r\n"),
 		bytes.Repeat(every, lease.MaxDataLen/len(every)), []byte("short again"),
@@ -66,7 +66,7 @@ func dataRoundTrip(e *env) {
 }
 
 func staleTokenWritesNothing(e *env) {
-	old := e.acquireShortWithData(e.store(0), e.name("fenced"), "a", "old")
+	old := e.acquireShortWithData(e.store(0), e.leaseName("fenced"), "a", "old")
 	live := e.takeOver(e.store(1), old, "b", e.longTTL)
 	refused := func(g lease.Grant, want string, token uint64) {
 		e.Helper()
@@ -81,7 +81,7 @@ func staleTokenWritesNothing(e *env) {
 	e.release(e.store(1), live.Grant)
 	refused(live.Grant, "new", live.Token)
 
-	never := lease.Grant{Name: e.name("never held"), Owner: "a", Token: 1}
+	never := lease.Grant{Name: e.leaseName("never held"), Owner: "a", Token: 1}
 	e.assertLost("put", e.tryPut(e.store(0), never, []byte("stale")), never)
 	if _, err := e.get(e.inspector(1), never.Name); !errors.Is(err, lease.ErrNotFound) {
 		e.Errorf("get after a refused put: error %v, want lease.ErrNotFound", err)
@@ -89,7 +89,7 @@ func staleTokenWritesNothing(e *env) {
 }
 
 func emptyDataRemoves(e *env) {
-	g := e.acquire(e.store(0), e.name("emptied"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("emptied"), "a", e.longTTL)
 	for _, none := range [][]byte{nil, {}} {
 		e.put(e.store(0), g.Grant, []byte("some"))
 		e.put(e.store(0), g.Grant, none)
@@ -102,13 +102,13 @@ func emptyDataRemoves(e *env) {
 }
 
 func dataOutlivesGrant(e *env) {
-	a := e.acquire(e.store(0), e.name("checkpoint"), "a", e.longTTL)
+	a := e.acquire(e.store(0), e.leaseName("checkpoint"), "a", e.longTTL)
 	e.put(e.store(0), a.Grant, []byte("by a"))
 	e.release(e.store(0), a.Grant)
 	e.assertFreeWithData(e.assertData(e.store(1), a.Name, "by a", a.Token))
 
 	b := e.acquireShortWithData(e.store(1), a.Name, "b", "by b")
-	e.waitForEnd(b)
+	e.waitForGrantExpiry(b)
 	e.assertFreeWithData(e.assertData(e.store(0), a.Name, "by b", b.Token))
 	e.waitForList(0, a.Name, []string{a.Name})
 
@@ -142,8 +142,8 @@ func (e *env) assertFreeWithData(r lease.Record) {
 }
 
 func dataIsPerName(e *env) {
-	a := e.acquire(e.store(0), e.name("one"), "a", e.longTTL)
-	b := e.acquire(e.store(0), e.name("One"), "a", e.longTTL)
+	a := e.acquire(e.store(0), e.leaseName("one"), "a", e.longTTL)
+	b := e.acquire(e.store(0), e.leaseName("One"), "a", e.longTTL)
 	e.put(e.store(0), a.Grant, []byte("one"))
 	e.assertData(e.store(1), b.Name, "", 0)
 	e.put(e.store(0), b.Grant, []byte("another"))
@@ -151,7 +151,7 @@ func dataIsPerName(e *env) {
 }
 
 func dataIsCopied(e *env) {
-	g := e.acquire(e.store(0), e.name("copied"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("copied"), "a", e.longTTL)
 	data := []byte("before")
 	e.put(e.store(0), g.Grant, data)
 	copy(data, "XXXXXX")

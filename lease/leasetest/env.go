@@ -15,19 +15,19 @@ type env struct {
 	testing.TB
 	*fixture
 	stores   []lease.Store // handles of one store
-	prefix   string        // starts all lease names of the case
+	prefix   string        // the prefix of all lease names in this case
 	shortTTL time.Duration // the TTL of grants that should expire
 	longTTL  time.Duration // the TTL of grants that must outlast the case
 }
 
-// timedGrant is a grant with two times that bound when the store made it.
+// timedGrant is a grant with the times of its request and response. The store made the grant between the two.
 type timedGrant struct {
 	lease.Grant
-	sent     time.Time // before the request
-	received time.Time // after the response
+	sentAt     time.Time // before the request
+	receivedAt time.Time // after the response
 }
 
-func (e *env) name(s string) string { return e.prefix + s }
+func (e *env) leaseName(s string) string { return e.prefix + s }
 
 // store returns one of the handles. Calls that should conflict use different handles.
 func (e *env) store(i int) lease.Store { return e.stores[i%len(e.stores)] }
@@ -60,9 +60,9 @@ func (e *env) sleepSince(from time.Time, d time.Duration) {
 	<-wait.C
 }
 
-// call makes one call with a timeout. Every call is safe to repeat, so it retries while the store is unavailable or
-// the outcome is unknown.
-func (e *env) call(what string, do func(ctx context.Context) error) error {
+// callWithRetry calls do with a timeout of Suite.Patience. It retries while the store is unavailable or the outcome is
+// unknown, because every call is safe to repeat.
+func (e *env) callWithRetry(what string, do func(ctx context.Context) error) error {
 	e.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), e.suite.Patience)
 	defer cancel()
@@ -86,14 +86,14 @@ func isTransient(err error) bool {
 // grantFunc is a call of Acquire, AcquireWait or Renew with its arguments bound.
 type grantFunc func(ctx context.Context) (lease.Grant, error)
 
-// checkedGrant makes the call and checks the grant that it returns.
-func (e *env) checkedGrant(what, name, owner string, ttl time.Duration, from grantFunc) (timedGrant, error) {
+// callAndCheckGrant calls from, with retries, and checks the fields and the deadline of the grant that it returns.
+func (e *env) callAndCheckGrant(what, name, owner string, ttl time.Duration, from grantFunc) (timedGrant, error) {
 	e.Helper()
 	var h timedGrant
-	err := e.call(what, func(ctx context.Context) (err error) {
-		h.sent = time.Now()
+	err := e.callWithRetry(what, func(ctx context.Context) (err error) {
+		h.sentAt = time.Now()
 		h.Grant, err = from(ctx)
-		h.received = time.Now()
+		h.receivedAt = time.Now()
 		return err
 	})
 	if err != nil {
@@ -112,21 +112,21 @@ func (e *env) checkedGrant(what, name, owner string, ttl time.Duration, from gra
 	return h, nil
 }
 
-// checkDeadline reports a grant whose deadline is too late. The store cannot have made the grant after its response
-// arrived, which bounds the deadline.
+// checkDeadline fails the case if the deadline of h is more than one TTL after the response arrived. The store cannot
+// have made the grant later than that response.
 func (e *env) checkDeadline(what string, h timedGrant) {
 	e.Helper()
 	now := time.Now()
 	remaining := h.Remaining()
-	if maxRemaining := lease.Shorter(h.TTL) - now.Sub(h.received); remaining > max(maxRemaining, 0) {
+	if maxRemaining := lease.Shorter(h.TTL) - now.Sub(h.receivedAt); remaining > max(maxRemaining, 0) {
 		e.Errorf("%s: Remaining is %v for a TTL of %v, %v after the response; want at most %v (G4)",
-			what, remaining, h.TTL, now.Sub(h.received), maxRemaining)
+			what, remaining, h.TTL, now.Sub(h.receivedAt), maxRemaining)
 	}
 }
 
 func (e *env) tryAcquire(s lease.Store, name, owner string, ttl time.Duration) (timedGrant, error) {
 	e.Helper()
-	return e.checkedGrant("acquire "+name+" for "+owner, name, owner, ttl, func(ctx context.Context) (lease.Grant, error) {
+	return e.callAndCheckGrant("acquire "+name+" for "+owner, name, owner, ttl, func(ctx context.Context) (lease.Grant, error) {
 		return s.Acquire(ctx, name, owner, ttl)
 	})
 }
@@ -143,7 +143,7 @@ func (e *env) acquire(s lease.Store, name, owner string, ttl time.Duration) time
 
 func (e *env) tryRenew(s lease.Store, g lease.Grant, ttl time.Duration) (timedGrant, error) {
 	e.Helper()
-	h, err := e.checkedGrant("renew "+g.Name+" for "+g.Owner, g.Name, g.Owner, ttl, func(ctx context.Context) (lease.Grant, error) {
+	h, err := e.callAndCheckGrant("renew "+g.Name+" for "+g.Owner, g.Name, g.Owner, ttl, func(ctx context.Context) (lease.Grant, error) {
 		return s.Renew(ctx, g, ttl)
 	})
 	if err == nil && h.Token != g.Token {
@@ -164,14 +164,14 @@ func (e *env) renew(s lease.Store, g lease.Grant, ttl time.Duration) timedGrant 
 
 func (e *env) release(s lease.Store, g lease.Grant) {
 	e.Helper()
-	err := e.call("release "+g.Name, func(ctx context.Context) error { return s.Release(ctx, g) })
+	err := e.callWithRetry("release "+g.Name, func(ctx context.Context) error { return s.Release(ctx, g) })
 	if err != nil {
 		e.Fatalf("release %q with token %d: %v", g.Name, g.Token, err)
 	}
 }
 
-// takeOver acquires the lease of old for owner as soon as the store allows it. It checks that this is not before
-// the TTL of old has passed (G3), and that the token is higher (G2).
+// takeOver waits for the grant old to expire, and acquires its lease for owner. It checks that this does not succeed
+// before the TTL of old has passed (G3), and that the new token is higher (G2).
 func (e *env) takeOver(s lease.Store, old timedGrant, owner string, ttl time.Duration) timedGrant {
 	e.Helper()
 	var h timedGrant
@@ -183,7 +183,7 @@ func (e *env) takeOver(s lease.Store, old timedGrant, owner string, ttl time.Dur
 		}
 		return err == nil
 	})
-	if lasted := h.received.Sub(old.sent); lasted < old.TTL {
+	if lasted := h.receivedAt.Sub(old.sentAt); lasted < old.TTL {
 		e.Errorf("%q was granted to %q only %v after %q had requested it with a TTL of %v (G3)",
 			old.Name, owner, lasted, old.Owner, old.TTL)
 	}
@@ -200,7 +200,7 @@ func (e *env) hasEnded(s lease.Store, g timedGrant) bool {
 	e.Helper()
 	i, ok := s.(lease.Inspector)
 	if !ok {
-		return time.Since(g.sent) > 2*g.TTL
+		return time.Since(g.sentAt) > 2*g.TTL
 	}
 	r, err := e.get(i, g.Name)
 	if err != nil && !errors.Is(err, lease.ErrNotFound) {
@@ -212,7 +212,7 @@ func (e *env) hasEnded(s lease.Store, g timedGrant) bool {
 func (e *env) get(i lease.Inspector, name string) (lease.Record, error) {
 	e.Helper()
 	var r lease.Record
-	err := e.call("get "+name, func(ctx context.Context) (err error) {
+	err := e.callWithRetry("get "+name, func(ctx context.Context) (err error) {
 		r, err = i.Get(ctx, name)
 		return err
 	})

@@ -7,18 +7,18 @@ import (
 )
 
 var expiryCases = []testCase{
-	{"G3 no other owner is granted a lease before its TTL has passed", 0, grantLasts},
+	{"G3 no other owner is granted a lease before its TTL has passed", 0, grantLastsForItsTTL},
 	{"G2 a take-over after expiry gets a larger token", 0, takeOverAfterExpiry},
 	{"G2 the same owner gets a larger token after expiry", 0, sameOwnerAfterExpiry},
 	{"G3 a renewed lease outlives its first ttl", 0, renewedLeaseLasts},
-	{"G4 the holder's Check fails before another owner is granted the lease", 0, holderExpiresFirst},
+	{"G4 the holder's Check fails before another owner is granted the lease", 0, holderDeadlinePrecedesTakeOver},
 }
 
-func grantLasts(e *env) {
+func grantLastsForItsTTL(e *env) {
 	var all sync.WaitGroup
 	for i := range 8 {
 		all.Go(func() {
-			name := e.name(fmt.Sprint("lasts ", i))
+			name := e.leaseName(fmt.Sprint("lasts ", i))
 			sent := time.Now()
 			g, err := e.tryAcquire(e.store(i), name, "a", e.shortTTL)
 			if err != nil {
@@ -33,26 +33,26 @@ func grantLasts(e *env) {
 }
 
 func takeOverAfterExpiry(e *env) {
-	name := e.name("expires")
+	name := e.leaseName("expires")
 	a := e.acquire(e.store(0), name, "a", e.shortTTL)
 	b := e.takeOver(e.store(1), a, "b", e.shortTTL)
 	e.takeOver(e.store(2), b, "a", e.longTTL)
 }
 
-// waitForEnd waits until g has expired, without acquiring the lease.
-func (e *env) waitForEnd(g timedGrant) {
+// waitForGrantExpiry waits until g has expired, without acquiring the lease.
+func (e *env) waitForGrantExpiry(g timedGrant) {
 	e.Helper()
 	e.poll("expiry of "+g.Name, func() bool { return e.hasEnded(e.store(0), g) })
-	if lasted := time.Since(g.sent); lasted < g.TTL {
+	if lasted := time.Since(g.sentAt); lasted < g.TTL {
 		e.Errorf("%q expired only %v after it was requested with a TTL of %v (G3)", g.Name, lasted, g.TTL)
 	}
 }
 
 func sameOwnerAfterExpiry(e *env) {
-	name := e.name("expires")
+	name := e.leaseName("expires")
 	e.poll("a new token for the same owner", func() bool {
 		g := e.acquire(e.store(0), name, "a", e.shortTTL)
-		e.waitForEnd(g)
+		e.waitForGrantExpiry(g)
 		next := e.acquire(e.store(0), name, "a", e.shortTTL)
 		if next.Token != g.Token {
 			e.assertHigherToken(next.Grant, g.Grant)
@@ -63,15 +63,15 @@ func sameOwnerAfterExpiry(e *env) {
 	})
 }
 
-// renewedLeaseLasts keeps a lease for two TTLs. If the lease ends, the clock shows whether the test renewed it too
-// late, so only a faulty store fails the case.
+// renewedLeaseLasts renews a lease for two TTLs. If the lease is lost, the case fails only if the clock shows that the
+// test renewed it in time, so a slow machine causes no failure.
 func renewedLeaseLasts(e *env) {
 	for try := range 5 {
-		name := e.name(fmt.Sprint("kept ", try))
+		name := e.leaseName(fmt.Sprint("kept ", try))
 		first := e.acquire(e.store(0), name, "a", e.shortTTL)
 		last, kept := first, true
 		e.poll("keep renewing for two TTLs", func() bool {
-			if time.Since(last.sent) >= e.shortTTL/3 {
+			if time.Since(last.sentAt) >= e.shortTTL/3 {
 				next, err := e.tryRenew(e.store(0), last.Grant, e.shortTTL)
 				if err != nil {
 					kept = false
@@ -86,7 +86,7 @@ func renewedLeaseLasts(e *env) {
 				e.assertTTLPassed(last, "the lease was granted to another owner")
 				return true
 			}
-			return time.Since(first.sent) > 2*e.shortTTL
+			return time.Since(first.sentAt) > 2*e.shortTTL
 		})
 		if kept {
 			e.takeOver(e.store(1), last, "b", e.shortTTL)
@@ -96,8 +96,8 @@ func renewedLeaseLasts(e *env) {
 	e.Skip("this machine is too slow to renew a lease in time")
 }
 
-// retryUntilInTime repeats steps that must finish before a short grant expires, until they do. n numbers the
-// attempts.
+// retryUntilInTime calls try until it returns true. try returns false if a short grant expired before its steps were
+// finished. n is the number of the attempt.
 func (e *env) retryUntilInTime(what string, try func(n int) (ok bool)) {
 	e.Helper()
 	n := 0
@@ -111,16 +111,16 @@ func (e *env) retryUntilInTime(what string, try func(n int) (ok bool)) {
 // which means that the test was too slow.
 func (e *env) assertTTLPassed(g timedGrant, what string) {
 	e.Helper()
-	if lasted := time.Since(g.sent); lasted < g.TTL {
+	if lasted := time.Since(g.sentAt); lasted < g.TTL {
 		e.Fatalf("%q, only %v after the last request with a TTL of %v: %s (G3)", g.Name, lasted, g.TTL, what)
 	}
 }
 
-// holderExpiresFirst checks that a grant and its renewal have both expired locally when another owner gets the
-// lease.
-func holderExpiresFirst(e *env) {
+// holderDeadlinePrecedesTakeOver checks that Grant.Check fails for a grant and for its renewal by the time that another
+// owner gets the lease.
+func holderDeadlinePrecedesTakeOver(e *env) {
 	e.retryUntilInTime("renew before the grant expires", func(n int) bool {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("known ", n)), "a", e.shortTTL)
+		g := e.acquire(e.store(0), e.leaseName(fmt.Sprint("known ", n)), "a", e.shortTTL)
 		renewed, err := e.tryRenew(e.store(0), g.Grant, e.shortTTL)
 		if err != nil {
 			e.assertTTLPassed(g, "the renewal was refused: "+err.Error())

@@ -11,27 +11,28 @@ import (
 )
 
 var inspectCases = []testCase{
-	{"get returns the live grant", needInspector, getLive},
-	{"get of a free name is not found", needInspector, getFree},
-	{"list returns a prefix in byte order", needInspector, listPrefix},
-	{"list compares the prefix byte by byte", needInspector, listLiteral},
+	{"get returns the live grant", needInspector, getReturnsLiveGrant},
+	{"get of a free name is not found", needInspector, getFreeLeaseIsNotFound},
+	{"list returns a prefix in byte order", needInspector, listReturnsPrefixInOrder},
+	{"list compares the prefix byte by byte", needInspector, listTreatsPrefixLiterally},
 }
 
 func (e *env) inspector(i int) lease.Inspector { return e.store(i).(lease.Inspector) }
 
-func getLive(e *env) {
-	g := e.acquire(e.store(0), e.name("live"), "a", e.longTTL)
+func getReturnsLiveGrant(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("live"), "a", e.longTTL)
 	for i := range len(e.stores) + 1 {
-		e.assertRecord(i, g, g.sent.Add(e.longTTL))
+		e.assertRecord(i, g, g.sentAt.Add(e.longTTL))
 	}
 	longer := e.renew(e.store(0), g.Grant, 2*e.longTTL)
-	e.assertRecord(1, longer, longer.sent.Add(2*e.longTTL))
+	e.assertRecord(1, longer, longer.sentAt.Add(2*e.longTTL))
 	e.release(e.store(0), g.Grant)
 	next := e.acquire(e.store(0), g.Name, "b", e.longTTL)
-	e.assertRecord(1, next, next.sent.Add(e.longTTL))
+	e.assertRecord(1, next, next.sentAt.Add(e.longTTL))
 }
 
-// assertRecord checks that handle i returns the record of g, with a remaining time that reaches at least to until.
+// assertRecord checks that Get on store handle i returns the record of g, and that the record does not expire before
+// the time until.
 func (e *env) assertRecord(i int, g timedGrant, until time.Time) {
 	e.Helper()
 	r, err := e.get(e.inspector(i), g.Name)
@@ -50,12 +51,12 @@ func (e *env) assertRecord(i int, g timedGrant, until time.Time) {
 	}
 }
 
-func getFree(e *env) {
-	released := e.acquire(e.store(0), e.name("released"), "a", e.longTTL)
+func getFreeLeaseIsNotFound(e *env) {
+	released := e.acquire(e.store(0), e.leaseName("released"), "a", e.longTTL)
 	e.release(e.store(0), released.Grant)
-	expired := e.acquire(e.store(0), e.name("expired"), "a", e.shortTTL)
-	e.waitForEnd(expired)
-	for _, name := range []string{e.name("never held"), released.Name, expired.Name} {
+	expired := e.acquire(e.store(0), e.leaseName("expired"), "a", e.shortTTL)
+	e.waitForGrantExpiry(expired)
+	for _, name := range []string{e.leaseName("never held"), released.Name, expired.Name} {
 		for i := range e.stores {
 			if r, err := e.get(e.inspector(i), name); !errors.Is(err, lease.ErrNotFound) {
 				e.Errorf("get %q: %+v, error %v, want lease.ErrNotFound", name, r, err)
@@ -68,7 +69,7 @@ func getFree(e *env) {
 func (e *env) list(i lease.Inspector, prefix string) []string {
 	e.Helper()
 	var names []string
-	err := e.call("list", func(ctx context.Context) error {
+	err := e.callWithRetry("list", func(ctx context.Context) error {
 		records, err := i.List(ctx, prefix)
 		names = nil
 		for _, r := range records {
@@ -82,8 +83,8 @@ func (e *env) list(i lease.Inspector, prefix string) []string {
 	return names
 }
 
-// waitForList waits until handle i lists exactly the names in want. That may take a moment if the store serves
-// lists from a local copy.
+// waitForList waits until List on store handle i returns exactly the names in want. That may take a moment if the store
+// serves lists from a local copy.
 func (e *env) waitForList(i int, prefix string, want []string) {
 	e.Helper()
 	var got []string
@@ -98,20 +99,20 @@ func (e *env) waitForList(i int, prefix string, want []string) {
 	})
 }
 
-func listPrefix(e *env) {
+func listReturnsPrefixInOrder(e *env) {
 	suffixes := []string{"a", "B", "b", "aa", "a/", "a b", "\u00e9", "e\u0301", "z", "\U0001f512", "\ufffd", "0", "10", "9"}
 	var names []string
 	for i, s := range suffixes {
-		names = append(names, e.acquire(e.store(i), e.name("p"+s), "a", e.longTTL).Name)
+		names = append(names, e.acquire(e.store(i), e.leaseName("p"+s), "a", e.longTTL).Name)
 	}
-	other := e.acquire(e.store(0), e.name("P"), "a", e.longTTL)
+	other := e.acquire(e.store(0), e.leaseName("P"), "a", e.longTTL)
 	slices.Sort(names)
 	for i := range e.stores {
-		e.waitForList(i, e.name("p"), names)
-		e.waitForList(i, e.name("pa"), slices.DeleteFunc(slices.Clone(names), func(s string) bool {
-			return !strings.HasPrefix(s, e.name("pa"))
+		e.waitForList(i, e.leaseName("p"), names)
+		e.waitForList(i, e.leaseName("pa"), slices.DeleteFunc(slices.Clone(names), func(s string) bool {
+			return !strings.HasPrefix(s, e.leaseName("pa"))
 		}))
-		e.waitForList(i, e.name("nothing"), nil)
+		e.waitForList(i, e.leaseName("nothing"), nil)
 		e.waitForList(i, names[0], names[:1]) // a name is a prefix of itself
 	}
 	every := e.list(e.inspector(0), "")
@@ -125,16 +126,16 @@ func listPrefix(e *env) {
 	}
 	g := e.acquire(e.store(0), names[0], "a", e.longTTL)
 	e.release(e.store(0), g.Grant)
-	e.waitForList(1, e.name("p"), names[1:])
+	e.waitForList(1, e.leaseName("p"), names[1:])
 }
 
-func listLiteral(e *env) {
+func listTreatsPrefixLiterally(e *env) {
 	for _, s := range []string{"%", "_", "*", "?", "[a]", "\\", "'", "a", "ax", "A"} {
-		e.acquire(e.store(0), e.name(s+"1"), "a", e.longTTL)
+		e.acquire(e.store(0), e.leaseName(s+"1"), "a", e.longTTL)
 	}
 	for _, s := range []string{"%", "_", "*", "?", "[a]", "\\", "'", "ax", "A"} {
-		e.waitForList(0, e.name(s), []string{e.name(s + "1")})
+		e.waitForList(0, e.leaseName(s), []string{e.leaseName(s + "1")})
 	}
-	e.waitForList(0, e.name("a"), []string{e.name("a1"), e.name("ax1")})
-	e.waitForList(0, e.name("[a"), []string{e.name("[a]1")})
+	e.waitForList(0, e.leaseName("a"), []string{e.leaseName("a1"), e.leaseName("ax1")})
+	e.waitForList(0, e.leaseName("[a"), []string{e.leaseName("[a]1")})
 }

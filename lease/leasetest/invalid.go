@@ -46,7 +46,7 @@ func badTokens() []uint64 { return []uint64{0, 1 << 53, 1<<53 + 1, 1 << 63, math
 // assertInvalid checks that a call fails with one InvalidError that names exactly the given fields.
 func (e *env) assertInvalid(what string, do func(ctx context.Context) error, fields ...string) {
 	e.Helper()
-	err := e.call(what, do)
+	err := e.callWithRetry(what, do)
 	var bad *lease.InvalidError
 	if !errors.As(err, &bad) || !errors.Is(err, lease.ErrInvalid) {
 		e.Errorf("%s: error %v (%T), want a *lease.InvalidError (G8)", what, err, err)
@@ -91,21 +91,21 @@ func (e *env) assertRejectsBadAcquires(f func(ctx context.Context, name, owner s
 	}
 	for _, bad := range badNames() {
 		try(bad, "a", e.longTTL, "name")
-		try(e.name("x"), bad, e.longTTL, "owner")
+		try(e.leaseName("x"), bad, e.longTTL, "owner")
 		try(bad, bad, 0, "name", "owner", "ttl")
 	}
 	for _, bad := range e.badTTLs() {
-		try(e.name("x"), "a", bad, "ttl")
+		try(e.leaseName("x"), "a", bad, "ttl")
 	}
 }
 
 func invalidAcquire(e *env) {
 	e.assertRejectsBadAcquires(e.store(0).Acquire)
-	e.acquire(e.store(0), e.name("x"), "b", e.longTTL) // nothing was granted
+	e.acquire(e.store(0), e.leaseName("x"), "b", e.longTTL) // nothing was granted
 }
 
 func invalidAcquireWait(e *env) {
-	held := e.acquire(e.store(0), e.name("x"), "b", e.longTTL)
+	held := e.acquire(e.store(0), e.leaseName("x"), "b", e.longTTL)
 	e.assertRejectsBadAcquires(e.store(0).(lease.Waiter).AcquireWait) // must fail immediately, without queuing
 	e.assertHeld(e.store(0), held)
 }
@@ -120,16 +120,16 @@ func (e *env) assertRejectsBadGrants(f func(ctx context.Context, g lease.Grant) 
 	}
 	for _, bad := range badNames() {
 		try(lease.Grant{Name: bad, Owner: "a", Token: 1}, "name")
-		try(lease.Grant{Name: e.name("x"), Owner: bad, Token: 1}, "owner")
+		try(lease.Grant{Name: e.leaseName("x"), Owner: bad, Token: 1}, "owner")
 	}
 	for _, bad := range badTokens() {
-		try(lease.Grant{Name: e.name("x"), Owner: "a", Token: bad}, "token")
+		try(lease.Grant{Name: e.leaseName("x"), Owner: "a", Token: bad}, "token")
 	}
 	try(lease.Grant{}, "name", "owner", "token")
 }
 
 func invalidRenew(e *env) {
-	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("x"), "a", e.longTTL)
 	renew := func(g lease.Grant, ttl time.Duration) func(ctx context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := e.store(0).Renew(ctx, g, ttl)
@@ -145,7 +145,7 @@ func invalidRenew(e *env) {
 }
 
 func invalidRelease(e *env) {
-	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("x"), "a", e.longTTL)
 	e.assertRejectsBadGrants(e.store(0).Release)
 	e.assertHeld(e.store(0), g)
 }
@@ -156,7 +156,7 @@ func invalidPut(e *env) {
 		return func(ctx context.Context) error { return d.Put(ctx, g, make([]byte, length)) }
 	}
 	e.assertRejectsBadGrants(func(ctx context.Context, g lease.Grant) error { return put(g, 1)(ctx) })
-	g := e.acquire(e.store(0), e.name("x"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("x"), "a", e.longTTL)
 	for _, n := range []int{lease.MaxDataLen + 1, 1 << 20} {
 		e.assertInvalid(fmt.Sprintf("%d bytes of data", n), put(g.Grant, n), "data")
 	}

@@ -12,11 +12,11 @@ import (
 )
 
 var multiCases = []testCase{
-	{"G1 several names are acquired together or not at all", needMultiStore, allOrNone},
-	{"G6 acquiring several names is idempotent", needMultiStore, acquireAllAgain},
+	{"G1 several names are acquired together or not at all", needMultiStore, acquireAllIsAtomic},
+	{"G6 acquiring several names is idempotent", needMultiStore, acquireAllIsIdempotent},
 	{"G1 owners of intersecting sets of names never overlap", needMultiStore, intersectingSetsNeverOverlap},
 	{"G8 an acquire of several names with bad input names the fields", needMultiStore, invalidAcquireAll},
-	{"G1 AcquireAny of three names admits at most three owners", needInspector, anyOfThree},
+	{"G1 AcquireAny of three names admits at most three owners", needInspector, acquireAnyAdmitsAtMostThree},
 }
 
 // tryAcquireAll calls AcquireAll and checks every grant.
@@ -25,7 +25,7 @@ func (e *env) tryAcquireAll(s lease.Store, names []string, owner string, ttl tim
 	what := fmt.Sprintf("acquire %q for %s", names, owner)
 	var got []lease.Grant
 	var sent, received time.Time
-	err := e.call(what, func(ctx context.Context) (err error) {
+	err := e.callWithRetry(what, func(ctx context.Context) (err error) {
 		sent = time.Now()
 		got, err = s.(lease.MultiStore).AcquireAll(ctx, names, owner, ttl)
 		received = time.Now()
@@ -42,8 +42,8 @@ func (e *env) tryAcquireAll(s lease.Store, names []string, owner string, ttl tim
 	}
 	all := make([]timedGrant, len(names))
 	for i, g := range got {
-		all[i], _ = e.checkedGrant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
-		all[i].sent, all[i].received = sent, received
+		all[i], _ = e.callAndCheckGrant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
+		all[i].sentAt, all[i].receivedAt = sent, received
 		e.checkDeadline(what, all[i])
 	}
 	return all, nil
@@ -59,8 +59,8 @@ func (e *env) acquireAll(s lease.Store, names []string, owner string, ttl time.D
 	return all
 }
 
-func allOrNone(e *env) {
-	names := []string{e.name("c"), e.name("a"), e.name("d"), e.name("b")}
+func acquireAllIsAtomic(e *env) {
+	names := []string{e.leaseName("c"), e.leaseName("a"), e.leaseName("d"), e.leaseName("b")}
 	first := e.acquire(e.store(0), names[1], "other", e.longTTL)
 	last := e.acquire(e.store(0), names[3], "another", e.longTTL)
 	for _, s := range e.stores {
@@ -79,15 +79,15 @@ func allOrNone(e *env) {
 	e.assertHigherToken(all[1].Grant, first.Grant)
 	e.assertHigherToken(all[3].Grant, last.Grant)
 	for i, g := range all {
-		e.assertHeldUntil(e.store(i), g, g.sent.Add(e.longTTL), e.longTTL)
+		e.assertHeldUntil(e.store(i), g, g.sentAt.Add(e.longTTL), e.longTTL)
 	}
 	e.release(e.store(0), all[0].Grant) // the leases are independent from here on
 	e.acquire(e.store(1), names[0], "other", e.longTTL)
 	e.renew(e.store(1), all[1].Grant, e.longTTL)
 }
 
-func acquireAllAgain(e *env) {
-	names := []string{e.name("a"), e.name("b"), e.name("c")}
+func acquireAllIsIdempotent(e *env) {
+	names := []string{e.leaseName("a"), e.leaseName("b"), e.leaseName("c")}
 	own := e.acquire(e.store(0), names[1], "me", e.longTTL)
 	first := e.acquireAll(e.store(1), names, "me", e.longTTL)
 	if first[1].Token != own.Token {
@@ -99,13 +99,13 @@ func acquireAllAgain(e *env) {
 		if before := first[len(first)-1-i]; g.Token != before.Token {
 			e.Errorf("%q acquired again: token %d, want the live token %d", g.Name, g.Token, before.Token)
 		}
-		e.assertHeldUntil(e.store(i), g, g.sent.Add(2*e.longTTL), 2*e.longTTL)
+		e.assertHeldUntil(e.store(i), g, g.sentAt.Add(2*e.longTTL), 2*e.longTTL)
 	}
 }
 
 func intersectingSetsNeverOverlap(e *env) {
 	const contenders, rounds = 6, 4
-	names := []string{e.name("a"), e.name("b"), e.name("c")}
+	names := []string{e.leaseName("a"), e.leaseName("b"), e.leaseName("c")}
 	var sections [3]criticalSection
 	e.parallel(contenders, func(i int) {
 		owner := fmt.Sprint("owner ", i)
@@ -130,7 +130,7 @@ func intersectingSetsNeverOverlap(e *env) {
 }
 
 func invalidAcquireAll(e *env) {
-	good := e.name("good")
+	good := e.leaseName("good")
 	try := func(names []string, owner string, ttl time.Duration, fields ...string) {
 		e.Helper()
 		e.assertInvalid(fmt.Sprintf("%d names, owner %s, ttl %v", len(names), quoteShort(owner), ttl), func(ctx context.Context) error {
@@ -143,11 +143,11 @@ func invalidAcquireAll(e *env) {
 	}
 	many := make([]string, lease.MaxNames+1)
 	for i := range many {
-		many[i] = e.name(fmt.Sprint(i))
+		many[i] = e.leaseName(fmt.Sprint(i))
 	}
 	try(many, "a", e.longTTL, "names")
 	try(nil, "a", e.longTTL, "names")
-	try([]string{good, e.name("x"), good}, "a", e.longTTL, "names")
+	try([]string{good, e.leaseName("x"), good}, "a", e.longTTL, "names")
 	try([]string{""}, "", 0, "names", "owner", "ttl")
 	e.acquire(e.store(0), good, "b", e.longTTL) // nothing was granted
 	for _, g := range e.acquireAll(e.store(0), many[1:], "a", e.longTTL) {
@@ -155,9 +155,9 @@ func invalidAcquireAll(e *env) {
 	}
 }
 
-func anyOfThree(e *env) {
+func acquireAnyAdmitsAtMostThree(e *env) {
 	const contenders, rounds = 8, 4
-	names := []string{e.name("slot/1"), e.name("slot/2"), e.name("slot/3")}
+	names := []string{e.leaseName("slot/1"), e.leaseName("slot/2"), e.leaseName("slot/3")}
 	var sections [3]criticalSection
 	var working atomic.Int32
 	e.parallel(contenders, func(i int) {
@@ -165,7 +165,7 @@ func anyOfThree(e *env) {
 		for range rounds {
 			e.poll("acquire any of three leases", func() bool {
 				var g lease.Grant
-				err := e.call("acquire any for "+owner, func(ctx context.Context) (err error) {
+				err := e.callWithRetry("acquire any for "+owner, func(ctx context.Context) (err error) {
 					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.longTTL)
 					return err
 				})

@@ -9,13 +9,13 @@ import (
 )
 
 var nameCases = []testCase{
-	{"G8 names are compared byte by byte", 0, namesByByte},
-	{"G8 owners are compared byte by byte", 0, ownersByByte},
-	{"G1 many names are held at once", 0, manyNames},
+	{"G8 names are compared byte by byte", 0, namesAreComparedBytewise},
+	{"G8 owners are compared byte by byte", 0, ownersAreComparedBytewise},
+	{"G1 many names are held at once", 0, manyLeasesAreHeldAtOnce},
 }
 
-// confusableStrings returns strings that a store or its transport might treat as equal or interpret, through case
-// folding, Unicode normalization, collations that skip or pad, escapes, wildcards, quoting, or prefix matching.
+// confusableStrings returns distinct strings that a faulty store or transport might alter or treat as equal. They cover
+// case folding, Unicode normalization, SQL collations, escapes, wildcards, quoting and prefix matching.
 func confusableStrings() []string {
 	return []string{
 		"job", "Job", "JOB", "jo", "job1", "job/1", "job/1/", "job\\1", "job 1", "job  1", "job\u00a01", "job-1", "job\u20101", "job\u00ad1",
@@ -33,10 +33,10 @@ func confusableStrings() []string {
 // padToMaxLen pads s to the maximum length of a name.
 func padToMaxLen(s string) string { return s + strings.Repeat("n", lease.MaxNameLen-len(s)) }
 
-func namesByByte(e *env) {
-	names := []string{padToMaxLen(e.name("n")), padToMaxLen(e.name("N")), padToMaxLen(e.name("n"))[:lease.MaxNameLen-1]}
+func namesAreComparedBytewise(e *env) {
+	names := []string{padToMaxLen(e.leaseName("n")), padToMaxLen(e.leaseName("N")), padToMaxLen(e.leaseName("n"))[:lease.MaxNameLen-1]}
 	for _, s := range confusableStrings() {
-		names = append(names, e.name(s))
+		names = append(names, e.leaseName(s))
 	}
 	grants := make([]timedGrant, len(names))
 	e.parallel(len(names), func(i int) {
@@ -63,10 +63,10 @@ func namesByByte(e *env) {
 	})
 }
 
-func ownersByByte(e *env) {
+func ownersAreComparedBytewise(e *env) {
 	owners := append(confusableStrings(), strings.Repeat("o", lease.MaxNameLen), strings.Repeat("O", lease.MaxNameLen))
 	e.parallel(len(owners), func(i int) {
-		name := e.name(fmt.Sprint("of ", i))
+		name := e.leaseName(fmt.Sprint("of ", i))
 		g, err := e.tryAcquire(e.store(i), name, owners[i], e.longTTL)
 		if err != nil {
 			e.Errorf("acquire for %q: %v", owners[i], err)
@@ -81,11 +81,11 @@ func ownersByByte(e *env) {
 	})
 }
 
-func manyNames(e *env) {
+func manyLeasesAreHeldAtOnce(e *env) {
 	const n = 200
 	grants := make([]timedGrant, n)
 	e.parallel(n, func(i int) {
-		g, err := e.tryAcquire(e.store(i), e.name(fmt.Sprint("many ", i)), fmt.Sprint("owner ", i), e.longTTL)
+		g, err := e.tryAcquire(e.store(i), e.leaseName(fmt.Sprint("many ", i)), fmt.Sprint("owner ", i), e.longTTL)
 		if err != nil {
 			e.Errorf("acquire name %d: %v", i, err)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// recorder is a testing.TB that records the result and output of a case.
-type recorder struct {
+// recordingTB is a testing.TB that records the result and output of a case.
+type recordingTB struct {
 	testing.TB
 	mu              sync.Mutex
 	failed, skipped bool
@@ -24,7 +24,7 @@ type recorder struct {
 	cleanups        []func()
 }
 
-func (r *recorder) note(failed, skipped bool, text string) {
+func (r *recordingTB) record(failed, skipped bool, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failed = r.failed || failed
@@ -34,72 +34,72 @@ func (r *recorder) note(failed, skipped bool, text string) {
 	}
 }
 
-func (r *recorder) Helper()                   {}
-func (r *recorder) Context() context.Context  { return context.Background() }
-func (r *recorder) Log(args ...any)           { r.note(false, false, fmt.Sprintln(args...)) }
-func (r *recorder) Logf(f string, a ...any)   { r.note(false, false, fmt.Sprintf(f, a...)) }
-func (r *recorder) Fail()                     { r.note(true, false, "") }
-func (r *recorder) Error(args ...any)         { r.note(true, false, fmt.Sprintln(args...)) }
-func (r *recorder) Errorf(f string, a ...any) { r.note(true, false, fmt.Sprintf(f, a...)) }
-func (r *recorder) FailNow() {
+func (r *recordingTB) Helper()                   {}
+func (r *recordingTB) Context() context.Context  { return context.Background() }
+func (r *recordingTB) Log(args ...any)           { r.record(false, false, fmt.Sprintln(args...)) }
+func (r *recordingTB) Logf(f string, a ...any)   { r.record(false, false, fmt.Sprintf(f, a...)) }
+func (r *recordingTB) Fail()                     { r.record(true, false, "") }
+func (r *recordingTB) Error(args ...any)         { r.record(true, false, fmt.Sprintln(args...)) }
+func (r *recordingTB) Errorf(f string, a ...any) { r.record(true, false, fmt.Sprintf(f, a...)) }
+func (r *recordingTB) FailNow() {
 	r.Fail()
 	runtime.Goexit()
 }
-func (r *recorder) Fatal(args ...any) {
+func (r *recordingTB) Fatal(args ...any) {
 	r.Error(args...)
 	runtime.Goexit()
 }
-func (r *recorder) Fatalf(f string, a ...any) {
+func (r *recordingTB) Fatalf(f string, a ...any) {
 	r.Errorf(f, a...)
 	runtime.Goexit()
 }
-func (r *recorder) SkipNow() {
-	r.note(false, true, "")
+func (r *recordingTB) SkipNow() {
+	r.record(false, true, "")
 	runtime.Goexit()
 }
-func (r *recorder) Skip(args ...any) {
+func (r *recordingTB) Skip(args ...any) {
 	r.Log(args...)
 	r.SkipNow()
 }
-func (r *recorder) Skipf(f string, a ...any) {
+func (r *recordingTB) Skipf(f string, a ...any) {
 	r.Logf(f, a...)
 	r.SkipNow()
 }
 
-func (r *recorder) Failed() bool {
+func (r *recordingTB) Failed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failed
 }
 
-func (r *recorder) Cleanup(f func()) {
+func (r *recordingTB) Cleanup(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cleanups = append(r.cleanups, f)
 }
 
-func (r *recorder) cleanUp() {
+func (r *recordingTB) cleanUp() {
 	for i := len(r.cleanups) - 1; i >= 0; i-- {
 		r.cleanups[i]()
 	}
 }
 
 // summary returns the first lines of the case's output.
-func (r *recorder) summary() string {
+func (r *recordingTB) summary() string {
 	return strings.Join(r.lines[:min(len(r.lines), 3)], "\n")
 }
 
 // runCase runs one case in virtual time and returns its recorded result.
-func runCase(t *testing.T, suite Suite, c testCase) *recorder {
+func runCase(t *testing.T, suite Suite, c testCase) *recordingTB {
 	t.Helper()
-	var r *recorder
+	var r *recordingTB
 	synctest.Test(t, func(t *testing.T) {
-		r = &recorder{TB: t}
+		r = &recordingTB{TB: t}
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			f := suite.fixture(r)
-			if missing := c.needs.missing(suite, f.stores[0]); missing != "" {
+			if missing := c.needs.describeMissing(suite, f.stores[0]); missing != "" {
 				r.Skip(missing)
 			}
 			c.run(f.env(r, 0))
@@ -129,8 +129,8 @@ func (bubbleClock) Now() clock.Reading {
 	return clock.Reading{Wall: time.Duration(time.Now().UnixNano())}
 }
 
-// inMemory returns a correct store.
-func inMemory(t testing.TB) *memstore.Store {
+// newMemoryStore returns a correct store.
+func newMemoryStore(t testing.TB) *memstore.Store {
 	t.Helper()
 	s, err := memstore.Open(memstore.Config{Holder: bubbleClock{}})
 	if err != nil {

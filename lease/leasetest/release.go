@@ -8,7 +8,7 @@ import (
 
 var releaseCases = []testCase{
 	{"a release frees the name at once", 0, releaseFreesAtOnce},
-	{"G1 a release by another owner changes nothing", 0, releaseByAnother},
+	{"G1 a release by another owner changes nothing", 0, releaseByOtherOwner},
 	{"G1 a release with an old token changes nothing", 0, releaseWithOldToken},
 	{"G6 a release of what is not held is no error", 0, releaseNotHeld},
 }
@@ -22,24 +22,24 @@ var retryCases = []testCase{
 
 func releaseFreesAtOnce(e *env) {
 	for i := range 2 * len(e.stores) {
-		g := e.acquire(e.store(i), e.name("freed"), "a", e.longTTL)
+		g := e.acquire(e.store(i), e.leaseName("freed"), "a", e.longTTL)
 		e.release(e.store(i), g.Grant)
 		next := e.acquire(e.store(i+1), g.Name, "b", e.longTTL)
 		e.release(e.store(i+1), next.Grant)
 	}
 }
 
-func releaseByAnother(e *env) {
-	g := e.acquire(e.store(0), e.name("kept"), "a", e.longTTL)
+func releaseByOtherOwner(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("kept"), "a", e.longTTL)
 	e.release(e.store(1), lease.Grant{Name: g.Name, Owner: "b", Token: g.Token})
 	e.assertHeld(e.store(1), g)
 	e.renew(e.store(0), g.Grant, e.longTTL)
 }
 
 func releaseWithOldToken(e *env) {
-	old := e.acquire(e.store(0), e.name("kept"), "a", e.longTTL)
+	old := e.acquire(e.store(0), e.leaseName("kept"), "a", e.longTTL)
 	e.release(e.store(0), old.Grant)
-	live := e.acquire(e.store(0), old.Name, "a", e.longTTL) // the same owner
+	live := e.acquire(e.store(0), old.Name, "a", e.longTTL) // a new grant for the same owner
 	never := live.Grant
 	never.Token += 1000
 	for _, g := range []lease.Grant{old.Grant, never} {
@@ -50,33 +50,33 @@ func releaseWithOldToken(e *env) {
 }
 
 func releaseNotHeld(e *env) {
-	e.release(e.store(0), lease.Grant{Name: e.name("never held"), Owner: "a", Token: 1})
-	expired := e.acquire(e.store(0), e.name("expired"), "a", e.shortTTL)
-	e.waitForEnd(expired)
+	e.release(e.store(0), lease.Grant{Name: e.leaseName("never held"), Owner: "a", Token: 1})
+	expired := e.acquire(e.store(0), e.leaseName("expired"), "a", e.shortTTL)
+	e.waitForGrantExpiry(expired)
 	e.release(e.store(0), expired.Grant)
 }
 
 func acquireTwice(e *env) {
-	name := e.name("twice")
+	name := e.leaseName("twice")
 	first := e.acquire(e.store(0), name, "a", e.longTTL)
 	second := e.acquire(e.store(1), name, "a", e.longTTL)
 	if first.Token != second.Token {
 		e.Errorf("a repeated acquire returned tokens %d and %d, want the same token", first.Token, second.Token)
 	}
 	e.release(e.store(0), first.Grant)
-	e.acquire(e.store(0), name, "b", e.longTTL) // one release ends it
+	e.acquire(e.store(0), name, "b", e.longTTL) // a single release has freed the lease
 }
 
 func renewTwice(e *env) {
-	g := e.acquire(e.store(0), e.name("twice"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("twice"), "a", e.longTTL)
 	for _, ttl := range []int{1, 1, 2, 2} {
 		r := e.renew(e.store(ttl), g.Grant, e.longTTL)
-		e.assertHeldUntil(e.store(0), r, r.sent.Add(e.longTTL), e.longTTL)
+		e.assertHeldUntil(e.store(0), r, r.sentAt.Add(e.longTTL), e.longTTL)
 	}
 }
 
 func releaseTwice(e *env) {
-	a := e.acquire(e.store(0), e.name("twice"), "a", e.longTTL)
+	a := e.acquire(e.store(0), e.leaseName("twice"), "a", e.longTTL)
 	e.release(e.store(0), a.Grant)
 	e.release(e.store(1), a.Grant)
 	b := e.acquire(e.store(1), a.Name, "b", e.longTTL)
@@ -87,7 +87,7 @@ func releaseTwice(e *env) {
 
 // repeatAfterCancel simulates a holder that must repeat each call, because the first attempt is canceled.
 func repeatAfterCancel(e *env) {
-	name := e.name("in turn")
+	name := e.leaseName("in turn")
 	for i := range 3 {
 		ctx, cancel := context.WithCancelCause(context.Background())
 		cancel(errCanceledByTest)

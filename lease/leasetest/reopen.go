@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var openCases = []testCase{
+var reopenAndCloseCases = []testCase{
 	{"G2 tokens rise across re-opening", needReopen, tokensRiseAcrossReopen},
 	{"G5 data is kept across re-opening", needReopen | needDataStore | needInspector, dataKeptAcrossReopen},
 	{"a closed store returns ErrClosed", needClose, closedReturnsErrClosed},
@@ -20,9 +20,9 @@ func tokensRiseAcrossReopen(e *env) {
 	last := make([]timedGrant, names)
 	for round := range 3 {
 		for i := range names {
-			name := e.name(fmt.Sprint("kept ", i))
+			name := e.leaseName(fmt.Sprint("kept ", i))
 			if last[i].Token != 0 {
-				e.release(s, last[i].Grant) // released before or after the store was reopened
+				e.release(s, last[i].Grant) // the first lease is still held from before the store was reopened
 			}
 			g := e.acquire(s, name, fmt.Sprint("owner ", round), e.longTTL)
 			e.assertHigherToken(g.Grant, last[i].Grant)
@@ -37,7 +37,7 @@ func tokensRiseAcrossReopen(e *env) {
 
 func dataKeptAcrossReopen(e *env) {
 	s := e.suite.Open(e.TB)
-	g := e.acquire(s, e.name("data"), "a", e.longTTL)
+	g := e.acquire(s, e.leaseName("data"), "a", e.longTTL)
 	e.put(s, g.Grant, []byte("kept"))
 	s = e.suite.Reopen(e.TB, s)
 	e.assertData(s, g.Name, "kept", g.Token)
@@ -45,7 +45,7 @@ func dataKeptAcrossReopen(e *env) {
 
 func closedReturnsErrClosed(e *env) {
 	s := e.suite.Open(e.TB)
-	g := e.acquire(s, e.name("closed"), "a", e.longTTL)
+	g := e.acquire(s, e.leaseName("closed"), "a", e.longTTL)
 	c, ok := s.(interface{ Close() error })
 	if !ok {
 		e.Fatalf("Suite.Closes is true, but %T has no method Close() error", s)

@@ -19,7 +19,8 @@ type shardTracker struct {
 	grants map[string]map[int]lease.Grant // by shard and replica
 }
 
-// job returns the function of replica i. It checks that no other replica has a live grant for the shard.
+// job returns the function that replica i runs for each shard. The function checks that no other replica has a live
+// grant for the shard.
 func (s *shardTracker) job(e *env, i int) func(context.Context, string, lease.Grant) error {
 	return func(ctx context.Context, shard string, g lease.Grant) error {
 		s.mu.Lock()
@@ -41,7 +42,7 @@ func (s *shardTracker) job(e *env, i int) func(context.Context, string, lease.Gr
 	}
 }
 
-// isBalanced reports whether exactly that many replicas run shards, n each.
+// isBalanced reports whether the given number of replicas run shards, and each of them runs exactly n.
 func (s *shardTracker) isBalanced(replicas, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,15 +72,15 @@ func shardsAreDistributed(e *env) {
 		defer cancel()
 		leave[i] = cancel
 		all.Go(func() {
-			err := lease.Spread(ctx, e.store(i), lease.Job{Name: e.name("spread"), TTL: ttl},
+			err := lease.Spread(ctx, e.store(i), lease.Job{Name: e.leaseName("spread"), TTL: ttl},
 				lease.Shards{Names: lease.Numbered(shards), Settle: ttl / 4}, s.job(e, i))
 			if err != nil {
 				e.Errorf("replica %d: %v", i, err)
 			}
 		})
 	}
-	// A replica that fails to acquire a shard within two seconds, as on a busy machine, is passed over for ten TTLs,
-	// and then for twenty.
+	// On a busy machine, a replica may fail to acquire a shard within two seconds. Spread then excludes it from that
+	// shard for ten TTLs, and for twenty after a second failure, so allow extra time.
 	patience := 4 * e.suite.Patience
 	e.pollFor(patience, fmt.Sprintf("%d shards for each of %d replicas", shards/replicas, replicas), func() bool { return s.isBalanced(replicas, shards/replicas) })
 	leave[0]()

@@ -100,7 +100,7 @@ func (s Suite) Run(t *testing.T) {
 	f := s.fixture(t)
 	for i, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if missing := c.needs.missing(s, f.stores[0]); missing != "" {
+			if missing := c.needs.describeMissing(s, f.stores[0]); missing != "" {
 				t.Skip(missing)
 			}
 			sub := &goroutineTB{TB: t}
@@ -109,7 +109,7 @@ func (s Suite) Run(t *testing.T) {
 				defer close(done)
 				c.run(f.env(sub, i))
 			}()
-			t.Parallel() // returns when this subtest's turn to report has come
+			t.Parallel() // blocks until the -parallel limit admits this subtest; the case is already running
 			<-done
 			if sub.skipped.Load() {
 				t.SkipNow()
@@ -131,8 +131,9 @@ const (
 	needClose
 )
 
-// missing describes a capability in n that s or st lacks. It returns "" if there is none.
-func (n capabilities) missing(s Suite, st lease.Store) string {
+// describeMissing returns a message about the first capability in n that the suite s or the store st lacks. It returns
+// "" if they have all.
+func (n capabilities) describeMissing(s Suite, st lease.Store) string {
 	_, waits := st.(lease.Waiter)
 	_, inspects := st.(lease.Inspector)
 	_, puts := st.(lease.DataStore)

@@ -22,11 +22,11 @@ type mutant struct {
 var mutants = slices.Concat(acquireMutants, renewMutants, releaseMutants, contextMutants, invalidMutants, nameMutants,
 	waitMutants, multiMutants, readMutants, dataMutants, watchMutants)
 
-// suiteOf returns a Suite for a store with hooks. Reopen returns the same store.
-func suiteOf(hooksOf func(s *memstore.Store) hooks) Suite {
+// suiteWithHooks returns a Suite for a store with hooks. Reopen returns the same store.
+func suiteWithHooks(hooksOf func(s *memstore.Store) hooks) Suite {
 	return Suite{
 		Open: func(t testing.TB) lease.Store {
-			s := inMemory(t)
+			s := newMemoryStore(t)
 			return &hookedStore{Store: s, hooks: hooksOf(s)}
 		},
 		Reopen: func(_ testing.TB, s lease.Store) lease.Store { return s },
@@ -39,7 +39,7 @@ func noHooks(*memstore.Store) hooks { return hooks{} }
 func TestSuite_PassesACorrectStore(t *testing.T) {
 	for _, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if r := runCase(t, suiteOf(noHooks), c); r.failed || r.skipped {
+			if r := runCase(t, suiteWithHooks(noHooks), c); r.failed || r.skipped {
 				t.Errorf("failed %v, skipped %v:\n%s", r.failed, r.skipped, r.summary())
 			}
 		})
@@ -50,7 +50,7 @@ func TestSuite_PassesACorrectStore(t *testing.T) {
 func TestSuite_PassesASlowAndUnreliableStore(t *testing.T) {
 	for _, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if r := runCase(t, suiteOf(unreliable), c); r.failed {
+			if r := runCase(t, suiteWithHooks(lossyNetworkHooks), c); r.failed {
 				t.Errorf("skipped %v:\n%s", r.skipped, r.summary())
 			}
 		})
@@ -63,7 +63,7 @@ func TestSuite_RejectsABrokenStore(t *testing.T) {
 	}
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			r := runCase(t, suiteOf(m.hooks), caseNamed(t, m.detectedBy))
+			r := runCase(t, suiteWithHooks(m.hooks), caseNamed(t, m.detectedBy))
 			if !r.failed {
 				t.Fatalf("the case %q passes (skipped: %v):\n%s", m.detectedBy, r.skipped, r.summary())
 			}
@@ -74,8 +74,8 @@ func TestSuite_RejectsABrokenStore(t *testing.T) {
 
 func TestSuite_RejectsAStoreWithoutDurability(t *testing.T) {
 	for _, name := range []string{"G2 tokens rise across re-opening", "G5 data is kept across re-opening"} {
-		suite := suiteOf(noHooks)
-		suite.Reopen = func(t testing.TB, _ lease.Store) lease.Store { return inMemory(t) }
+		suite := suiteWithHooks(noHooks)
+		suite.Reopen = func(t testing.TB, _ lease.Store) lease.Store { return newMemoryStore(t) }
 		if r := runCase(t, suite, caseNamed(t, name)); !r.failed {
 			t.Errorf("the case %q passes with a store that keeps nothing", name)
 		}
@@ -93,8 +93,8 @@ func TestSuite_EveryCaseRejectsSomeStore(t *testing.T) {
 }
 
 func TestSuite_SkipsUnsupportedInterfaces(t *testing.T) {
-	// Only the methods of lease.Store.
-	suite := Suite{Open: func(t testing.TB) lease.Store { return struct{ lease.Store }{inMemory(t)} }}
+	// The wrapper hides all optional interfaces of the store.
+	suite := Suite{Open: func(t testing.TB) lease.Store { return struct{ lease.Store }{newMemoryStore(t)} }}
 	for _, c := range allCases() {
 		if r := runCase(t, suite, c); r.failed || r.skipped != (c.needs != 0) {
 			t.Errorf("%q: failed %v, skipped %v, want skipped %v:\n%s", c.name, r.failed, r.skipped, c.needs != 0, r.summary())
@@ -103,10 +103,10 @@ func TestSuite_SkipsUnsupportedInterfaces(t *testing.T) {
 }
 
 func TestSuite_UsesAllHandles(t *testing.T) {
-	// Two independent stores must not pass as two handles of one.
+	// The suite must fail if Others returns an independent store instead of a handle to the same one.
 	suite := Suite{
-		Open:   func(t testing.TB) lease.Store { return inMemory(t) },
-		Others: func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{inMemory(t)} },
+		Open:   func(t testing.TB) lease.Store { return newMemoryStore(t) },
+		Others: func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{newMemoryStore(t)} },
 	}
 	for _, name := range []string{
 		"G1 a second owner is refused and told who holds the name", "G1 of 64 contenders one wins",
@@ -133,7 +133,7 @@ func TestChild(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { s.Close() })
-			return &hookedStore{Store: s, hooks: grantToAll(s)}
+			return &hookedStore{Store: s, hooks: grantHeldLeases(s)}
 		},
 	}.Run(t)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// unreliable is a correct store behind a lossy network: requests and responses are delayed, and either may be lost.
-func unreliable(s *memstore.Store) hooks {
+// lossyNetworkHooks puts a correct store behind a lossy network, which delays requests and responses and loses some.
+func lossyNetworkHooks(s *memstore.Store) hooks {
 	return hooks{
 		acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
 			anchor := lease.AnchorOn(bubbleClock{})
@@ -99,7 +99,8 @@ type withoutDeadline struct{ context.Context }
 
 func (withoutDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// hasDeadline distinguishes the calls that the suite retries from those that it makes once to inspect their error.
+// hasDeadline reports whether ctx has a deadline. Only such calls may be lost, because the suite retries them. It makes
+// the other calls once, to inspect their errors.
 func hasDeadline(ctx context.Context) bool {
 	_, ok := ctx.Deadline()
 	return ok

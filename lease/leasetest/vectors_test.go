@@ -21,25 +21,26 @@ const vectorsFile = "../../clients/vectors.json"
 
 var update = flag.Bool("vectors.update", false, "write "+vectorsFile)
 
-// runPrefix matches the random prefix of a case's lease names. The vectors have # characters in its place, which
+// runPrefixPattern matches the random prefix of a case's lease names. The vectors have # characters in its place, which
 // each client replaces with its own prefix.
-var runPrefix = regexp.MustCompile("^[0-9a-f]{8}/00/")
+var runPrefixPattern = regexp.MustCompile("^[0-9a-f]{8}/00/")
 
-// vector is a case in a form that clients in other languages can replay: the calls, and the responses of a correct
+// testVector is a case in a form that clients in other languages can replay: the calls, and the responses of a correct
 // store.
-type vector struct {
+type testVector struct {
 	Case  string       `json:"case"`
 	Steps []vectorStep `json:"steps"`
 }
 
-// vectorStep is one call. Its tokens are those of the recorded store; the tokens that a client receives differ, but
-// increase in the same order. A token that no step returned is sent unchanged.
+// vectorStep is one call of a testVector. Its tokens come from the store on which the case was recorded. A replaying
+// client receives different tokens, which increase in the same order. The client sends a token unchanged if no earlier
+// step returned it.
 type vectorStep struct {
 	Call  string `json:"call"` // acquire, renew, release
 	Name  string `json:"name"`
 	Owner string `json:"owner"`
-	Token uint64 `json:"token,omitempty"` // renew, release
-	TTL   int64  `json:"ttl,omitempty"`   // milliseconds; acquire, renew
+	Token uint64 `json:"token,omitempty"` // set for renew and release
+	TTL   int64  `json:"ttl,omitempty"`   // in milliseconds; set for acquire and renew
 
 	// Want is the expected result: the token for a granted acquire, true for another successful call, false for a
 	// refusal, or the list of invalid fields.
@@ -54,15 +55,15 @@ func (s vectorStep) sameCall(t vectorStep) bool {
 	return s.Call == t.Call && s.Name == t.Name && s.Owner == t.Owner && s.Token == t.Token && s.TTL == t.TTL
 }
 
-// transcript is a plain lease.Store that records its calls, which must be sequential.
-type transcript struct {
+// recordingStore is a plain lease.Store that records its calls, which must be sequential.
+type recordingStore struct {
 	lease.Store
-	last  time.Time
-	steps []vectorStep
+	lastCallAt time.Time
+	steps      []vectorStep
 }
 
-// add records a call, unless JSON cannot represent it or it was canceled.
-func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
+// add records a call as a step. It omits calls that were canceled or whose arguments JSON cannot represent.
+func (r *recordingStore) add(s vectorStep, ttl time.Duration, done any, err error) {
 	var bad *lease.InvalidError
 	s.TTL = ttl.Milliseconds()
 	switch {
@@ -83,11 +84,11 @@ func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
 		return
 	}
 	now := time.Now()
-	if !r.last.IsZero() {
-		s.After = now.Sub(r.last).Milliseconds()
+	if !r.lastCallAt.IsZero() {
+		s.After = now.Sub(r.lastCallAt).Milliseconds()
 	}
-	r.last = now
-	// Of a call that was repeated until it was granted, keep only the last attempt.
+	r.lastCallAt = now
+	// If an acquire was repeated until it was granted, keep only the last attempt.
 	if n := len(r.steps); s.After > 0 && n > 0 && r.steps[n-1].sameCall(s) && r.steps[n-1].Want == false {
 		s.After += r.steps[n-1].After
 		r.steps = r.steps[:n-1]
@@ -95,19 +96,19 @@ func (r *transcript) add(s vectorStep, ttl time.Duration, done any, err error) {
 	r.steps = append(r.steps, s)
 }
 
-func (r *transcript) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+func (r *recordingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	g, err := r.Store.Acquire(ctx, name, owner, ttl)
 	r.add(vectorStep{Call: "acquire", Name: name, Owner: owner}, ttl, g.Token, err)
 	return g, err
 }
 
-func (r *transcript) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (r *recordingStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	next, err := r.Store.Renew(ctx, g, ttl)
 	r.add(vectorStep{Call: "renew", Name: g.Name, Owner: g.Owner, Token: g.Token}, ttl, true, err)
 	return next, err
 }
 
-func (r *transcript) Release(ctx context.Context, g lease.Grant) error {
+func (r *recordingStore) Release(ctx context.Context, g lease.Grant) error {
 	err := r.Store.Release(ctx, g)
 	r.add(vectorStep{Call: "release", Name: g.Name, Owner: g.Owner, Token: g.Token}, 0, true, err)
 	return err
@@ -116,23 +117,23 @@ func (r *transcript) Release(ctx context.Context, g lease.Grant) error {
 // acquireConfusablesInTurn is a sequential version of nameCases, for the vectors.
 func acquireConfusablesInTurn(e *env) {
 	for _, s := range confusableStrings() {
-		e.acquire(e.store(0), e.name(s), s, e.longTTL)
+		e.acquire(e.store(0), e.leaseName(s), s, e.longTTL)
 	}
 }
 
-// The test vectors for clients in other languages must match the current cases whose calls are sequential.
-// test/external/clients runs them.
+// The test vectors for clients in other languages must be up to date. They are recorded from the cases that make no
+// concurrent calls, and test/external/clients replays them.
 func TestVectors(t *testing.T) {
-	var all []vector
+	var all []testVector
 	names := []testCase{{"G8 names and owners are compared byte by byte", 0, acquireConfusablesInTurn}}
 	for _, c := range slices.Concat(acquireCases, renewCases, releaseCases, retryCases, invalidCases, names) {
 		if c.needs != 0 {
 			continue
 		}
-		var r *transcript
+		var r *recordingStore
 		suite := Suite{
 			Open: func(t testing.TB) lease.Store {
-				r = &transcript{Store: inMemory(t)}
+				r = &recordingStore{Store: newMemoryStore(t)}
 				return r
 			},
 			MinTTL: 3 * time.Second, // long enough for a leader change in a real cluster
@@ -141,10 +142,10 @@ func TestVectors(t *testing.T) {
 			t.Errorf("%s: %s", c.name, j.summary())
 		}
 		for i, s := range r.steps {
-			r.steps[i].Name = runPrefix.ReplaceAllString(s.Name, fmt.Sprintf("########/%02d/", len(all)))
+			r.steps[i].Name = runPrefixPattern.ReplaceAllString(s.Name, fmt.Sprintf("########/%02d/", len(all)))
 		}
 		if len(r.steps) > 0 {
-			all = append(all, vector{c.name, r.steps})
+			all = append(all, testVector{c.name, r.steps})
 		}
 	}
 	var text bytes.Buffer

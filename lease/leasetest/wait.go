@@ -12,14 +12,14 @@ import (
 )
 
 var waitCases = []testCase{
-	{"a waiter is granted a free name at once", needWaiter, waitForFree},
-	{"G6 a waiter that holds the name gets its own grant", needWaiter, waitForOwn},
-	{"a waiter is granted the name when it is released", needWaiter, waitForRelease},
-	{"G3 a waiter is granted the name after expiry and not before", needWaiter, waitForExpiry},
-	{"waiters are served first come first served", needWaiter, waitInOrder},
-	{"G1 every waiter is served and none overlap", needWaiter, waitTurns},
-	{"a waiter whose context ended is never left with a grant", needWaiter, waitCanceled},
-	{"G4 time spent waiting is not lease time", needWaiter, waitIsNotLeaseTime},
+	{"a waiter is granted a free name at once", needWaiter, waiterGetsFreeLease},
+	{"G6 a waiter that holds the name gets its own grant", needWaiter, waiterGetsItsOwnGrant},
+	{"a waiter is granted the name when it is released", needWaiter, waiterGetsReleasedLease},
+	{"G3 a waiter is granted the name after expiry and not before", needWaiter, waiterGetsExpiredLease},
+	{"waiters are served first come first served", needWaiter, waitersAreServedInOrder},
+	{"G1 every waiter is served and none overlap", needWaiter, waitersNeverOverlap},
+	{"a waiter whose context ended is never left with a grant", needWaiter, canceledWaiterGetsNoGrant},
+	{"G4 time spent waiting is not lease time", needWaiter, queueTimeDoesNotUseUpTTL},
 }
 
 // pendingWait is an AcquireWait in flight.
@@ -30,7 +30,8 @@ type pendingWait struct {
 	err    error
 }
 
-// signalingContext closes queued at the first call of Done, which suggests that the store has started to wait.
+// signalingContext closes its channel queued when Done is first called. Such a call suggests that the store has started
+// to wait for the lease.
 type signalingContext struct {
 	context.Context
 	once   *sync.Once
@@ -52,9 +53,9 @@ func (e *env) startWait(ctx context.Context, s lease.Store, name, owner string, 
 		defer close(w.done)
 		defer cancel()
 		for again := true; again; again = isTransient(w.err) && ctx.Err() == nil {
-			w.grant.sent = time.Now()
+			w.grant.sentAt = time.Now()
 			w.grant.Grant, w.err = s.(lease.Waiter).AcquireWait(signaling, name, owner, ttl)
-			w.grant.received = time.Now()
+			w.grant.receivedAt = time.Now()
 		}
 	}()
 	e.Cleanup(func() {
@@ -79,15 +80,15 @@ func (w *pendingWait) awaitGrant(e *env, name, owner string, ttl time.Duration) 
 	return h
 }
 
-// awaitQueued waits until w has very probably joined the wait queue: the store has started to wait on its context,
-// and some later calls have completed. A black-box test cannot be certain, so no case may fail because w joined
-// later.
+// awaitQueued waits until w has very probably joined the wait queue: the store has started to wait on w's context, and
+// three later calls have completed. A black-box test cannot be certain of this, so a case must still pass if w joins
+// the queue later.
 func (w *pendingWait) awaitQueued(e *env, s lease.Store, name string) {
 	e.Helper()
 	select {
 	case <-w.queued:
 	case <-w.done:
-	case <-time.After(e.shortTTL / 2): // a store may wait in another way
+	case <-time.After(e.shortTTL / 2): // some stores wait without calling Done
 	}
 	for range 3 {
 		e.sleepSince(time.Now(), e.shortTTL/50)
@@ -98,26 +99,26 @@ func (w *pendingWait) awaitQueued(e *env, s lease.Store, name string) {
 	}
 }
 
-func waitForFree(e *env) {
-	name := e.name("free")
+func waiterGetsFreeLease(e *env) {
+	name := e.leaseName("free")
 	g := e.startWait(context.Background(), e.store(0), name, "a", e.longTTL).awaitGrant(e, name, "a", e.longTTL)
 	if err := g.Check(); err != nil {
 		e.Errorf("Check of a new grant: %v", err)
 	}
-	e.assertHeldUntil(e.store(1), g, g.sent.Add(e.longTTL), e.longTTL)
+	e.assertHeldUntil(e.store(1), g, g.sentAt.Add(e.longTTL), e.longTTL)
 }
 
-func waitForOwn(e *env) {
-	g := e.acquire(e.store(0), e.name("own"), "a", e.longTTL)
+func waiterGetsItsOwnGrant(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("own"), "a", e.longTTL)
 	again := e.startWait(context.Background(), e.store(1), g.Name, "a", 2*e.longTTL).awaitGrant(e, g.Name, "a", 2*e.longTTL)
 	if again.Token != g.Token {
 		e.Errorf("token %d, want the live token %d", again.Token, g.Token)
 	}
-	e.assertHeldUntil(e.store(0), again, again.sent.Add(2*e.longTTL), 2*e.longTTL)
+	e.assertHeldUntil(e.store(0), again, again.sentAt.Add(2*e.longTTL), 2*e.longTTL)
 }
 
-func waitForRelease(e *env) {
-	g := e.acquire(e.store(0), e.name("released"), "a", e.longTTL)
+func waiterGetsReleasedLease(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("released"), "a", e.longTTL)
 	w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.longTTL)
 	w.awaitQueued(e, e.store(1), g.Name)
 	select {
@@ -131,11 +132,11 @@ func waitForRelease(e *env) {
 	e.assertHeld(e.store(0), next)
 }
 
-func waitForExpiry(e *env) {
-	g := e.acquire(e.store(0), e.name("expires"), "a", e.shortTTL)
+func waiterGetsExpiredLease(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("expires"), "a", e.shortTTL)
 	w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.longTTL)
 	next := w.awaitGrant(e, g.Name, "b", e.longTTL)
-	if lasted := next.received.Sub(g.sent); lasted < e.shortTTL {
+	if lasted := next.receivedAt.Sub(g.sentAt); lasted < e.shortTTL {
 		e.Errorf("granted to a waiter only %v after the holder had requested it with a TTL of %v (G3)", lasted, e.shortTTL)
 	}
 	if g.Check() == nil {
@@ -145,15 +146,15 @@ func waitForExpiry(e *env) {
 	e.assertHeld(e.store(0), next)
 }
 
-// waitInOrder starts waiters one after another. A black-box test cannot be sure that they arrived in that order, so
-// the case passes if one of three rounds is served in order.
-func waitInOrder(e *env) {
+// waitersAreServedInOrder starts waiters one after another. A black-box test cannot be sure that they reached the store
+// in that order, so the case passes if they are served in order in any of three rounds.
+func waitersAreServedInOrder(e *env) {
 	if e.store(0).Guarantee() != lease.Exclusive {
 		e.Skip("only an Exclusive store guarantees the order of waiters")
 	}
 	const waiters = 5
 	for round := range 3 {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("queue ", round)), "a", e.longTTL)
+		g := e.acquire(e.store(0), e.leaseName(fmt.Sprint("queue ", round)), "a", e.longTTL)
 		var mu sync.Mutex
 		var order []int
 		var all sync.WaitGroup
@@ -179,9 +180,9 @@ func waitInOrder(e *env) {
 	e.Errorf("waiters were not served in order of arrival")
 }
 
-func waitTurns(e *env) {
+func waitersNeverOverlap(e *env) {
 	const waiters = 16
-	g := e.acquire(e.store(0), e.name("turns"), "a", e.longTTL)
+	g := e.acquire(e.store(0), e.leaseName("turns"), "a", e.longTTL)
 	var section criticalSection
 	var all sync.WaitGroup
 	for i := range waiters {
@@ -198,8 +199,8 @@ func waitTurns(e *env) {
 	all.Wait()
 }
 
-func waitCanceled(e *env) {
-	g := e.acquire(e.store(0), e.name("ended"), "a", e.longTTL)
+func canceledWaiterGetsNoGrant(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("ended"), "a", e.longTTL)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w := e.startWait(ctx, e.store(1), g.Name, "b", e.longTTL)
 	w.awaitQueued(e, e.store(1), g.Name)
@@ -218,14 +219,14 @@ func waitCanceled(e *env) {
 	})
 }
 
-// waitIsNotLeaseTime waits in the queue for longer than the requested TTL. The time before the waiter was queued
-// and after the store responded does count against the TTL, so the case judges the remaining time only if both were
-// short.
-func waitIsNotLeaseTime(e *env) {
+// queueTimeDoesNotUseUpTTL keeps a waiter queued for longer than its TTL, and checks that its grant still has time
+// left. The delays before the waiter is queued and after the store responds do count against the TTL, so a try counts
+// as failed only if both delays were short.
+func queueTimeDoesNotUseUpTTL(e *env) {
 	const tries = 5
 	low := 0
 	for try := range tries {
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("patient ", try)), "a", e.longTTL)
+		g := e.acquire(e.store(0), e.leaseName(fmt.Sprint("patient ", try)), "a", e.longTTL)
 		began := time.Now()
 		w := e.startWait(context.Background(), e.store(1), g.Name, "b", e.shortTTL)
 		w.awaitQueued(e, e.store(1), g.Name)
@@ -237,7 +238,7 @@ func waitIsNotLeaseTime(e *env) {
 		remaining, late := next.Remaining(), time.Since(freed)
 		switch {
 		case remaining >= e.shortTTL/3:
-			e.takeOver(e.store(1), timedGrant{Grant: next.Grant, sent: freed, received: next.received}, "c", e.shortTTL)
+			e.takeOver(e.store(1), timedGrant{Grant: next.Grant, sentAt: freed, receivedAt: next.receivedAt}, "c", e.shortTTL)
 			return
 		case early < e.shortTTL/4 && late < e.shortTTL/4:
 			low++

@@ -13,15 +13,15 @@ import (
 
 var watchCases = []testCase{
 	{"a watch opens with the state and then reports changes in order", needWatcher, watchReportsChanges},
-	{"the end of a grant is reported only when it is final", needWatcher, endingIsFinal},
+	{"the end of a grant is reported only when it is final", needWatcher, reportedExpiryIsFinal},
 	{"a watch resumes by index without loss or repetition", needWatcher, watchResumes},
-	{"a watch reports its prefix alone", needWatcher, watchPrefix},
-	{"a watch ends with its context or with the error of its function", needWatcher, watchEnds},
-	{"G6 a blocked watcher does not block other calls", needWatcher, slowWatcher},
+	{"a watch reports its prefix alone", needWatcher, watchReportsOnlyItsPrefix},
+	{"a watch ends with its context or with the error of its function", needWatcher, watchEndsOnCancelOrError},
+	{"G6 a blocked watcher does not block other calls", needWatcher, blockedWatcherBlocksNoCalls},
 }
 
-// assertEvents compares events with want, ignoring their indexes. Extensions are optional, and a retried put may be
-// reported twice.
+// assertEvents compares events with want, ignoring their indexes. It ignores EventExtended, which is optional, and a
+// repeated EventData, which a retried put may cause.
 func (e *env) assertEvents(events []lease.Event, want ...string) {
 	e.Helper()
 	var got []string
@@ -82,7 +82,7 @@ func (e *env) makeEveryChange(name string) (want []string, ok bool) {
 
 func watchReportsChanges(e *env) {
 	e.retryIfWatchLags(func(n int) bool {
-		prefix := e.name(fmt.Sprint("story ", n, "/"))
+		prefix := e.leaseName(fmt.Sprint("story ", n, "/"))
 		older := e.acquire(e.store(0), prefix+"older", "o", e.longTTL)
 		oldest := e.acquire(e.store(0), prefix+"Oldest", "o", e.longTTL)
 		var watches []*pendingWatch
@@ -114,10 +114,10 @@ func watchReportsChanges(e *env) {
 	})
 }
 
-func endingIsFinal(e *env) {
+func reportedExpiryIsFinal(e *env) {
 	e.retryIfWatchLags(func(n int) bool {
 		for i, s := range e.stores {
-			name := e.name(fmt.Sprint("ends ", n, i))
+			name := e.leaseName(fmt.Sprint("ends ", n, i))
 			w := e.startSyncedWatch(s, name)
 			g := e.acquire(e.store(i), name, "a", e.shortTTL)
 			// Match the token: a slow store may have made an earlier grant whose response was lost.
@@ -144,7 +144,7 @@ func endingIsFinal(e *env) {
 // watchResumes resumes a watch at every index of a series of changes.
 func watchResumes(e *env) {
 	e.retryIfWatchLags(func(n int) bool {
-		prefix := e.name(fmt.Sprint("resumed ", n, "/"))
+		prefix := e.leaseName(fmt.Sprint("resumed ", n, "/"))
 		whole := e.startSyncedWatch(e.store(0), prefix)
 		var last timedGrant
 		for _, s := range []string{"x", "y"} {
@@ -199,9 +199,9 @@ func (e *env) assertResumedEvents(after uint64, events, want []lease.Event) {
 	}
 }
 
-func watchPrefix(e *env) {
+func watchReportsOnlyItsPrefix(e *env) {
 	e.retryIfWatchLags(func(n int) bool {
-		top := e.name(fmt.Sprint("prefix ", n, "/"))
+		top := e.leaseName(fmt.Sprint("prefix ", n, "/"))
 		prefixes := []string{"in", "in/1", "%"}
 		watches := map[string]*pendingWatch{}
 		for _, p := range prefixes {
@@ -217,7 +217,7 @@ func watchPrefix(e *env) {
 				}
 			}
 		}
-		for _, p := range slices.Backward(prefixes) { // the longer one first
+		for _, p := range slices.Backward(prefixes) { // "in/1" before "in", whose watch sees both markers
 			last := e.acquire(e.store(0), top+p+"/end", "a", e.longTTL)
 			events, ok := watches[p].awaitEvent(e, "the end", matchEvent(lease.EventGranted, last.Name))
 			if !ok {
@@ -232,7 +232,7 @@ func watchPrefix(e *env) {
 	})
 }
 
-func watchEnds(e *env) {
+func watchEndsOnCancelOrError(e *env) {
 	e.assertCanceled("watch", e.startSyncedWatch(e.store(0), e.prefix).stop())
 
 	enough := errors.New("seen enough")
@@ -246,7 +246,7 @@ func watchEnds(e *env) {
 	}
 }
 
-func slowWatcher(e *env) {
+func blockedWatcherBlocksNoCalls(e *env) {
 	s := e.store(0).(lease.Watcher)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	stuck, resume, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -266,10 +266,10 @@ func slowWatcher(e *env) {
 	}()
 	<-stuck
 	for i := range 300 { // more events than a store is likely to buffer for one watcher
-		g := e.acquire(e.store(0), e.name(fmt.Sprint("goes on ", i%3)), fmt.Sprint("owner ", i), e.longTTL)
+		g := e.acquire(e.store(0), e.leaseName(fmt.Sprint("goes on ", i%3)), fmt.Sprint("owner ", i), e.longTTL)
 		e.release(e.store(0), g.Grant)
 	}
-	last := e.acquire(e.store(0), e.name("last"), "a", e.longTTL)
+	last := e.acquire(e.store(0), e.leaseName("last"), "a", e.longTTL)
 	other := e.startWatch(e.store(0), e.prefix, 0)
 	other.awaitEvent(e, "the last", matchEvent(lease.EventState, last.Name))
 }

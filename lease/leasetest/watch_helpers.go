@@ -14,7 +14,7 @@ type pendingWatch struct {
 	cancel        context.CancelCauseFunc
 	done          chan struct{}
 	err           error // set before done is closed
-	wantSnapshots int   // the number of snapshots that it must report
+	wantSnapshots int   // the expected number of snapshots; more mean that the watch fell behind
 
 	mu     sync.Mutex
 	events []lease.Event
@@ -55,8 +55,8 @@ func (w *pendingWatch) stop() error {
 	return w.err
 }
 
-// seen returns the events so far.
-func (w *pendingWatch) seen() []lease.Event {
+// eventsSoFar returns the events so far.
+func (w *pendingWatch) eventsSoFar() []lease.Event {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.events)
@@ -69,14 +69,14 @@ func (w *pendingWatch) awaitEvent(e *env, what string, match func(v lease.Event)
 	behind, found := false, false
 	defer func() {
 		if !found && !behind {
-			for _, v := range w.seen() {
+			for _, v := range w.eventsSoFar() {
 				e.Logf("received: %s", formatEvent(v))
 			}
 		}
 	}()
 	e.poll("event "+what, func() bool {
 		snapshots := 0
-		all := w.seen()
+		all := w.eventsSoFar()
 		for i, v := range all {
 			if match(v) {
 				upTo, found = all[:i+1], true
@@ -100,8 +100,8 @@ func (w *pendingWatch) awaitEvent(e *env, what string, match func(v lease.Event)
 	return upTo, found
 }
 
-// retryIfWatchLags repeats a case while one of its watches falls behind. A store keeps only a limited history, and
-// the other cases make many changes at first. n numbers the attempts.
+// retryIfWatchLags calls try until it returns true. try returns false if a watch fell behind, which can happen because
+// a store keeps only a limited history and the concurrent cases make many changes. n is the number of the attempt.
 func (e *env) retryIfWatchLags(try func(n int) (ok bool)) {
 	e.Helper()
 	e.retryUntilInTime("a watch that does not fall behind", try)
@@ -113,7 +113,7 @@ func formatEvent(v lease.Event) string {
 	return fmt.Sprintf("%d %s %q owner %q token %d data %q written by token %d", v.Index, v.Kind, r.Name, r.Owner, r.Token, quoteShort(string(r.Data)), r.DataToken)
 }
 
-// matchEvent returns a condition for awaitEvent.
+// matchEvent returns a predicate that matches events of the given kind for the named lease.
 func matchEvent(kind lease.EventKind, name string) func(lease.Event) bool {
 	return func(v lease.Event) bool { return v.Kind == kind && v.Record.Name == name }
 }

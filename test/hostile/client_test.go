@@ -35,11 +35,11 @@ func TestLeakedSecret(t *testing.T) {
 	c.startHolders(holderSpec{N: 12, TTL: 15 * time.Second, Credentials: credentials{Secret: secretOf("crew")}})
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	held, err := c.cl.List(ctx, "held/")
+	held, err := c.client.List(ctx, "held/")
 	if err != nil || len(held) != 12 {
 		t.Fatalf("got %d leases, %v", len(held), err)
 	}
-	leader, follower, _ := c.roles()
+	leader, follower, _ := c.leaderAndFollower()
 	for _, to := range []*node{leader, follower} {
 		attacker, err := client.Open(client.Config{Addrs: []string{to.addr}, Secret: secretOf("leaked")})
 		if err != nil {
@@ -97,13 +97,13 @@ func TestLeakedSecret(t *testing.T) {
 	if _, _, _, lost := c.holders.takeStats(); len(lost) > 0 {
 		t.Errorf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
-	after, err := c.cl.List(ctx, "held/")
-	if err != nil || fmt.Sprint(tokens(after)) != fmt.Sprint(tokens(held)) {
-		t.Errorf("tokens were %v, now %v, %v", tokens(held), tokens(after), err)
+	after, err := c.client.List(ctx, "held/")
+	if err != nil || fmt.Sprint(tokensOf(after)) != fmt.Sprint(tokensOf(held)) {
+		t.Errorf("tokens were %v, now %v, %v", tokensOf(held), tokensOf(after), err)
 	}
 }
 
-func tokens(rs []lease.Record) (all []uint64) {
+func tokensOf(rs []lease.Record) (all []uint64) {
 	for _, r := range rs {
 		all = append(all, r.Token)
 	}

@@ -18,21 +18,21 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// waitTimeout limits the wait for an expected event, on a machine of any speed.
+// waitTimeout limits the wait for an expected event. It is long enough for a slow machine.
 var waitTimeout = 60 * time.Second
 
-// cluster is three processes of the raftlease command.
+// cluster is a cluster of three nodes, each running as a process of the raftlease command.
 type cluster struct {
 	t           testing.TB
-	cl          *client.Client
+	client      *client.Client
 	nodes       map[string]*node
 	id          string // the cluster ID
 	credentials clusterCredentials
-	addrs       []string // of the nodes
-	holders     *holders
+	addrs       []string // the nodes' addresses
+	holders     *holderStats
 }
 
-// node is one member.
+// node is the process of one cluster member.
 type node struct {
 	id, addr, serverID string
 	cmd                *exec.Cmd
@@ -40,7 +40,7 @@ type node struct {
 	done               chan struct{}
 }
 
-// startCluster starts a cluster and waits until it serves. Its nodes get these credentials and extra flags.
+// startCluster starts three nodes with the credentials p and the extra flags, and waits until all know the leader.
 func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, nodes: map[string]*node{}}
@@ -52,11 +52,11 @@ func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 		c.startNode(n, p, flags...)
 	}
 	var err error
-	c.cl, err = p.open(c.addrs...)
+	c.client, err = p.open(c.addrs...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.cl.Close() })
+	t.Cleanup(func() { c.client.Close() })
 	c.eventually("all members know a leader", func() bool {
 		for _, n := range c.nodes {
 			if s := c.status(n); s.Leader == "" || len(s.Members) != 3 {
@@ -75,9 +75,9 @@ func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 
 // startNode starts the process of n, which is killed at the end of the test.
 func (c *cluster) startNode(n *node, p credentials, flags ...string) {
-	n.cmd = exec.Command(program, append([]string{"node", "--id", n.id, "--dir", filepath.Join(c.t.TempDir(), n.id), "--listen", n.addr,
+	n.cmd = exec.Command(programPath, append([]string{"node", "--id", n.id, "--dir", filepath.Join(c.t.TempDir(), n.id), "--listen", n.addr,
 		"--cluster", "founders:" + strings.Join(c.addrs, ",")}, flags...)...)
-	if *full && c.nodes[n.id] == nil { // ten more nodes on this machine delay even a bystander's renewals
+	if *fullSize && c.nodes[n.id] == nil { // extra nodes run at low priority, or their CPU use would delay the renewals
 		n.cmd = exec.Command("nice", append([]string{"-n", "19"}, n.cmd.Args...)...)
 	}
 	n.cmd.Env, n.cmd.Stderr = append(os.Environ(), p.environment()...), &n.log
@@ -85,12 +85,12 @@ func (c *cluster) startNode(n *node, p credentials, flags ...string) {
 	n.done = make(chan struct{})
 	go func() {
 		defer close(n.done)
-		_ = n.cmd.Wait() // the log shows any failure
+		_ = n.cmd.Wait() // the node's log shows any failure
 	}()
 	c.t.Cleanup(func() {
 		n.kill()
 		if c.t.Failed() && c.nodes[n.id] == n {
-			c.t.Logf("log of node %s:\n%s", n.id, tail(n.log.String()))
+			c.t.Logf("log of node %s:\n%s", n.id, logTail(n.log.String()))
 		}
 	})
 }
@@ -100,8 +100,8 @@ func (n *node) kill() {
 	<-n.done
 }
 
-// limitUse returns the current use of the named limit at n, or -1 if n does not report it.
-func (c *cluster) limitUse(n *node, of string) int {
+// limitUsage returns how much of the named resource limit n currently uses, or -1 if n does not report that limit.
+func (c *cluster) limitUsage(n *node, of string) int {
 	for _, l := range c.status(n).Limits {
 		if l.Of == of {
 			return l.Used
@@ -110,18 +110,18 @@ func (c *cluster) limitUse(n *node, of string) int {
 	return -1
 }
 
-func tail(s string) string { return s[max(0, len(s)-8000):] }
+func logTail(s string) string { return s[max(0, len(s)-8000):] }
 
 // status returns the status of a member, or the zero value if it does not respond.
 func (c *cluster) status(n *node) client.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	s, _ := c.cl.Status(ctx, n.addr)
+	s, _ := c.client.Status(ctx, n.addr)
 	return s
 }
 
-// roles returns the leader, a follower, and the term.
-func (c *cluster) roles() (leader, follower *node, term uint64) {
+// leaderAndFollower waits until there is a leader, and returns it, one of the followers, and the term.
+func (c *cluster) leaderAndFollower() (leader, follower *node, term uint64) {
 	c.t.Helper()
 	c.eventually("the leader responds", func() bool {
 		for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
@@ -136,7 +136,7 @@ func (c *cluster) roles() (leader, follower *node, term uint64) {
 	return leader, follower, term
 }
 
-// alive reports whether n runs.
+// alive reports whether the process of n is still running.
 func (n *node) alive() bool {
 	select {
 	case <-n.done:
@@ -146,8 +146,9 @@ func (n *node) alive() bool {
 	}
 }
 
-// memory returns the anonymous resident memory of n, in MiB. The kernel can always reclaim file-backed pages.
-func (n *node) memory() int {
+// memoryMiB returns the anonymous resident memory of n. It excludes file-backed pages, which the kernel can always
+// reclaim.
+func (n *node) memoryMiB() int {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
 	_, after, _ := strings.Cut(string(b), "RssAnon:")
 	kB := 0
@@ -155,11 +156,11 @@ func (n *node) memory() int {
 	return kB >> 10
 }
 
-// memory returns the memory of each member, in MiB.
-func (c *cluster) memory() map[string]int {
+// memoryMiB returns the memory of each member, in MiB.
+func (c *cluster) memoryMiB() map[string]int {
 	m := map[string]int{}
 	for id, n := range c.nodes {
-		m[id] = n.memory()
+		m[id] = n.memoryMiB()
 	}
 	return m
 }
@@ -171,7 +172,7 @@ func (c *cluster) watchMemory() (peak func() int) {
 		highest := 0
 		for tick := time.Tick(50 * time.Millisecond); ; {
 			for _, n := range c.nodes {
-				highest = max(highest, n.memory())
+				highest = max(highest, n.memoryMiB())
 			}
 			select {
 			case <-tick:

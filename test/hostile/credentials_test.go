@@ -19,10 +19,10 @@ import (
 // serverName is the DNS name in the certificates of nodes.
 const serverName = "leases.example"
 
-// credentials authenticate a process: a secret, certificates, or nothing.
+// credentials are the secret or the certificates with which a process authenticates. The zero value has neither.
 type credentials struct {
 	Secret  string
-	Own, CA string // paths of its certificate with the key, and of the trusted CAs
+	Own, CA string // PEM files: Own has the process's certificate and key, and CA has the trusted CAs
 }
 
 func (p credentials) tls() func() (*tls.Config, error) {
@@ -46,7 +46,7 @@ func (p credentials) environment() []string {
 // clusterCredentials are all credentials for one cluster. The zero value is for a cluster without TLS.
 type clusterCredentials struct {
 	node, client credentials
-	wrong        map[string]credentials // invalid credentials, by description
+	invalid      map[string]credentials // invalid credentials, by description
 }
 
 func newSecrets(t testing.TB) clusterCredentials {
@@ -57,22 +57,23 @@ func newSecrets(t testing.TB) clusterCredentials {
 }
 
 func newCertificates(t testing.TB) clusterCredentials {
-	ca := issue(t, nil, "", time.Hour)
+	ca := issueCertificate(t, nil, "", time.Hour)
 	caFile := writeTempFile(t, ca)
 	issueCredentials := func(by []byte, name string, valid time.Duration) credentials {
-		return credentials{Own: writeTempFile(t, issue(t, by, name, valid)), CA: caFile}
+		return credentials{Own: writeTempFile(t, issueCertificate(t, by, name, valid)), CA: caFile}
 	}
 	return clusterCredentials{issueCredentials(ca, serverName, time.Hour), issueCredentials(ca, "client."+serverName, time.Hour), map[string]credentials{
 		"no certificate":  {},
-		"wrong authority": issueCredentials(issue(t, nil, "", time.Hour), serverName, time.Hour),
+		"wrong authority": issueCredentials(issueCertificate(t, nil, "", time.Hour), serverName, time.Hour),
 		"wrong name":      issueCredentials(ca, "other.example", time.Hour),
 		"wildcard":        issueCredentials(ca, "*.example", time.Hour),
 		"expired":         issueCredentials(ca, serverName, -time.Minute),
 	}}
 }
 
-// issue returns a certificate with its key in PEM. It is a CA certificate if by is nil.
-func issue(t testing.TB, by []byte, name string, valid time.Duration) []byte {
+// issueCertificate returns a certificate for name and its key, in PEM, signed by the CA by. If by is nil, it returns a
+// self-signed CA certificate instead.
+func issueCertificate(t testing.TB, by []byte, name string, valid time.Duration) []byte {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	c := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(valid), BasicConstraintsValid: true, IsCA: by == nil}

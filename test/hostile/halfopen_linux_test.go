@@ -11,12 +11,12 @@ import (
 )
 
 func init() {
-	attacks = slices.Insert(attacks, 0, attack{"half-open connections", halfOpenConns, 20, 2000})
+	attacks = slices.Insert(attacks, 0, attack{"half-open connections", openHalfOpenConns, 20, 2000})
 }
 
-// halfOpenConns queues waiters whose hosts then disappear silently. At full size, the test waits until the member
-// has noticed.
-func halfOpenConns(t testing.TB, c *cluster, to *node, size int) {
+// openHalfOpenConns queues size waiters and then drops all packets to them, as if their hosts had disappeared. With
+// -hostile.full, the test waits until the member has ended their calls.
+func openHalfOpenConns(t testing.TB, c *cluster, to *node, size int) {
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	var conns []*net.TCPConn
 	for i := range size {
@@ -27,7 +27,7 @@ func halfOpenConns(t testing.TB, c *cluster, to *node, size int) {
 		_, _ = io.WriteString(conn, httpRequest("LeaseService/Acquire", fmt.Sprintf(`{"name":"held/0","owner":"%s %d","ttl":"60s","wait":true}`, to.id, i)))
 		conns = append(conns, conn)
 	}
-	c.eventually("the waiters are queued", func() bool { return c.limitUse(to, "other calls") >= size })
+	c.eventually("the waiters are queued", func() bool { return c.limitUsage(to, "other calls") >= size })
 	for _, conn := range conns {
 		raw, err := conn.SyscallConn()
 		must(t, err)
@@ -36,9 +36,9 @@ func halfOpenConns(t testing.TB, c *cluster, to *node, size int) {
 		}))
 	}
 	c.sustainLoad(t)
-	if *full {
+	if *fullSize {
 		t.Cleanup(func() {
-			c.eventually("the waiters' calls end", func() bool { return c.limitUse(to, "other calls") == 0 })
+			c.eventually("the waiters' calls end", func() bool { return c.limitUsage(to, "other calls") == 0 })
 		})
 	}
 }

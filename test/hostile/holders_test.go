@@ -19,15 +19,16 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// holdEnv makes this test binary run the holders' jobs. They get their own process, so that the CPU use of the load
-// generator does not delay them. Its value is a holderSpec in JSON.
-const holdEnv = "RAFTLEASE_TEST_HOLD"
+// holderSpecEnv names the environment variable that makes this test binary run the holders' jobs instead of tests. Its
+// value is a holderSpec in JSON. The jobs get their own process, so that the load generator's CPU use does not delay
+// them.
+const holderSpecEnv = "RAFTLEASE_TEST_HOLD"
 
 // holderSpec describes N jobs that each run under a lease, spread over one client per address.
 type holderSpec struct {
 	Addrs       []string
-	Credentials credentials   // for the clients
-	Probe       time.Duration // interval between the renewals of probe; 0 disables it
+	Credentials credentials   // the credentials of the clients
+	Probe       time.Duration // the interval between the renewals of runLatencyProbe; 0 disables them
 	N           int
 	TTL         time.Duration
 }
@@ -36,7 +37,7 @@ type holderSpec struct {
 type holderReport struct {
 	Began int
 	Took  []time.Duration // the latency of each renewal
-	Lost  []string        // why jobs ended
+	Lost  []string        // the errors of jobs that ended early
 }
 
 // timedClient measures the latency of a client's renewals.
@@ -97,7 +98,7 @@ func runHolders(spec string) error {
 	if c.Probe > 0 {
 		for _, addr := range c.Addrs {
 			jobs.Go(func() {
-				if err := c.probe(ctx, addr, report); ctx.Err() == nil {
+				if err := c.runLatencyProbe(ctx, addr, report); ctx.Err() == nil {
 					report(func(n *holderReport) { n.Lost = append(n.Lost, err.Error()) })
 				}
 			})
@@ -122,10 +123,11 @@ func runHolders(spec string) error {
 	return nil
 }
 
-// probe renews an extra lease at addr at a fixed rate, because the jobs renew too rarely for a 99th percentile. It
-// does not wait for responses, which would hide the length of a stall. A busy client with a link makes every other
-// renewal, and clients that use only HTTP make the rest.
-func (c holderSpec) probe(ctx context.Context, addr string, report func(func(*holderReport))) error {
+// runLatencyProbe renews an extra lease through addr at a fixed rate, because the jobs renew too rarely to give a 99th
+// percentile. It sends each renewal without waiting for the previous response, since waiting would hide the length of a
+// stall. Half of the renewals come from one busy client, which uses a multiplexed connection (a link). The rest come
+// from ten clients that use only HTTP.
+func (c holderSpec) runLatencyProbe(ctx context.Context, addr string, report func(func(*holderReport))) error {
 	var clients []timedClient
 	for range 11 {
 		cl, err := c.Credentials.open(addr)
@@ -154,16 +156,17 @@ func (c holderSpec) probe(ctx context.Context, addr string, report func(func(*ho
 	return renewals.Wait()
 }
 
-// holders accumulates the reports of the holder process.
-type holders struct {
-	mu        sync.Mutex
-	began     int
-	lost      []error
-	count     int             // all renewals so far
-	latencies []time.Duration // their latencies since the last takeStats
+// holderStats accumulates the reports of the process that runs the holders' jobs.
+type holderStats struct {
+	mu           sync.Mutex
+	startedJobs  int
+	losses       []error
+	renewalCount int             // the number of renewals so far
+	latencies    []time.Duration // the latencies of the renewals since the last takeStats
 }
 
-// startHolders runs the jobs of spec, through all members, until the test ends.
+// startHolders starts a process that runs the jobs of spec until the test ends, and waits until all hold their leases.
+// The jobs are distributed over all members.
 func (c *cluster) startHolders(spec holderSpec) {
 	c.t.Helper()
 	spec.Addrs = c.addrs
@@ -172,13 +175,13 @@ func (c *cluster) startHolders(spec holderSpec) {
 		c.t.Fatal(err)
 	}
 	cmd := exec.Command(os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), holdEnv+"="+string(b)), os.Stderr
+	cmd.Env, cmd.Stderr = append(os.Environ(), holderSpecEnv+"="+string(b)), os.Stderr
 	stdin, err := cmd.StdinPipe()
 	stdout, err2 := cmd.StdoutPipe()
 	if err := errors.Join(err, err2, cmd.Start()); err != nil {
 		c.t.Fatal(err)
 	}
-	h, done := &holders{}, make(chan struct{})
+	h, done := &holderStats{}, make(chan struct{})
 	go func() {
 		defer close(done)
 		h.readReports(stdout)
@@ -192,56 +195,58 @@ func (c *cluster) startHolders(spec holderSpec) {
 	c.eventually("all jobs run", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return h.began == spec.N
+		return h.startedJobs == spec.N
 	})
 }
 
-func (h *holders) readReports(out io.Reader) {
+func (h *holderStats) readReports(out io.Reader) {
 	for d := json.NewDecoder(out); ; {
 		var n holderReport
 		if d.Decode(&n) != nil {
 			return
 		}
 		h.mu.Lock()
-		h.began += n.Began
-		h.count += len(n.Took)
+		h.startedJobs += n.Began
+		h.renewalCount += len(n.Took)
 		h.latencies = append(h.latencies, n.Took...)
 		for _, why := range n.Lost {
-			h.lost = append(h.lost, errors.New(why))
+			h.losses = append(h.losses, errors.New(why))
 		}
 		h.mu.Unlock()
 	}
 }
 
-// awaitRenewals waits until some leases have been renewed.
+// awaitRenewals waits until the holders have made five more renewals, or one of them has lost its lease.
 func (c *cluster) awaitRenewals(t testing.TB) {
 	t.Helper()
 	count := func() int {
 		c.holders.mu.Lock()
 		defer c.holders.mu.Unlock()
-		return c.holders.count + 1000*len(c.holders.lost)
+		return c.holders.renewalCount + 1000*len(c.holders.losses)
 	}
 	before := count()
 	c.eventually("leases are renewed", func() bool { return count() >= before+5 })
 }
 
-// sustainLoad keeps a load running while leases are renewed, and at full size for at least a second.
+// sustainLoad blocks until the holders have renewed some leases, so that the caller's load overlaps with renewals. With
+// -hostile.full, it waits at least one second.
 func (c *cluster) sustainLoad(t testing.TB) {
-	if *full {
+	if *fullSize {
 		<-time.After(time.Second)
 	}
 	c.awaitRenewals(t)
 }
 
 // sampleCount returns the number of renewals since the last takeStats.
-func (h *holders) sampleCount() int {
+func (h *holderStats) sampleCount() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.latencies)
 }
 
-// takeStats returns the latency of the renewals since its last call, and all losses so far.
-func (h *holders) takeStats() (p99, worst time.Duration, n int, lost []error) {
+// takeStats returns the 99th percentile, the maximum and the number of the renewal latencies since its last call. It
+// also returns the errors of all leases lost so far.
+func (h *holderStats) takeStats() (p99, worst time.Duration, n int, lost []error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	took := h.latencies
@@ -250,5 +255,5 @@ func (h *holders) takeStats() (p99, worst time.Duration, n int, lost []error) {
 	if len(took) > 0 {
 		p99, worst = took[len(took)*99/100], took[len(took)-1]
 	}
-	return p99, worst, len(took), slices.Clone(h.lost)
+	return p99, worst, len(took), slices.Clone(h.losses)
 }

@@ -21,14 +21,14 @@ const (
 	h2Headers      = 1
 	h2Reset        = 3
 	h2Settings     = 4
-	h2Window       = 8
+	h2WindowUpdate = 8
 	h2Continuation = 9
 
 	h2EndStream  = 1
 	h2EndHeaders = 4
 )
 
-func frame(kind, flags byte, stream uint32, payload []byte) []byte {
+func h2Frame(kind, flags byte, stream uint32, payload []byte) []byte {
 	n := len(payload)
 	b := []byte{byte(n >> 16), byte(n >> 8), byte(n), kind, flags}
 	return append(binary.BigEndian.AppendUint32(b, stream), payload...)
@@ -41,9 +41,9 @@ func requestHeaders(procedure string) []byte {
 	return append(b, 0x01, 1, 'x')                                  // :authority
 }
 
-// resetsAndContinuations sends size requests that are reset immediately (CVE-2023-44487), and headers with size
-// CONTINUATION frames (CVE-2023-45288).
-func resetsAndContinuations(t testing.TB, _ *cluster, to *node, size int) {
+// floodWithResetsAndContinuations sends size requests that are reset immediately (CVE-2023-44487), and headers with
+// size CONTINUATION frames (CVE-2023-45288).
+func floodWithResetsAndContinuations(t testing.TB, _ *cluster, to *node, size int) {
 	var wg sync.WaitGroup
 	send := func(next func(i int) []byte) {
 		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
@@ -54,7 +54,7 @@ func resetsAndContinuations(t testing.TB, _ *cluster, to *node, size int) {
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 		wg.Go(func() {
 			defer conn.Close()
-			_, err := conn.Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...))
+			_, err := conn.Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), h2Frame(h2Settings, 0, 0, nil)...))
 			for i := 0; err == nil && i < size; i++ {
 				_, err = conn.Write(next(i))
 			}
@@ -63,43 +63,44 @@ func resetsAndContinuations(t testing.TB, _ *cluster, to *node, size int) {
 	for range 4 {
 		send(func(i int) []byte {
 			stream := uint32(2*i + 1)
-			return append(frame(h2Headers, h2EndHeaders|h2EndStream, stream, requestHeaders("ClusterService/Status")), frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
+			return append(h2Frame(h2Headers, h2EndHeaders|h2EndStream, stream, requestHeaders("ClusterService/Status")), h2Frame(h2Reset, 0, stream, []byte{0, 0, 0, 8})...)
 		})
 		send(func(i int) []byte {
 			if i == 0 {
-				return frame(h2Headers, h2EndStream, 1, requestHeaders("ClusterService/Status"))
+				return h2Frame(h2Headers, h2EndStream, 1, requestHeaders("ClusterService/Status"))
 			}
-			return frame(h2Continuation, 0, 1, append([]byte{0x00, 1, 'a', 100}, make([]byte, 100)...))
+			return h2Frame(h2Continuation, 0, 1, append([]byte{0x00, 1, 'a', 100}, make([]byte, 100)...))
 		})
 	}
 	wg.Wait()
 }
 
-// ownRenewals renews a held lease on size connections, without waiting for responses.
-func ownRenewals(t testing.TB, c *cluster, to *node, size int) {
-	g := c.attackersLease(t)
+// floodWithValidRenewals renews a held lease on size connections, without waiting for responses.
+func floodWithValidRenewals(t testing.TB, c *cluster, to *node, size int) {
+	g := c.acquireAttackerLease(t)
 	floodHTTP(t, c, to, size, "LeaseService/Renew", &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)})
 }
 
-// ownAcquires is ownRenewals with acquires by the holder, which also succeed.
-func ownAcquires(t testing.TB, c *cluster, to *node, size int) {
-	g := c.attackersLease(t)
+// floodWithRepeatedAcquires is like floodWithValidRenewals, but the holder acquires its own lease again, which also
+// succeeds.
+func floodWithRepeatedAcquires(t testing.TB, c *cluster, to *node, size int) {
+	g := c.acquireAttackerLease(t)
 	floodHTTP(t, c, to, size, "LeaseService/Acquire", &pb.AcquireRequest{Name: g.Name, Owner: g.Owner, Ttl: durationpb.New(time.Minute)})
 }
 
-// floodHTTP sends a call many times on each of n connections. At full size that is more than the node reads before
-// they are closed.
+// floodHTTP sends the same request many times on each of n HTTP/2 connections. With -hostile.full, it sends more
+// requests than the node can read before the connections are closed.
 func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m proto.Message) {
 	body, err := proto.Marshal(m)
 	if err != nil {
 		t.Fatal(err)
 	}
 	headers := append(requestHeaders(procedure), "\x0f\x10\x11application/proto"...) // content-type
-	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...)
-	flood = append(flood, frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
+	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), h2Frame(h2Settings, 0, 0, nil)...)
+	flood = append(flood, h2Frame(h2WindowUpdate, 0, 0, []byte{0x70, 0, 0, 0})...)
 	for i := range uint32(100 + 10*n) {
-		flood = append(flood, frame(h2Headers, h2EndHeaders, 2*i+1, headers)...)
-		flood = append(flood, frame(h2Data, h2EndStream, 2*i+1, body)...)
+		flood = append(flood, h2Frame(h2Headers, h2EndHeaders, 2*i+1, headers)...)
+		flood = append(flood, h2Frame(h2Data, h2EndStream, 2*i+1, body)...)
 	}
 	defer startFlood(t, to, n, flood)()
 	c.sustainLoad(t)
@@ -121,16 +122,16 @@ func startFlood(t testing.TB, to *node, n int, flood []byte) (stop func()) {
 	}
 }
 
-// expiredRenewals sends a thousand renewals with a timeout of 0 on each of size connections, after the node has
-// admitted all connections. These renewals need no lease, and take 15 bytes each.
-func expiredRenewals(t testing.TB, c *cluster, to *node, size int) {
+// floodWithTimedOutRenewals opens size connections, waits until the node has admitted all, and then sends a thousand
+// renewals with a timeout of 0 on each. These requests need no lease, and take only 15 bytes each.
+func floodWithTimedOutRenewals(t testing.TB, c *cluster, to *node, size int) {
 	const path = "/raftlease.v1.LeaseService/Renew"
 	first := append([]byte{0x83, 0x86, 0x44, byte(len(path))}, path+"\x41\x01x\x5f\x11application/proto\x40\x12connect-timeout-ms\x010"...)
 	again := []byte{0x83, 0x86, 0xc1, 0xc0, 0xbf, 0xbe} // the same headers, from the HPACK table
-	flood := append(frame(h2Settings, 1, 0, nil), frame(h2Window, 0, 0, []byte{0x70, 0, 0, 0})...)
-	flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 1, first)...)
+	flood := append(h2Frame(h2Settings, 1, 0, nil), h2Frame(h2WindowUpdate, 0, 0, []byte{0x70, 0, 0, 0})...)
+	flood = append(flood, h2Frame(h2Headers, h2EndHeaders|h2EndStream, 1, first)...)
 	for i := range uint32(1000) {
-		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+3, again)...)
+		flood = append(flood, h2Frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+3, again)...)
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -139,50 +140,50 @@ func expiredRenewals(t testing.TB, c *cluster, to *node, size int) {
 		conns[i] = dial(t, to)
 		defer conns[i].Close()
 		_ = conns[i].(*net.TCPConn).SetLinger(0) // otherwise the node keeps reading after the close
-		_, _ = conns[i].Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, nil)...))
+		_, _ = conns[i].Write(append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), h2Frame(h2Settings, 0, 0, nil)...))
 		_, _ = conns[i].Read(make([]byte, 1))
 	}
 	for _, conn := range conns {
 		wg.Go(func() { _, _ = conn.Write(flood) }) // the node may close the connection
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
 	}
-	if *full {
+	if *fullSize {
 		<-time.After(6 * time.Second) // longer than the holders' TTL
 	}
 	c.awaitRenewals(t)
 }
 
-// forbiddenHeaders sends twenty requests with a forbidden header on each of size connections. net/http rejects them
-// itself, but the flow-control window of 0 blocks its responses.
-func forbiddenHeaders(t testing.TB, c *cluster, to *node, size int) {
-	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
+// sendForbiddenHeaders sends twenty requests with a header that HTTP/2 forbids on each of size connections. net/http
+// rejects them without calling a handler, but cannot send the rejections, because the flow-control window is 0.
+func sendForbiddenHeaders(t testing.TB, c *cluster, to *node, size int) {
+	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), h2Frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
 	for i := range uint32(20) {
-		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(requestHeaders("x"), "\x00\x02te\x01x"...))...)
+		flood = append(flood, h2Frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, append(requestHeaders("x"), "\x00\x02te\x01x"...))...)
 	}
 	defer startFlood(t, to, size, flood)()
-	if *full {
+	if *fullSize {
 		<-time.After(6 * time.Second)
 	}
 	c.awaitRenewals(t)
 }
 
-// unreadResponses sends valid calls on size connections whose flow-control window is 0. net/http keeps each
-// response after its call has ended.
-func unreadResponses(t testing.TB, c *cluster, to *node, size int) {
+// leaveResponsesUnread sends valid calls on size connections whose flow-control window is 0. net/http cannot send the
+// responses, so it keeps each one in memory after the call has ended.
+func leaveResponsesUnread(t testing.TB, c *cluster, to *node, size int) {
 	headers := append(requestHeaders("ClusterService/Status"), "\x0f\x10\x11application/proto"...) // content-type
-	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
+	flood := append([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), h2Frame(h2Settings, 0, 0, []byte{0, 4, 0, 0, 0, 0})...)
 	for i := range uint32(1000 * size) {
-		flood = append(flood, frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, headers)...)
+		flood = append(flood, h2Frame(h2Headers, h2EndHeaders|h2EndStream, 2*i+1, headers)...)
 	}
 	defer startFlood(t, to, size, flood)()
-	if *full {
+	if *fullSize {
 		<-time.After(11 * time.Second) // longer than the node keeps an unread response
 	}
 	c.awaitRenewals(t)
 }
 
-// stalledWatchers opens size watches of all leases, and never reads them.
-func stalledWatchers(t testing.TB, c *cluster, to *node, size int) {
+// openStalledWatches opens size watches of all leases, and never reads them.
+func openStalledWatches(t testing.TB, c *cluster, to *node, size int) {
 	for range size {
 		conn, err := net.DialTimeout("tcp", to.addr, waitTimeout)
 		if err != nil {

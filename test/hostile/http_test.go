@@ -49,8 +49,8 @@ func run16Concurrently(f func()) {
 	wg.Wait()
 }
 
-// compressionBombs sends small requests that expand to size MiB.
-func compressionBombs(t testing.TB, _ *cluster, to *node, size int) {
+// sendCompressionBombs sends small requests that expand to size MiB.
+func sendCompressionBombs(t testing.TB, _ *cluster, to *node, size int) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, _ = io.WriteString(z, `{"name":"`)
@@ -63,8 +63,8 @@ func compressionBombs(t testing.TB, _ *cluster, to *node, size int) {
 	})
 }
 
-// hugeBodies sends requests of size MiB, and deeply nested ones.
-func hugeBodies(t testing.TB, _ *cluster, to *node, size int) {
+// sendHugeBodies sends requests of size MiB, and deeply nested ones.
+func sendHugeBodies(t testing.TB, _ *cluster, to *node, size int) {
 	large := `{"name":[` + strings.Repeat(`{"a":1},`, size<<17) + `0]}`
 	deep := strings.Repeat(`{"lease":`, 9000) + "1" + strings.Repeat("}", 9000)
 	run16Concurrently(func() {
@@ -73,11 +73,11 @@ func hugeBodies(t testing.TB, _ *cluster, to *node, size int) {
 	})
 }
 
-// stalledConns opens connections that start a request or a handshake and then stall.
-func stalledConns(t testing.TB, c *cluster, to *node, size int) {
+// openStalledConns opens connections that start a request or a handshake and then stall.
+func openStalledConns(t testing.TB, c *cluster, to *node, size int) {
 	prefixes := []string{
-		"GET / HTTP/1.1\r\nHost: x\r\n", // slow headers
-		"POST /raftlease.v1.ClusterService/Status HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}", // idle
+		"GET / HTTP/1.1\r\nHost: x\r\n", // headers that never end
+		"POST /raftlease.v1.ClusterService/Status HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}", // a complete request, then silence
 		"POST /raftlease.v1.ClusterService/Status HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{",
 		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00",
 		"\x1d\x01", "",
@@ -93,8 +93,9 @@ func stalledConns(t testing.TB, c *cluster, to *node, size int) {
 	c.sustainLoad(t)
 }
 
-// idleConns opens connections that send one request and stay open. At full size they evict an earlier waiter.
-func idleConns(t testing.TB, c *cluster, to *node, size int) {
+// openIdleConns opens size connections that each send one request and stay open. With -hostile.full, they exceed the
+// connection limit, and the node must close the older connection of a waiting acquire.
+func openIdleConns(t testing.TB, c *cluster, to *node, size int) {
 	const acquire = `{"name": "idlers/%s", "owner": %q, "ttl": "600s", "wait": true}`
 	post(to, "LeaseService/Acquire", nil, strings.NewReader(fmt.Sprintf(acquire, to.addr, "first")))
 	waiter, body := dial(t, to), fmt.Sprintf(acquire, to.addr, "second")
@@ -106,16 +107,16 @@ func idleConns(t testing.TB, c *cluster, to *node, size int) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
 	}
-	if *full {
+	if *fullSize {
 		_ = waiter.SetDeadline(time.Now().Add(waitTimeout))
 		awaitClose(t, waiter, io.Discard)
 	}
 	c.sustainLoad(t)
 }
 
-// slowloris sends header fields one at a time and never ends them. At full size it continues until the member has
-// closed every connection.
-func slowloris(t testing.TB, c *cluster, to *node, size int) {
+// sendHeadersSlowly sends header fields one at a time on size connections, and never ends the headers (slowloris). With
+// -hostile.full, it continues until the member has closed every connection.
+func sendHeadersSlowly(t testing.TB, c *cluster, to *node, size int) {
 	conns := make([]net.Conn, size)
 	for i := range conns {
 		conns[i] = dial(t, to)
@@ -129,12 +130,12 @@ func slowloris(t testing.TB, c *cluster, to *node, size int) {
 			_, err := io.WriteString(conn, "a: b\r\n")
 			return err != nil
 		})
-		return len(conns) == 0 || !*full
+		return len(conns) == 0 || !*fullSize
 	})
 }
 
-// manyWaiters queues size waiters for one name.
-func manyWaiters(t testing.TB, c *cluster, to *node, size int) {
+// queueWaitersOverLink queues size waiters for one lease, through the multiplexed connection (link) of a Go client.
+func queueWaitersOverLink(t testing.TB, c *cluster, to *node, size int) {
 	cl, err := client.Dial(to.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -143,8 +144,8 @@ func manyWaiters(t testing.TB, c *cluster, to *node, size int) {
 	c.queueWaiters(t, to, size, func(ctx context.Context, owner string) { _, _ = cl.AcquireWait(ctx, "held/0", owner, time.Minute) })
 }
 
-// manyWaitersOverHTTP is manyWaiters without a link, as clients in other languages wait.
-func manyWaitersOverHTTP(t testing.TB, c *cluster, to *node, size int) {
+// queueWaitersOverHTTP queues size waiters for one lease with plain HTTP calls, as clients in other languages do.
+func queueWaitersOverHTTP(t testing.TB, c *cluster, to *node, size int) {
 	clients := rpc.NewClients(transport.TCP().Dial)
 	defer clients.Close()
 	leases := clients.Lease(to.addr)
@@ -162,15 +163,15 @@ func (c *cluster) queueWaiters(t testing.TB, to *node, size int, wait func(ctx c
 	}
 	waiting := 0
 	c.eventually("the waiters are queued", func() bool {
-		leader, _, _ := c.roles()
-		waiting = c.limitUse(leader, "waiting acquires")
+		leader, _, _ := c.leaderAndFollower()
+		waiting = c.limitUsage(leader, "waiting acquires")
 		return waiting >= min(size, 3500)
 	})
 	c.sustainLoad(t)
-	t.Logf("memory with %d waiters at %s: %v", waiting, to.id, c.memory())
+	t.Logf("memory with %d waiters at %s: %v", waiting, to.id, c.memoryMiB())
 	leave()
 	wg.Wait()
-	c.eventually("the waiters have left", func() bool { return c.limitUse(to, "other calls") == 0 })
+	c.eventually("the waiters have left", func() bool { return c.limitUsage(to, "other calls") == 0 })
 }
 
 // storeData acquires size leases with data of the maximum size, and removes the data at the end.
@@ -190,7 +191,7 @@ func storeData(t testing.TB, c *cluster, to *node, size int) {
 				g, err := cl.Acquire(ctx, fmt.Sprintf("hoard/%s/%d", to.id, j), "hoarder", time.Minute)
 				if err == nil {
 					err = cl.Put(ctx, g, make([]byte, 64<<10))
-					defer func() { _, _ = cl.Put(ctx, g, nil), cl.Release(ctx, g) }() // after an error, the lease expires instead
+					defer func() { _, _ = cl.Put(ctx, g, nil), cl.Release(ctx, g) }() // if this fails, the lease expires
 				}
 				if err != nil {
 					refused <- err

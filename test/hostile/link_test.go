@@ -22,38 +22,40 @@ import (
 
 const requestFrame, pingFrame = 1, 5
 
-// floodedLinks opens client links, and sends size renewals of another owner's lease on each.
-func floodedLinks(t testing.TB, c *cluster, to *node, size int) {
-	request := linkRenewal(t, lease.Grant{Name: "held/0", Owner: "zz", Token: 1})
+// floodLinksWithRefusedRenewals opens 16 multiplexed client connections (links). On each, it sends size renewals of a
+// lease that another owner holds.
+func floodLinksWithRefusedRenewals(t testing.TB, c *cluster, to *node, size int) {
+	request := encodeLinkRenewal(t, lease.Grant{Name: "held/0", Owner: "zz", Token: 1})
 	var flood []byte
 	for id := range size {
-		flood = appendFrame(flood, requestFrame, id, request)
+		flood = appendLinkFrame(flood, requestFrame, id, request)
 	}
 	floodLinks(t, c, to, 16, flood)
 }
 
-// holdingLinks opens size links that get a holder's priority, because valid renewals are mixed into their pings.
-func holdingLinks(t testing.TB, c *cluster, to *node, size int) {
-	g := c.attackersLease(t)
+// floodPriorityLinksWithPings floods size multiplexed connections (links) with pings. It mixes in valid renewals, so
+// that the node gives these connections the priority of a holder.
+func floodPriorityLinksWithPings(t testing.TB, c *cluster, to *node, size int) {
+	g := c.acquireAttackerLease(t)
 	var flood []byte
 	for id := range 20 {
-		flood = appendFrame(flood, requestFrame, id, linkRenewal(t, g))
-		flood = append(flood, bytes.Repeat(appendFrame(nil, pingFrame, 0, nil), 2500)...)
+		flood = appendLinkFrame(flood, requestFrame, id, encodeLinkRenewal(t, g))
+		flood = append(flood, bytes.Repeat(appendLinkFrame(nil, pingFrame, 0, nil), 2500)...)
 	}
 	floodLinks(t, c, to, size, flood)
 }
 
-func (c *cluster) attackersLease(t testing.TB) lease.Grant {
+func (c *cluster) acquireAttackerLease(t testing.TB) lease.Grant {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	g, err := c.cl.Acquire(ctx, "of the attacker", "zz", time.Minute)
+	g, err := c.client.Acquire(ctx, "of the attacker", "zz", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return g
 }
 
-func linkRenewal(t testing.TB, g lease.Grant) []byte {
+func encodeLinkRenewal(t testing.TB, g lease.Grant) []byte {
 	const renew = 2
 	request, err := proto.MarshalOptions{}.MarshalAppend([]byte{renew, 0}, &pb.RenewRequest{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)})
 	if err != nil {
@@ -62,13 +64,13 @@ func linkRenewal(t testing.TB, g lease.Grant) []byte {
 	return request
 }
 
-func appendFrame(b []byte, kind byte, id int, payload []byte) []byte {
+func appendLinkFrame(b []byte, kind byte, id int, payload []byte) []byte {
 	b = append(binary.BigEndian.AppendUint32(b, uint32(len(payload))), kind)
 	return append(binary.BigEndian.AppendUint64(b, uint64(id)), payload...)
 }
 
-// floodLinks sends flood on n links concurrently, at full speed. On every other link it reads the responses until
-// the node has read everything.
+// floodLinks opens n multiplexed client connections (links), and writes the bytes of flood to all of them concurrently.
+// On every second connection, it also reads responses until the node closes the connection.
 func floodLinks(t testing.TB, c *cluster, to *node, n int, flood []byte) {
 	conns := make([]net.Conn, n)
 	for i := range conns {

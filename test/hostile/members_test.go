@@ -10,9 +10,9 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// forgedProbes sends discovery probes that claim new addresses for the members, or have made-up server IDs and
+// sendForgedProbes sends discovery probes that claim new addresses for the members, or have made-up server IDs and
 // unused addresses. It also requests the removal of members that do not exist.
-func forgedProbes(t testing.TB, c *cluster, to *node, size int) {
+func sendForgedProbes(t testing.TB, c *cluster, to *node, size int) {
 	hello := func(serverID, address string, incarnation uint64) {
 		post(to, "PeerService/Hello", nil, strings.NewReader(fmt.Sprintf(
 			`{"clusterId":%q,"from":{"disk":%q,"id":"zz","address":%q,"incarnation":%d,"committed":%d,"leaving":true}}`,
@@ -27,8 +27,9 @@ func forgedProbes(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// memberChurn lets nodes join and removes them through a member, for size configuration changes in total.
-func memberChurn(t testing.TB, c *cluster, to *node, size int) {
+// addAndRemoveMembers starts extra nodes, which join the cluster, and then removes them through the member to. It makes
+// size configuration changes in total.
+func addAndRemoveMembers(t testing.TB, c *cluster, to *node, size int) {
 	cl, err := client.Dial(to.addr)
 	must(t, err)
 	defer cl.Close()
@@ -52,5 +53,5 @@ func memberChurn(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// maxExtraNodes is how many of the nodes of memberChurn run at a time.
+// maxExtraNodes is the number of extra nodes that addAndRemoveMembers runs at a time.
 const maxExtraNodes = 10

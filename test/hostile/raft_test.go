@@ -13,24 +13,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The first bytes of connections between members, and of Raft messages.
+// The first byte of a connection between members selects its protocol. The first byte of a Raft message is its type.
 const (
-	raftStream = 0x1d
-	memberLink = 0x1e
+	raftStreamMarker = 0x1d
+	memberLinkMarker = 0x1e
 
 	appendEntries   = 0
 	requestVote     = 1
 	installSnapshot = 2
 )
 
-// dialAsMember opens a connection as the server from, which need not exist. Status reveals all the IDs that this
-// requires.
+// dialAsMember opens a connection to a member and claims to be the server with the ID from, which need not exist. The
+// handshake needs only IDs that any caller can read with Status.
 func (c *cluster) dialAsMember(t testing.TB, first byte, from string, to *node) net.Conn {
 	t.Helper()
 	conn := dial(t, to)
 	t.Cleanup(func() { conn.Close() })
 	var reply [3]byte
-	if _, err := conn.Write(c.hello(first, from, to)); err != nil {
+	if _, err := conn.Write(c.memberHandshake(first, from, to)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(conn, reply[:]); err != nil || reply[1] != 0 {
@@ -39,8 +39,8 @@ func (c *cluster) dialAsMember(t testing.TB, first byte, from string, to *node) 
 	return conn
 }
 
-// hello returns the handshake with which a member's connection begins.
-func (c *cluster) hello(first byte, from string, to *node) []byte {
+// memberHandshake returns the handshake with which a member's connection begins.
+func (c *cluster) memberHandshake(first byte, from string, to *node) []byte {
 	hello := []byte{first, 1}
 	for _, s := range []string{c.id, from, to.serverID} {
 		hello = append(append(hello, byte(len(s))), s...)
@@ -48,7 +48,7 @@ func (c *cluster) hello(first byte, from string, to *node) []byte {
 	return hello
 }
 
-func encode(t testing.TB, kind byte, message any) []byte {
+func encodeRaftMessage(t testing.TB, kind byte, message any) []byte {
 	t.Helper()
 	b := bytes.NewBuffer([]byte{kind})
 	if err := codec.NewEncoder(b, &codec.MsgpackHandle{}).Encode(message); err != nil {
@@ -57,9 +57,10 @@ func encode(t testing.TB, kind byte, message any) []byte {
 	return b.Bytes()
 }
 
-// sendRaft sends b to a member as an unknown server, and waits until the member responds or closes the connection.
+// sendRaft sends the Raft message b to a member, in the name of a server that is not in the cluster. It waits until the
+// member responds or closes the connection.
 func (c *cluster) sendRaft(t testing.TB, to *node, b []byte) (response []byte) {
-	conn := c.dialAsMember(t, raftStream, "zz", to)
+	conn := c.dialAsMember(t, raftStreamMarker, "zz", to)
 	defer conn.Close()
 	_, _ = conn.Write(b) // the node may close the connection
 	response = make([]byte, 64)
@@ -67,18 +68,19 @@ func (c *cluster) sendRaft(t testing.TB, to *node, b []byte) (response []byte) {
 	return response[:n]
 }
 
-// termJumps sends messages with huge terms. Accepting the highest term would prevent all further elections.
-func termJumps(t testing.TB, c *cluster, to *node, _ int) {
+// sendHugeTerms sends messages with huge terms. Accepting the highest term would prevent all further elections.
+func sendHugeTerms(t testing.TB, c *cluster, to *node, _ int) {
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
 	for _, term := range []uint64{math.MaxUint64, math.MaxUint64 - 1, 1 << 63, 1 << 40} {
-		c.sendRaft(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}))
-		c.sendRaft(t, to, encode(t, requestVote, &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term, LastLogIndex: 1 << 40, LeadershipTransfer: true}))
-		c.sendRaft(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: 1 << 40, LastLogTerm: term, Size: 1 << 40}))
+		c.sendRaft(t, to, encodeRaftMessage(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term}))
+		c.sendRaft(t, to, encodeRaftMessage(t, requestVote, &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogTerm: term, LastLogIndex: 1 << 40, LeadershipTransfer: true}))
+		c.sendRaft(t, to, encodeRaftMessage(t, installSnapshot, &raft.InstallSnapshotRequest{SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: 1 << 40, LastLogTerm: term, Size: 1 << 40}))
 	}
 }
 
-// invalidEntries sends undecodable configurations, and entries that do not follow the log.
-func invalidEntries(t testing.TB, c *cluster, to *node, _ int) {
+// sendInvalidEntries sends Raft configurations that cannot be decoded, and entries whose index or term does not fit the
+// member's log.
+func sendInvalidEntries(t testing.TB, c *cluster, to *node, _ int) {
 	term := c.status(to).Term
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("zz"), Addr: []byte("zz")}
 	for _, e := range []raft.Log{
@@ -86,15 +88,15 @@ func invalidEntries(t testing.TB, c *cluster, to *node, _ int) {
 		{Index: math.MaxUint64, Term: term, Type: raft.LogCommand, Data: []byte("garbage")},
 		{Index: 1, Term: math.MaxUint64, Type: raft.LogCommand},
 	} {
-		c.sendRaft(t, to, encode(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: []*raft.Log{&e}}))
+		c.sendRaft(t, to, encodeRaftMessage(t, appendEntries, &raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: []*raft.Log{&e}}))
 	}
-	c.sendRaft(t, to, encode(t, installSnapshot, &raft.InstallSnapshotRequest{
+	c.sendRaft(t, to, encodeRaftMessage(t, installSnapshot, &raft.InstallSnapshotRequest{
 		SnapshotVersion: 1, RPCHeader: header, Term: term, LastLogIndex: math.MaxUint64, LastLogTerm: term, Configuration: []byte("garbage"), Size: 10,
 	}))
 }
 
-// hugeLengths sends byte strings of 256 MiB, and frames and arrays that declare the maximum length.
-func hugeLengths(t testing.TB, c *cluster, to *node, size int) {
+// sendHugeLengths sends byte strings of 256 MiB, and frames and arrays that declare the maximum length.
+func sendHugeLengths(t testing.TB, c *cluster, to *node, size int) {
 	var wg sync.WaitGroup
 	send := func(first byte, head []byte, n int) {
 		conn := c.dialAsMember(t, first, "zz", to)
@@ -111,10 +113,10 @@ func hugeLengths(t testing.TB, c *cluster, to *node, size int) {
 	deep := append([]byte{appendEntries}, bytes.Repeat([]byte{0x91}, 1<<20)...)
 	frame := binary.BigEndian.AppendUint32(nil, 1<<30)
 	for range 8 {
-		send(raftStream, long, size<<20)
-		send(raftStream, array, size<<20)
-		send(raftStream, deep, size<<20)
-		send(memberLink, append(frame, 1, 0, 0, 0, 0, 0, 0, 0, 0), size<<20)
+		send(raftStreamMarker, long, size<<20)
+		send(raftStreamMarker, array, size<<20)
+		send(raftStreamMarker, deep, size<<20)
+		send(memberLinkMarker, append(frame, 1, 0, 0, 0, 0, 0, 0, 0, 0), size<<20)
 	}
 	wg.Wait()
 }

@@ -18,17 +18,18 @@ import (
 )
 
 var tlsAttacks = []attack{
-	{"wrong credentials", wrongCredentials, 1, 100},
-	{"a client that impersonates a member", clientAsMember, 1, 100},
-	{"handshakes that are replayed", replays, 16, 2000},
-	{"handshakes that are reflected", reflections, 2, 200},
-	{"handshakes that are never finished", unfinishedHandshakes, 50, 5000},
+	{"wrong credentials", tryInvalidCredentials, 1, 100},
+	{"a client that impersonates a member", tryClientCredentialsAsMember, 1, 100},
+	{"handshakes that are replayed", replayRecordedConnection, 16, 2000},
+	{"handshakes that are reflected", reflectHandshakes, 2, 200},
+	{"handshakes that are never finished", startUnfinishedHandshakes, 50, 5000},
 }
 
 // Without valid credentials no call is executed, and the attempts do not affect holders.
 func TestAttacks_Secret(t *testing.T) { runAttacks(t, newSecrets(t), tlsAttacks) }
 
-// The same holds with certificates.
+// On a cluster that uses certificates, no call is executed without valid credentials, and the attempts do not affect
+// holders.
 func TestAttacks_Certificates(t *testing.T) { runAttacks(t, newCertificates(t), tlsAttacks) }
 
 // connect performs the TLS handshake over conn, unless p is empty.
@@ -59,14 +60,14 @@ func httpRequest(procedure, body string) string {
 	return fmt.Sprintf("POST /raftlease.v1.%s HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", procedure, len(body), body)
 }
 
-// accessibleServices returns the names of the services that a member lets a caller with p use.
+// accessibleServices returns the space-separated names of the member's services that accept the credentials p.
 func (c *cluster) accessibleServices(t testing.TB, to *node, p credentials) string {
 	var open []string
 	for _, d := range []struct{ name, request, wantPrefix string }{
 		{"leases", httpRequest("LeaseService/Get", `{"name":"held/0"}`), statusOK},
 		{"peers", httpRequest("PeerService/Hello", "{}"), statusOK},
-		{"raft", string(c.hello(raftStream, "zz", to)), "\x1d\x00"},
-		{"link", string(c.hello(memberLink, "zz", to)), "\x1d\x00"},
+		{"raft", string(c.memberHandshake(raftStreamMarker, "zz", to)), "\x1d\x00"},
+		{"link", string(c.memberHandshake(memberLinkMarker, "zz", to)), "\x1d\x00"},
 	} {
 		if p.isAccepted(t, dial(t, to), d.request, d.wantPrefix) {
 			open = append(open, d.name)
@@ -75,13 +76,13 @@ func (c *cluster) accessibleServices(t testing.TB, to *node, p credentials) stri
 	return strings.Join(open, " ")
 }
 
-// wrongCredentials tries all invalid credentials at every service.
-func wrongCredentials(t testing.TB, c *cluster, to *node, size int) {
+// tryInvalidCredentials tries all invalid credentials at every service.
+func tryInvalidCredentials(t testing.TB, c *cluster, to *node, size int) {
 	if got := c.accessibleServices(t, to, c.credentials.node); got != "leases peers raft link" {
 		t.Fatalf("valid credentials open only %q", got)
 	}
 	for range size {
-		for what, p := range c.credentials.wrong {
+		for what, p := range c.credentials.invalid {
 			if got := c.accessibleServices(t, to, p); got != "" {
 				t.Fatalf("%s opens %q", what, got)
 			}
@@ -89,8 +90,8 @@ func wrongCredentials(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// clientAsMember tries a client's credentials at the services for members.
-func clientAsMember(t testing.TB, c *cluster, to *node, size int) {
+// tryClientCredentialsAsMember tries a client's credentials at the services for members.
+func tryClientCredentialsAsMember(t testing.TB, c *cluster, to *node, size int) {
 	for range size {
 		if got := c.accessibleServices(t, to, c.credentials.client); got != "leases" {
 			t.Fatalf("a client's credentials open %q", got)
@@ -101,7 +102,7 @@ func clientAsMember(t testing.TB, c *cluster, to *node, size int) {
 // recordingConn records what is written to a connection, as an eavesdropper would.
 type recordingConn struct {
 	net.Conn
-	sent [][]byte // the first is the ClientHello
+	sent [][]byte // one element per write; the first is the ClientHello
 }
 
 // Write implements net.Conn.
@@ -110,19 +111,21 @@ func (c *recordingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// recordAcquire returns all that a member sends to acquire the lease "recorded", and frees that lease again.
+// recordAcquire acquires the lease "recorded" with a node's credentials, frees it again, and returns all bytes that the
+// acquire wrote to its connection.
 func (c *cluster) recordAcquire(t testing.TB, to *node) [][]byte {
 	conn := &recordingConn{Conn: dial(t, to)}
 	if !c.credentials.node.isAccepted(t, conn, httpRequest("LeaseService/Acquire", `{"name":"recorded","owner":"x","ttl":"600s"}`), statusOK) {
 		t.Fatal("the call to be recorded was refused")
 	}
-	_, err := c.cl.Break(t.Context(), "recorded")
+	_, err := c.client.Break(t.Context(), "recorded")
 	must(t, err)
 	return conn.sent
 }
 
-// replays sends a recorded connection again.
-func replays(t testing.TB, c *cluster, to *node, size int) {
+// replayRecordedConnection sends the bytes of a recorded acquire on size new connections, and checks that the acquire
+// is not executed again.
+func replayRecordedConnection(t testing.TB, c *cluster, to *node, size int) {
 	all := bytes.Join(c.recordAcquire(t, to), nil)
 	for range size / 16 {
 		var conns [16]net.Conn
@@ -134,13 +137,14 @@ func replays(t testing.TB, c *cluster, to *node, size int) {
 			awaitClose(t, conn, io.Discard)
 		}
 	}
-	if held, err := c.cl.List(t.Context(), "recorded"); err != nil || len(held) > 0 {
+	if held, err := c.client.List(t.Context(), "recorded"); err != nil || len(held) > 0 {
 		t.Errorf("after the replay: %v, %v", held, err)
 	}
 }
 
-// reflections sends a member its own half of the handshake, which contains its certificate.
-func reflections(t testing.TB, c *cluster, to *node, size int) {
+// reflectHandshakes sends a ClientHello, and then echoes the member's half of the handshake back to the member. The
+// echo contains the member's own certificate.
+func reflectHandshakes(t testing.TB, c *cluster, to *node, size int) {
 	hello := c.recordAcquire(t, to)[0]
 	for range size {
 		conn := dial(t, to)
@@ -149,9 +153,9 @@ func reflections(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// unfinishedHandshakes replays a ClientHello. That costs the sender nothing, and the member a key exchange and a
-// signature.
-func unfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
+// startUnfinishedHandshakes sends a recorded ClientHello on size connections and never continues. Each costs the sender
+// almost nothing, but costs the member a key exchange and a signature.
+func startUnfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
 	hello := c.recordAcquire(t, to)[0]
 	for range size {
 		conn := dial(t, to)
@@ -163,16 +167,17 @@ func unfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
 	}
 }
 
-// A change of leader needs new connections, here from the address of a flood of handshakes.
+// After the leader dies, the members and holders need new connections. They must get them even while their own address
+// floods the remaining nodes with TLS handshakes.
 func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
-	if !*full {
+	if !*fullSize {
 		t.Skip("needs -hostile.full: a small flood causes no delay")
 	}
 	k := newSecrets(t)
 	c := startCluster(t, k.node)
 	c.credentials = k
 	c.startHolders(holderSpec{N: 100, TTL: 5 * time.Second, Credentials: k.client})
-	leader, _, _ := c.roles()
+	leader, _, _ := c.leaderAndFollower()
 	hello := c.recordAcquire(t, leader)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -204,8 +209,8 @@ func replayHello(ctx context.Context, to *node, hello []byte) {
 	}
 }
 
-// tlsAtPlainPort starts TLS handshakes with a member that does not use TLS.
-func tlsAtPlainPort(t testing.TB, _ *cluster, to *node, size int) {
+// sendTLSToPlainPort starts TLS handshakes with a member that does not use TLS.
+func sendTLSToPlainPort(t testing.TB, _ *cluster, to *node, size int) {
 	for range size {
 		conn := dial(t, to)
 		err := tls.Client(conn, &tls.Config{ServerName: serverName}).Handshake()
@@ -216,7 +221,8 @@ func tlsAtPlainPort(t testing.TB, _ *cluster, to *node, size int) {
 	}
 }
 
-// awaitClose copies what a member sends until it closes the connection. The test fails if it does not.
+// awaitClose copies the data from conn to the writer until the member closes the connection. The test fails if the
+// connection's deadline passes first.
 func awaitClose(t testing.TB, conn net.Conn, to io.Writer) {
 	defer conn.Close()
 	if _, err := io.Copy(to, conn); errors.Is(err, os.ErrDeadlineExceeded) {

@@ -23,15 +23,20 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// pipelinedRenewals renews a held lease on size HTTP/1.1 connections, a hundred times in each write.
-func pipelinedRenewals(t testing.TB, c *cluster, to *node, size int) { c.renewOn(t, to, size, 100) }
+// floodWithPipelinedRenewals renews a held lease on size HTTP/1.1 connections, a hundred times in each write.
+func floodWithPipelinedRenewals(t testing.TB, c *cluster, to *node, size int) {
+	c.floodWithHTTP1Renewals(t, to, size, 100)
+}
 
-// sequentialRenewals is pipelinedRenewals with one renewal after each response, so that none overlap.
-func sequentialRenewals(t testing.TB, c *cluster, to *node, size int) { c.renewOn(t, to, size, 1) }
+// floodWithSequentialRenewals renews a held lease on size HTTP/1.1 connections, with one renewal in flight on each.
+func floodWithSequentialRenewals(t testing.TB, c *cluster, to *node, size int) {
+	c.floodWithHTTP1Renewals(t, to, size, 1)
+}
 
-// renewOn sends depth renewals on each of n connections, and repeats that when their responses have arrived.
-func (c *cluster) renewOn(t testing.TB, to *node, n, depth int) {
-	g := c.attackersLease(t)
+// floodWithHTTP1Renewals sends depth renewals on each of n connections, and sends them again whenever all their
+// responses have arrived.
+func (c *cluster) floodWithHTTP1Renewals(t testing.TB, to *node, n, depth int) {
+	g := c.acquireAttackerLease(t)
 	renewals := strings.Repeat(httpRequest("LeaseService/Renew", fmt.Sprintf(`{"name":%q,"owner":%q,"token":%d,"ttl":"60s"}`, g.Name, g.Owner, g.Token)), depth)
 	c.runCallers(t, n, func(ctx context.Context, _ int) func() error {
 		conn := dial(t, to)
@@ -59,14 +64,19 @@ func (c *cluster) renewOn(t testing.TB, to *node, n, depth int) {
 	})
 }
 
-// fullBatches has size callers send batches of the maximum length.
-func fullBatches(t testing.TB, c *cluster, to *node, size int) { c.renewInBatches(t, to, size, 512) }
+// floodWithFullBatches starts size callers that send batches of renewals of the maximum length.
+func floodWithFullBatches(t testing.TB, c *cluster, to *node, size int) {
+	c.renewInBatches(t, to, size, 512)
+}
 
-// shortBatches is fullBatches with short batches, of which many are admitted at a time.
-func shortBatches(t testing.TB, c *cluster, to *node, size int) { c.renewInBatches(t, to, size, 32) }
+// floodWithShortBatches starts size callers that send short batches of renewals. A node admits many such batches at
+// once.
+func floodWithShortBatches(t testing.TB, c *cluster, to *node, size int) {
+	c.renewInBatches(t, to, size, 32)
+}
 
 func (c *cluster) renewInBatches(t testing.TB, to *node, callers, length int) {
-	g := c.attackersLease(t)
+	g := c.acquireAttackerLease(t)
 	batch := slices.Repeat([]*pb.RenewRequest{{Name: g.Name, Owner: g.Owner, Token: g.Token, Ttl: durationpb.New(time.Minute)}}, length)
 	c.runRPCCallers(t, to, callers, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
 		_, err := s.RenewMany(ctx, &pb.RenewManyRequest{Renewals: batch})
@@ -74,26 +84,27 @@ func (c *cluster) renewInBatches(t testing.TB, to *node, callers, length int) {
 	})
 }
 
-// listsOfData has size callers list a page that is full of data.
-func listsOfData(t testing.TB, c *cluster, to *node, size int) {
+// floodWithLargeListCalls starts size callers that list leases whose data fills a whole page of results.
+func floodWithLargeListCalls(t testing.TB, c *cluster, to *node, size int) {
 	c.floodList(t, to, size, min(size/4, 16), 60<<10)
 }
 
-// listsOfNames is listsOfData with a page that is full of names.
-func listsOfNames(t testing.TB, c *cluster, to *node, size int) {
+// floodWithListsOfManyNames starts size callers that list many leases without data.
+func floodWithListsOfManyNames(t testing.TB, c *cluster, to *node, size int) {
 	c.floodList(t, to, size, size+size/10, 0)
 }
 
-// floodList creates names leases with data bytes each, and has callers list them.
+// floodList creates a number of leases (names) with a number of bytes of data each (data), and then starts callers that
+// list these leases repeatedly.
 func (c *cluster) floodList(t testing.TB, to *node, callers, names, data int) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	prefix := fmt.Sprintf("long/%d/", data)
 	for i := range names {
-		g, err := c.cl.Acquire(ctx, fmt.Sprint(prefix, i), "zz", time.Minute)
+		g, err := c.client.Acquire(ctx, fmt.Sprint(prefix, i), "zz", time.Minute)
 		must(t, err)
 		if data > 0 {
-			must(t, c.cl.Put(ctx, g, make([]byte, data)))
+			must(t, c.client.Put(ctx, g, make([]byte, data)))
 		}
 	}
 	c.runRPCCallers(t, to, callers, func(ctx context.Context, s raftleasev1connect.LeaseServiceClient) error {
@@ -102,7 +113,7 @@ func (c *cluster) floodList(t testing.TB, to *node, callers, names, data int) {
 	})
 }
 
-// runRPCCallers is runCallers for n callers on eight HTTP/2 connections.
+// runRPCCallers is like runCallers, but distributes the n callers over eight HTTP/2 connections.
 func (c *cluster) runRPCCallers(t testing.TB, to *node, n int, call func(context.Context, raftleasev1connect.LeaseServiceClient) error) {
 	var services [8]raftleasev1connect.LeaseServiceClient
 	for i := range services {
@@ -115,8 +126,8 @@ func (c *cluster) runRPCCallers(t testing.TB, to *node, n int, call func(context
 	})
 }
 
-// runCallers starts n callers, which call without a pause until some calls have succeeded. At full size they
-// continue for longer than the holders' TTL.
+// runCallers starts n callers, which repeat their call without a pause until 16 calls have succeeded. With
+// -hostile.full, they continue for longer than the holders' TTL.
 func (c *cluster) runCallers(t testing.TB, n int, caller func(ctx context.Context, i int) func() error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -133,7 +144,7 @@ func (c *cluster) runCallers(t testing.TB, n int, caller func(ctx context.Contex
 			}
 		})
 	}
-	if *full {
+	if *fullSize {
 		<-time.After(6 * time.Second)
 	}
 	c.eventually("calls of the flood succeed", func() bool { return succeeded.Load() >= 16 })
