@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// startManyJobs runs n jobs, each on its own goroutine, and returns when all hold their leases. stop ends them. Each job
-// calls ended when its context ends.
+// startManyJobs runs n jobs, each on its own goroutine, and returns when all hold their leases. stop ends the jobs.
+// Each job calls ended when its context ends.
 func startManyJobs(s lease.Store, n int, ended func()) (stop func()) {
 	ctx, cancel := context.WithCancel(bg)
 	var held, done sync.WaitGroup
