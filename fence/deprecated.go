@@ -17,7 +17,7 @@ func (f *File) Close() error {
 // decodeLines reads the file format of the first release, one JSON object per line. It returns nil
 // for text in another format. A last line without a newline was never acknowledged, and is dropped.
 func decodeLines(text []byte) (map[string]uint64, error) {
-	if !bytes.HasPrefix(text, []byte(`{"name":"`)) { // in the current format a value is a number
+	if !bytes.HasPrefix(text, []byte(`{"name":"`)) { // the current format never starts like this, because its values are numbers
 		return nil, nil
 	}
 	marks := map[string]uint64{}

@@ -25,7 +25,7 @@ type File struct {
 
 	sem     chan struct{} // a cancelable mutex: sending locks it; guards the fields below
 	marks   map[string]uint64
-	unsaved bool // marks may be ahead of the disk
+	unsaved bool // marks may contain changes that are not on disk yet
 }
 
 // OpenFile opens the marks stored at path, and creates the file if it does not exist. It returns an

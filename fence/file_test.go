@@ -21,7 +21,7 @@ func openFile(t testing.TB, path string) *File {
 	return f
 }
 
-func raise(t testing.TB, m Marks, name string, token, want uint64) {
+func assertRaise(t testing.TB, m Marks, name string, token, want uint64) {
 	t.Helper()
 	got, err := m.Raise(bg, name, token)
 	if err != nil || got != want {
@@ -34,51 +34,51 @@ func TestFile_RemembersMarks(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	f := openFile(t, path)
 	for _, m := range []Marks{f, NewMemory()} {
-		raise(t, m, "x", 7, 7)
-		raise(t, m, "x", 5, 7)
-		raise(t, m, "ü/y", 1<<53-1, 1<<53-1)
-		raise(t, m, "x", 9, 9)
+		assertRaise(t, m, "x", 7, 7)
+		assertRaise(t, m, "x", 5, 7)
+		assertRaise(t, m, "ü/y", 1<<53-1, 1<<53-1)
+		assertRaise(t, m, "x", 9, 9)
 	}
 	// The first File is not closed, as after a crash.
 	reopened := openFile(t, path)
-	raise(t, reopened, "x", 8, 9)
-	raise(t, reopened, "ü/y", 1, 1<<53-1)
-	raise(t, reopened, "z", 1, 1)
+	assertRaise(t, reopened, "x", 8, 9)
+	assertRaise(t, reopened, "ü/y", 1, 1<<53-1)
+	assertRaise(t, reopened, "z", 1, 1)
 }
 
 // G7: processes that use the same file share their marks.
 func TestFile_SeveralProcesses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	a, b := openFile(t, path), openFile(t, path)
-	raise(t, a, "x", 7, 7)
-	raise(t, b, "x", 5, 7)
-	raise(t, b, "x", 9, 9)
-	raise(t, a, "x", 8, 9)
+	assertRaise(t, a, "x", 7, 7)
+	assertRaise(t, b, "x", 5, 7)
+	assertRaise(t, b, "x", 9, 9)
+	assertRaise(t, a, "x", 8, 9)
 	var all sync.WaitGroup
 	for i := range 4 {
 		f := openFile(t, path)
 		all.Go(func() {
 			for n := range 30 {
-				raise(t, f, fmt.Sprint(i), uint64(n+1), uint64(n+1))
+				assertRaise(t, f, fmt.Sprint(i), uint64(n+1), uint64(n+1))
 			}
 		})
 	}
 	all.Wait()
 	for i := range 4 {
-		raise(t, a, fmt.Sprint(i), 1, 30) // no process overwrote another's mark
+		assertRaise(t, a, fmt.Sprint(i), 1, 30) // no process overwrote another's mark
 	}
 }
 
 // A crash during a save leaves a partial temporary file, which is ignored.
 func TestFile_IgnoresPartialSave(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
-	raise(t, openFile(t, path), "x", 7, 7)
+	assertRaise(t, openFile(t, path), "x", 7, 7)
 	if err := os.WriteFile(path+".new", []byte(`{"x": 9, "a long nam`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	raise(t, openFile(t, path), "x", 1, 7)
-	raise(t, openFile(t, path), "x", 8, 8)
-	raise(t, openFile(t, path), "x", 1, 8)
+	assertRaise(t, openFile(t, path), "x", 1, 7)
+	assertRaise(t, openFile(t, path), "x", 8, 8)
+	assertRaise(t, openFile(t, path), "x", 1, 8)
 }
 
 // G8: a corrupt file is rejected and left unchanged.
@@ -105,11 +105,11 @@ func TestFile_NoSuchDirectory(t *testing.T) {
 	}
 }
 
-// While writes fail, no token is accepted. Afterwards, no mark has been forgotten.
+// While writes fail, Raise accepts no token. When writes work again, the file still has the highest mark.
 func TestFile_WriteFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "marks")
 	f := openFile(t, path)
-	raise(t, f, "x", 7, 7)
+	assertRaise(t, f, "x", 7, 7)
 	if err := os.Mkdir(path+".new", 0o700); err != nil { // prevents the creation of the temporary file
 		t.Fatal(err)
 	}
@@ -121,8 +121,8 @@ func TestFile_WriteFails(t *testing.T) {
 	if err := os.Remove(path + ".new"); err != nil {
 		t.Fatal(err)
 	}
-	raise(t, f, "x", 8, 9)
-	raise(t, openFile(t, path), "x", 1, 9)
+	assertRaise(t, f, "x", 8, 9)
+	assertRaise(t, openFile(t, path), "x", 1, 9)
 }
 
 func TestMarks_ConcurrentUse(t *testing.T) {
@@ -142,8 +142,8 @@ func TestMarks_ConcurrentUse(t *testing.T) {
 				})
 			}
 			all.Wait()
-			raise(t, m, "x", 1, 160)
-			raise(t, m, "x", lease.MaxToken, lease.MaxToken)
+			assertRaise(t, m, "x", 1, 160)
+			assertRaise(t, m, "x", lease.MaxToken, lease.MaxToken)
 		})
 	}
 }

@@ -83,15 +83,15 @@ func (g *Gate) acquireLane(name string) *lane {
 		l = newLane()
 		g.lanes[name] = l
 	}
-	l.refs++
+	l.refCount++
 	return l
 }
 
 func (g *Gate) releaseLane(name string, l *lane) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	l.refs--
-	if l.refs == 0 {
+	l.refCount--
+	if l.refCount == 0 {
 		delete(g.lanes, name)
 	}
 }

@@ -305,7 +305,8 @@ func TestNewGate_WithoutMarks(t *testing.T) {
 	NewGate(nil)
 }
 
-// A busy resource always has an operation in flight, so its lane is never deleted and must not grow.
+// A busy resource always has an operation in flight, so its lane is never deleted. The lane must still forget finished
+// operations.
 func TestGate_ForgetsFinishedOperations(t *testing.T) {
 	g := NewGate(NewMemory())
 	_ = g.Do(bg, "job", 1, func(context.Context) error {

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// serve runs a resource that is guarded by the lease "x/ü y".
-func serve(t testing.TB, gate *Gate, served *int) *httptest.Server {
+// startGuardedServer runs a resource that is guarded by the lease "x/ü y".
+func startGuardedServer(t testing.TB, gate *Gate, served *int) *httptest.Server {
 	t.Helper()
 	s := httptest.NewServer(Handler(gate, "x/ü y", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		*served++
@@ -27,11 +27,11 @@ func serve(t testing.TB, gate *Gate, served *int) *httptest.Server {
 	return s
 }
 
-func grant(name string, token uint64) lease.Grant {
+func newGrant(name string, token uint64) lease.Grant {
 	return lease.NewAnchor().Grant(name, "a", token, time.Hour, 0)
 }
 
-func post(t testing.TB, url string, g lease.Grant) (*http.Response, error) {
+func postWithGrant(t testing.TB, url string, g lease.Grant) (*http.Response, error) {
 	t.Helper()
 	c := http.Client{Transport: &Transport{Grant: g}}
 	r, err := c.Post(url, "text/plain", strings.NewReader("row"))
@@ -44,20 +44,20 @@ func post(t testing.TB, url string, g lease.Grant) (*http.Response, error) {
 // G7 over HTTP: the handler checks the token that the client sends.
 func TestHandler_RefusesAStaleToken(t *testing.T) {
 	var served int
-	s := serve(t, NewGate(NewMemory()), &served)
+	s := startGuardedServer(t, NewGate(NewMemory()), &served)
 	for i, c := range []struct {
 		grant  lease.Grant
 		status int
 		served int
 	}{
-		{grant("x/ü y", 7), http.StatusOK, 1},
-		{grant("x/ü y", 9), http.StatusOK, 2},
-		{grant("x/ü y", 7), http.StatusPreconditionFailed, 2},
-		{grant("x/ü y", 9), http.StatusOK, 3},
-		{grant("another", 99), http.StatusPreconditionFailed, 3},
-		{grant("x/ü y", 9), http.StatusOK, 4}, // token 99 of another lease did not raise this mark
+		{newGrant("x/ü y", 7), http.StatusOK, 1},
+		{newGrant("x/ü y", 9), http.StatusOK, 2},
+		{newGrant("x/ü y", 7), http.StatusPreconditionFailed, 2},
+		{newGrant("x/ü y", 9), http.StatusOK, 3},
+		{newGrant("another", 99), http.StatusPreconditionFailed, 3},
+		{newGrant("x/ü y", 9), http.StatusOK, 4}, // token 99 of another lease did not raise this mark
 	} {
-		r, err := post(t, s.URL, c.grant)
+		r, err := postWithGrant(t, s.URL, c.grant)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestHandler_RefusesAStaleToken(t *testing.T) {
 
 func TestHandler_BadHeaders(t *testing.T) {
 	var served int
-	s := serve(t, NewGate(NewMemory()), &served)
+	s := startGuardedServer(t, NewGate(NewMemory()), &served)
 	for _, c := range []struct {
 		name, token []string
 		status      int
@@ -110,12 +110,12 @@ func TestHandler_BadHeaders(t *testing.T) {
 
 func TestHandler_MarksFail(t *testing.T) {
 	var served int
-	s := serve(t, NewGate(brokenMarks{errors.New("disk full at /secret")}), &served)
+	s := startGuardedServer(t, NewGate(brokenMarks{errors.New("disk full at /secret")}), &served)
 	r, err := http.NewRequest(http.MethodPost, s.URL, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	SetHeader(r.Header, grant("x/ü y", 7))
+	SetHeader(r.Header, newGrant("x/ü y", 7))
 	a, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -140,7 +140,7 @@ func TestHandler_CancelsRequestWithLowerToken(t *testing.T) {
 	}))
 	serve := func(token uint64) {
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
-		SetHeader(r.Header, grant("x", token))
+		SetHeader(r.Header, newGrant("x", token))
 		h.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	done := make(chan struct{})
@@ -167,9 +167,9 @@ func (c *closeRecorder) Close() error {
 // G4 at the client: a request is not sent if its grant is lost.
 func TestTransport_ChecksTheGrant(t *testing.T) {
 	var served int
-	s := serve(t, NewGate(NewMemory()), &served)
+	s := startGuardedServer(t, NewGate(NewMemory()), &served)
 	lost := lease.NewAnchor().Grant("x/ü y", "a", 7, 0, 0)
-	_, err := post(t, s.URL, lost)
+	_, err := postWithGrant(t, s.URL, lost)
 	if !errors.Is(err, lease.ErrLost) || served != 0 {
 		t.Errorf("got %v with %d requests served, want lease.ErrLost and none", err, served)
 	}
@@ -182,7 +182,7 @@ func TestTransport_ChecksTheGrant(t *testing.T) {
 	if _, err := tr.RoundTrip(r); err == nil || !body.closed {
 		t.Errorf("%v, body closed: %v", err, body.closed)
 	}
-	tr.Grant = grant("x/ü y", 7)
+	tr.Grant = newGrant("x/ü y", 7)
 	a, err := tr.RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)

@@ -8,10 +8,10 @@ import (
 
 // lane orders the operations of one lease by their tokens.
 type lane struct {
-	refs int // guarded by Gate.mu
+	refCount int // the number of Do calls that use the lane; guarded by Gate.mu
 
 	changed      *sync.Cond                 // its lock guards the fields below
-	highest      uint64                     // the highest token that has tried to enter
+	highestToken uint64                     // the highest token that was passed to enter
 	runningToken uint64                     // the token of the running operations
 	running      map[context.Context]func() // the function that cancels each running operation
 }
@@ -25,8 +25,8 @@ func newLane() *lane {
 func (l *lane) enter(ctx context.Context, name string, token uint64, cancel context.CancelCauseFunc) error {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
-	if token > l.highest {
-		l.highest = token
+	if token > l.highestToken {
+		l.highestToken = token
 		for _, stop := range l.running {
 			stop()
 		}
@@ -37,10 +37,10 @@ func (l *lane) enter(ctx context.Context, name string, token uint64, cancel cont
 		defer l.changed.L.Unlock()
 		l.changed.Broadcast()
 	})()
-	stale := func() error { return &StaleError{Name: name, Token: token, Highest: l.highest} }
+	stale := func() error { return &StaleError{Name: name, Token: token, Highest: l.highestToken} }
 	for {
 		switch {
-		case token < l.highest:
+		case token < l.highestToken:
 			return stale()
 		case len(l.running) == 0 || l.runningToken == token:
 			l.runningToken = token

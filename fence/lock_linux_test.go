@@ -22,8 +22,8 @@ func TestFile_LockedByAFrozenProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	var blocked sync.WaitGroup
-	blocked.Go(func() { raise(t, f, "job", 1, 1) })
-	for range 2 { // blocked on the file lock, or behind the call without a deadline
+	blocked.Go(func() { assertRaise(t, f, "job", 1, 1) })
+	for range 2 { // each call waits for the file lock, or behind the call that has no deadline
 		ctx, cancel := context.WithTimeout(bg, 10*time.Millisecond)
 		if _, err := f.Raise(ctx, "job", 2); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want context.DeadlineExceeded", err)

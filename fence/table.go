@@ -46,8 +46,9 @@ func (t Table) Check(ctx context.Context, tx *sql.Tx, name string, token uint64)
 	return nil
 }
 
-// raise uses no placeholders, because they differ between databases. It stores a name as its
-// hash, which also keeps names apart where a database ignores case.
+// raise raises the mark of the lease name to token, or returns a *StaleError. Its statements use no placeholders,
+// because those differ between databases. It stores the hash of the name, which also keeps names distinct in a database
+// that ignores case.
 //
 // It ignores row counts: on SQL Server, NOCOUNT suppresses them and triggers add to them. Each
 // write stores a random number in the column uses instead. Reading that number back proves that
@@ -82,8 +83,8 @@ func (t Table) raise(ctx context.Context, tx *sql.Tx, name string, token uint64)
 	return &StaleError{Name: name, Token: token, Highest: max(highest, token+1)}
 }
 
-// readMark returns the one row of query, or sql.ErrNoRows. With several rows, a stale token could
-// match the first one forever.
+// readMark returns the single row that query selects, or sql.ErrNoRows. Several rows are an error, because a stale
+// token could otherwise match the first row forever.
 func (t Table) readMark(ctx context.Context, tx *sql.Tx, query string) (token uint64, uses int64, err error) {
 	rows, err := tx.QueryContext(ctx, query)
 	if err != nil {

@@ -17,7 +17,7 @@ var (
 	workers      = flag.Int("busy.workers", 32, "compute-bound goroutines in each replica")
 )
 
-// No lease is lost when every replica suddenly computes in many goroutines, with default settings.
+// With default settings, no lease is lost when every replica suddenly starts many compute-bound goroutines.
 func TestLoad(t *testing.T) {
 	if *loadDuration == 0 {
 		t.Skip("takes all cores: run make busy")
@@ -69,7 +69,7 @@ func BenchmarkFailover(b *testing.B) {
 	for b.Loop() {
 		rest, killed := killLeader(b, startReplicas(b, 2))
 		fmt.Fprintln(rest[0].commands, "renew")
-		rest[0].expect(b, "renewed <nil>")
+		rest[0].expectLine(b, "renewed <nil>")
 		took = append(took, time.Since(killed))
 		for _, r := range rest {
 			r.kill()
@@ -81,7 +81,8 @@ func BenchmarkFailover(b *testing.B) {
 	b.ReportMetric(took[len(took)-1].Seconds()*1000, "max-ms")
 }
 
-// BenchmarkIdle measures a replica that holds one lease, as the mean of three, for a second per iteration.
+// BenchmarkIdle measures the CPU use and wakeups of an idle replica that holds one lease. It reports the mean of three
+// replicas. Each iteration lasts one second.
 func BenchmarkIdle(b *testing.B) {
 	all := startReplicas(b, 2)
 	used := func() (cpu time.Duration, wakeups int64) {

@@ -27,7 +27,7 @@ const replicaEnv = "RAFTLEASE_TEST_REPLICA"
 
 func TestMain(m *testing.M) {
 	if spec := strings.Fields(os.Getenv(replicaEnv)); len(spec) > 0 {
-		if err := serve(spec[0], spec[1], spec[2:]); err != nil {
+		if err := runReplica(spec[0], spec[1], spec[2:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serve runs a node with default settings and one job, and executes commands from standard input.
-func serve(dir, listen string, founders []string) error {
+// runReplica runs a node with default settings and one job, and executes commands from standard input.
+func runReplica(dir, listen string, founders []string) error {
 	ctx := context.Background()
 	node, err := raftlease.Open(raftlease.Config{ID: filepath.Base(dir), Dir: dir, Listen: listen, Cluster: raftlease.Founders(founders...)})
 	if err != nil {
@@ -59,7 +59,7 @@ func serve(dir, listen string, founders []string) error {
 		case "compute":
 			n, _ := strconv.Atoi(argument)
 			for range n {
-				go compute()
+				go spinForever()
 			}
 		case "renew":
 			_, err := node.Renew(ctx, g, g.TTL)
@@ -73,16 +73,16 @@ func serve(dir, listen string, founders []string) error {
 	return nil
 }
 
-func compute() {
+func spinForever() {
 	for n := 0; ; n++ {
 	}
 }
 
 // replica is a running process.
 type replica struct {
-	cmd      *exec.Cmd
-	commands io.Writer
-	lines    chan string
+	cmd         *exec.Cmd
+	commands    io.Writer
+	outputLines chan string
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -107,7 +107,7 @@ func startReplicas(t testing.TB, processors int) []*replica {
 	addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 	var all []*replica
 	for i, addr := range addrs {
-		r := &replica{cmd: exec.Command(os.Args[0]), lines: make(chan string, 100)}
+		r := &replica{cmd: exec.Command(os.Args[0]), outputLines: make(chan string, 100)}
 		spec := strings.Join(append([]string{filepath.Join(t.TempDir(), fmt.Sprint("r", i)), addr}, addrs...), " ")
 		r.cmd.Env = append(os.Environ(), replicaEnv+"="+spec, fmt.Sprint("GOMAXPROCS=", processors))
 		r.cmd.Stderr, r.cmd.SysProcAttr = r, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -117,9 +117,9 @@ func startReplicas(t testing.TB, processors int) []*replica {
 			t.Fatal(err)
 		}
 		go func() {
-			defer close(r.lines)
+			defer close(r.outputLines)
 			for lines := bufio.NewScanner(out); lines.Scan(); {
-				r.lines <- lines.Text()
+				r.outputLines <- lines.Text()
 			}
 		}()
 		t.Cleanup(func() {
@@ -131,7 +131,7 @@ func startReplicas(t testing.TB, processors int) []*replica {
 		all = append(all, r)
 	}
 	for _, r := range all {
-		r.expect(t, "holds")
+		r.expectLine(t, "holds")
 	}
 	return all
 }
@@ -141,11 +141,11 @@ func (r *replica) kill() {
 	_ = r.cmd.Wait()
 }
 
-// expect returns the fields of the next line, which must start with word.
-func (r *replica) expect(t testing.TB, word string) []string {
+// expectLine reads the replica's next output line, which must start with word, and returns the fields after the first.
+func (r *replica) expectLine(t testing.TB, word string) []string {
 	t.Helper()
 	select {
-	case line := <-r.lines:
+	case line := <-r.outputLines:
 		if !strings.HasPrefix(line, word) {
 			t.Fatalf("got %q, want %s", line, word)
 		}
@@ -160,7 +160,7 @@ func (r *replica) expect(t testing.TB, word string) []string {
 func (r *replica) status(t testing.TB) []string {
 	t.Helper()
 	fmt.Fprintln(r.commands, "status")
-	return r.expect(t, "status")
+	return r.expectLine(t, "status")
 }
 
 // killLeader kills the replica that leads, and returns the others and the time of the kill.
@@ -192,7 +192,7 @@ func (r *replica) limitCPU(t testing.TB, millicores int) {
 		r.kill()
 		os.Remove(group)
 	})
-	for name, value := range map[string]int{file: millicores * 100, "cgroup.procs": r.cmd.Process.Pid} { // per period of 100 ms
+	for name, value := range map[string]int{file: millicores * 100, "cgroup.procs": r.cmd.Process.Pid} { // the quota is in microseconds per period of 100 ms
 		if err := os.WriteFile(filepath.Join(group, name), []byte(strconv.Itoa(value)), 0o644); err != nil {
 			t.Fatal(err)
 		}

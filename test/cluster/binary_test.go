@@ -21,14 +21,14 @@ import (
 
 // binaryCluster is a cluster of processes of the raftlease command.
 type binaryCluster struct {
-	t       testing.TB
-	path    string // the path of the executable
-	dir     string
-	cluster string // the value of --cluster for all nodes
-	peers   map[string]string
-	running map[string]*daemon
-	client  *client.Client
-	launch  func(id string, cmd *exec.Cmd) error // starts the process of a node
+	t           testing.TB
+	executable  string // the path of the executable
+	dir         string
+	clusterFlag string // the value of --cluster for all nodes
+	peers       map[string]string
+	running     map[string]*daemon
+	client      *client.Client
+	launch      func(id string, cmd *exec.Cmd) error // starts the process of a node
 }
 
 // daemon is one run of "raftlease node".
@@ -41,12 +41,12 @@ type daemon struct {
 // newBinaryCluster returns a cluster of the executable at path, with ids as its founders. It starts no node.
 func newBinaryCluster(t *testing.T, path string, ids ...string) *binaryCluster {
 	t.Helper()
-	b := &binaryCluster{t: t, path: path, dir: t.TempDir(), peers: map[string]string{}, running: map[string]*daemon{}}
+	b := &binaryCluster{t: t, executable: path, dir: t.TempDir(), peers: map[string]string{}, running: map[string]*daemon{}}
 	b.launch = func(_ string, cmd *exec.Cmd) error { return cmd.Start() }
 	for _, id := range ids {
 		b.peers[id] = loopback.Addr(t)
 	}
-	b.cluster = "founders:" + strings.Join(slices.Collect(maps.Values(b.peers)), ",")
+	b.clusterFlag = "founders:" + strings.Join(slices.Collect(maps.Values(b.peers)), ",")
 	var err error
 	b.client, err = client.Dial(slices.Collect(maps.Values(b.peers))...)
 	if err != nil {
@@ -60,8 +60,8 @@ func newBinaryCluster(t *testing.T, path string, ids ...string) *binaryCluster {
 func (b *binaryCluster) start(id string, flags ...string) *daemon {
 	b.t.Helper()
 	d := &daemon{done: make(chan struct{})}
-	d.cmd = exec.Command(b.path, append([]string{"node", "--id", id, "--dir", b.dirOf(id),
-		"--listen", b.peers[id], "--cluster", b.cluster}, flags...)...)
+	d.cmd = exec.Command(b.executable, append([]string{"node", "--id", id, "--dir", b.dirOf(id),
+		"--listen", b.peers[id], "--cluster", b.clusterFlag}, flags...)...)
 	d.cmd.Stderr = &d.log
 	if err := b.launch(id, d.cmd); err != nil {
 		b.t.Fatal(err)
@@ -123,7 +123,7 @@ func testBinaryFaults(t *testing.T, b *binaryCluster) {
 	if _, err := b.client.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	renewals := renewAll(t, b.client, 15*time.Second, "kept 1", "kept 2")
+	renewals := startRenewing(t, b.client, 15*time.Second, "kept 1", "kept 2")
 	t.Run("G8 garbage on the port", b.testGarbageOnPort)
 	t.Run("case 10, two processes in one directory", b.testSharedDirectory)
 	t.Run("case 29, a wiped disk", b.testWipedDisk)
@@ -140,8 +140,8 @@ func (b *binaryCluster) testSharedDirectory(t *testing.T) {
 	}
 }
 
-// A node that restarts without its data is a new server. It does not use its former vote, which it may already have
-// cast, and is given a new one.
+// A node that restarts without its data is a new server. It must not reuse its former server's vote, which may already
+// have been cast. The cluster makes it a voter again.
 func (b *binaryCluster) testWipedDisk(t *testing.T) {
 	c := b.running["c"]
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -165,7 +165,7 @@ func (b *binaryCluster) testWipedDisk(t *testing.T) {
 // status" is accurate at each stage.
 func testLifecycleWithFounders(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	withoutCluster := exec.Command(b.path, "node", "--dir", b.dirOf("a"))
+	withoutCluster := exec.Command(b.executable, "node", "--dir", b.dirOf("a"))
 	if output, _ := withoutCluster.CombinedOutput(); withoutCluster.ProcessState.ExitCode() != 2 || !strings.Contains(string(output), "--cluster is \"\", want founders:host:port,…") {
 		t.Errorf("without --cluster: exit code %d: %s", withoutCluster.ProcessState.ExitCode(), output)
 	}
@@ -181,7 +181,7 @@ func testLifecycleWithFounders(t *testing.T, b *binaryCluster) {
 		t.Fatal(err)
 	}
 
-	// A lost data directory.
+	// A node loses its data directory.
 	b.kill("c")
 	b.awaitStatusText("2 of 3 voters are up: cannot tolerate a failure; c has been unreachable for ")
 	if err := os.RemoveAll(b.dirOf("c")); err != nil {
@@ -190,8 +190,8 @@ func testLifecycleWithFounders(t *testing.T, b *binaryCluster) {
 	b.running["c"] = b.start("c")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure\n")
 
-	// The directory is lost again, and the node returns to a member that lacks a grant. These two must not elect a
-	// leader.
+	// Node c loses its directory again, and restarts while only b is running, which has missed a grant. These two nodes
+	// must not elect a leader.
 	b.awaitVoters("a", "b", "c")
 	b.kill("b")
 	missed, err := b.client.Acquire(testContext(t), "missed", "the test", time.Hour)
@@ -218,14 +218,14 @@ func testLifecycleWithFounders(t *testing.T, b *binaryCluster) {
 	b.peers["d"] = loopback.Addr(t)
 	b.running["d"] = b.start("d")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure\n", "; standbys: d;")
-	eventually(t, "the node is removed", func() bool { // a node that has not yet learned that it was admitted joins again
+	eventually(t, "the node is removed", func() bool { // retry, because a node rejoins if it has not yet learned that it was admitted
 		if err := b.client.RemoveMember(testContext(t), "d"); err != nil {
 			t.Fatal(err)
 		}
 		select {
 		case <-b.running["d"].done:
 			return true
-		case <-time.After(3 * time.Second): // it notices within a second, unless it is removed again at once
+		case <-time.After(3 * time.Second): // the node exits within a second, unless it has rejoined
 			return false
 		}
 	})
@@ -246,8 +246,7 @@ func testLifecycleWithFounders(t *testing.T, b *binaryCluster) {
 	}
 }
 
-// awaitVoters waits until each of these nodes reports the same servers as members, one per node and all of them
-// voters.
+// awaitVoters waits until all the given nodes report the same members: one server per node, each of them a voter.
 func (b *binaryCluster) awaitVoters(ids ...string) {
 	b.t.Helper()
 	eventually(b.t, "all nodes know the same voters", func() bool {
@@ -289,7 +288,7 @@ func (b *binaryCluster) awaitStatusText(want ...string) {
 	var output []byte
 	addrs := strings.Join(slices.Sorted(maps.Values(b.peers)), ",")
 	eventually(b.t, fmt.Sprintf("cluster status prints %q", want), func() bool {
-		output, _ = exec.Command(b.path, "cluster", "status", "--addr", addrs).CombinedOutput() // the exit code reflects the cluster's health
+		output, _ = exec.Command(b.executable, "cluster", "status", "--addr", addrs).CombinedOutput() // the exit code reflects the cluster's health
 		return !slices.ContainsFunc(want, func(s string) bool { return !strings.Contains(string(output), s) })
 	}, func() { b.t.Logf("last output:\n%s", output) })
 }

@@ -22,12 +22,12 @@ type bubbleGuard struct {
 	abort          func(why string)
 }
 
-// maxStalledPolls is how many consecutive polls may find the same virtual time. Counting polls instead of measuring
-// time tolerates a pause of the whole process.
+// maxStalledPolls is how many consecutive polls may find that virtual time has not advanced. The guard counts polls
+// instead of measuring time, so that a pause of the whole process does not trigger it.
 const maxStalledPolls = 600
 
-// simGuard returns a guard that panics with all stacks, because nothing else can stop a looping goroutine.
-func simGuard(seed uint64) bubbleGuard {
+// newSimGuard returns a guard that panics with all stacks, because nothing else can stop a looping goroutine.
+func newSimGuard(seed uint64) bubbleGuard {
 	g := bubbleGuard{maxVirtualTime: 20 * time.Minute, maxMemory: 1 << 30, abort: func(why string) {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d: %s", seed, why))
@@ -42,11 +42,11 @@ func simGuard(seed uint64) bubbleGuard {
 func (g bubbleGuard) run(t *testing.T, f func()) {
 	var now atomic.Int64 // virtual time
 	if g.pollInterval > 0 {
-		defer every(g.pollInterval, g.poller(&now))()
+		defer callPeriodically(g.pollInterval, g.poller(&now))()
 	}
 	synctest.Test(t, func(*testing.T) {
 		const step = 100 * time.Millisecond
-		defer every(step, func() {
+		defer callPeriodically(step, func() {
 			if time.Duration(now.Add(int64(step))) > g.maxVirtualTime {
 				g.abort(fmt.Sprintf("the run is not over after %v of virtual time", g.maxVirtualTime))
 			}
@@ -55,7 +55,8 @@ func (g bubbleGuard) run(t *testing.T, f func()) {
 	})
 }
 
-// poller returns a function that checks the bubble's progress and memory once, from outside.
+// poller returns a function that checks the bubble's progress and memory use. That function must be called from outside
+// the bubble.
 func (g bubbleGuard) poller(now *atomic.Int64) func() {
 	var last time.Duration
 	stalledPolls := 0
@@ -76,8 +77,8 @@ func (g bubbleGuard) poller(now *atomic.Int64) func() {
 	}
 }
 
-// every calls f periodically until stop is called.
-func every(interval time.Duration, f func()) (stop func()) {
+// callPeriodically calls f periodically until stop is called.
+func callPeriodically(interval time.Duration, f func()) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		for {

@@ -29,11 +29,11 @@ const chaosTTL = 2 * time.Second
 type chaos struct {
 	*processCluster
 	rng           *rand.Rand
-	anyNode       *client.Client
+	anyNodeClient *client.Client
 	nodeClients   map[string]*client.Client // by node ID, a client that reaches only that node
 	ids           []string
-	rounds        map[string]int
-	kept          []lease.Grant // acknowledged grants that outlast the test
+	faultCounts   map[string]int
+	keptGrants    []lease.Grant // acknowledged grants that outlast the test
 	holds         []oracle.Hold // the holds of processes that have exited
 	freezes       freezeCounts
 	longestOutage time.Duration // the longest time from a fault to the next grant
@@ -58,7 +58,7 @@ func TestProcesses_Chaos(t *testing.T) {
 	l := newLinks(t, ids...)
 	p := startClusterOn(t, l, l.addrs, map[string]nodeSpec{"a": job, "b": job, "c": job})
 	c := &chaos{
-		processCluster: p, rng: rand.New(rand.NewPCG(seed, 1)), anyNode: p.client(), ids: ids, rounds: map[string]int{},
+		processCluster: p, rng: rand.New(rand.NewPCG(seed, 1)), anyNodeClient: p.client(), ids: ids, faultCounts: map[string]int{},
 		nodeClients: map[string]*client.Client{},
 	}
 	faults := []struct {
@@ -75,19 +75,19 @@ func TestProcesses_Chaos(t *testing.T) {
 		{"cut off a node", func() { c.cutOff(c.randomNode()) }},
 		{"cut the leader's links one way", func() { c.cutOneWay(c.leader()) }},
 		{"cut one way of one link", func() { c.cutOnePath(c.randomNode()) }},
-		{"flapping links", func() { c.flap(c.randomNode()) }},
-		{"slow links", func() { c.slowLinks(c.randomNode()) }},
+		{"flapping links", func() { c.flapLinks(c.randomNode()) }},
+		{"slow links", func() { c.slowDownLinks(c.randomNode()) }},
 	}
 	for i := range *chaosRounds {
-		f := faults[(i+int(seed%12))%len(faults)] // every kind equally often
-		c.rounds[f.name]++
+		f := faults[(i+int(seed%12))%len(faults)] // inject every kind equally often
+		c.faultCounts[f.name]++
 		f.does()
 		c.requireGrant(fmt.Sprint("kept ", i))
 		if t.Failed() {
 			t.Fatalf("round %d: %s; reproduce with -chaos.seed=%d", i, f.name, seed)
 		}
 		if (i+1)%50 == 0 {
-			t.Logf("%d rounds: %v", i+1, c.rounds)
+			t.Logf("%d rounds: %v", i+1, c.faultCounts)
 		}
 	}
 	c.checkKeptGrants()
@@ -101,10 +101,10 @@ func TestProcesses_Chaos(t *testing.T) {
 		t.Errorf("G4: %d of %d grants passed their first check after a freeze past the deadline", c.freezes.stillValid, c.freezes.stillValid+c.freezes.lost)
 	}
 	t.Logf("seed %d: %v; %d holds, %d grants kept, %d grants correctly lost in a freeze; granted again after at most %v",
-		seed, c.rounds, len(c.holds), len(c.kept), c.freezes.lost, c.longestOutage.Round(time.Millisecond))
+		seed, c.faultCounts, len(c.holds), len(c.keptGrants), c.freezes.lost, c.longestOutage.Round(time.Millisecond))
 }
 
-// clientOf returns a client that reaches only one node.
+// clientOf returns a client that can reach only the node with this ID.
 func (c *chaos) clientOf(id string) *client.Client {
 	if c.nodeClients[id] == nil {
 		c.nodeClients[id] = c.client(id)
@@ -123,7 +123,7 @@ func (c *chaos) randomDuration(low, high time.Duration) time.Duration {
 func (c *chaos) leader() (id string) {
 	c.t.Helper()
 	c.eventually("a node leads", func() bool {
-		s, err := c.anyNode.Status(testContext(c.t), "")
+		s, err := c.anyNodeClient.Status(testContext(c.t), "")
 		id = s.Leader
 		return err == nil && id != ""
 	})
@@ -151,7 +151,7 @@ func (c *chaos) killAndRestart(ids ...string) {
 	c.startAll(ids...)
 }
 
-// freezeAndThaw stops nodes for up to twice the TTL.
+// freezeAndThaw freezes nodes with SIGSTOP for up to twice the TTL, and then resumes them.
 func (c *chaos) freezeAndThaw(ids ...string) {
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
@@ -183,19 +183,19 @@ func (c *chaos) requireGrant(name string) {
 	var g lease.Grant
 	c.eventually("a grant", func() (ok bool) {
 		var err error
-		g, err = c.anyNode.AcquireWait(testContext(c.t), name, "the test", ttl)
+		g, err = c.anyNodeClient.AcquireWait(testContext(c.t), name, "the test", ttl)
 		return err == nil
 	})
 	c.longestOutage = max(c.longestOutage, time.Since(began))
 	if ttl == time.Hour {
-		c.kept = append(c.kept, g)
+		c.keptGrants = append(c.keptGrants, g)
 	}
 }
 
 // checkKeptGrants checks that every acknowledged long-lived grant still exists (G5).
 func (c *chaos) checkKeptGrants() {
 	c.t.Helper()
-	records, err := c.anyNode.List(testContext(c.t), "kept ")
+	records, err := c.anyNodeClient.List(testContext(c.t), "kept ")
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -203,14 +203,14 @@ func (c *chaos) checkKeptGrants() {
 	for _, r := range records {
 		byName[r.Name] = r
 	}
-	for _, g := range c.kept {
+	for _, g := range c.keptGrants {
 		if r := byName[g.Name]; r.Token != g.Token || r.Owner != g.Owner {
 			c.t.Errorf("G5: %q was granted with token %d, but the lease is now %+v", g.Name, g.Token, r)
 		}
 	}
 }
 
-// collectReports adds the holds and freeze results that p has reported.
+// collectReports adds the holds and freeze results that p has reported to the totals in c.
 func (c *chaos) collectReports(p *process) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

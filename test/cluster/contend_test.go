@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// contend repeatedly acquires and holds each name in p.Contended until ctx ends, and reports every successful check
-// of a grant.
-func contend(ctx context.Context, n *raftlease.Node, p nodeSpec, out *json.Encoder) {
+// contendForLeases repeatedly acquires and holds each name in p.Contended until ctx ends, and reports every successful
+// check of a grant.
+func contendForLeases(ctx context.Context, n *raftlease.Node, p nodeSpec, out *json.Encoder) {
 	var mu sync.Mutex // guards out
 	emit := func(r report) {
 		mu.Lock()
@@ -52,7 +52,7 @@ func observeGrant(ctx context.Context, g lease.Grant, emit func(report)) {
 		// Read the time before the check, so that a freeze in between makes the hold seem shorter, not longer.
 		now, err := machineTime(), g.Check()
 		r := report{Name: g.Name, Owner: g.Owner, Token: g.Token, At: now}
-		if now-last > g.TTL+schedulingSlack { // even a renewal just before the freeze has expired
+		if now-last > g.TTL+schedulingSlack { // the freeze was so long that even a renewal just before it has expired
 			r.What = "lost in a freeze"
 			if err == nil {
 				r.What = "good after a freeze"

@@ -18,12 +18,12 @@ type renewer struct {
 	wg     sync.WaitGroup
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	longest time.Duration
-	renewed int
+	mu             sync.Mutex
+	longestRenewal time.Duration
+	renewalCount   int
 }
 
-func renewAll(t testing.TB, cl *client.Client, ttl time.Duration, names ...string) *renewer {
+func startRenewing(t testing.TB, cl *client.Client, ttl time.Duration, names ...string) *renewer {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	r := &renewer{cancel: stop}
@@ -57,7 +57,7 @@ func (r *renewer) renew(ctx context.Context, t testing.TB, cl *client.Client, g 
 			return
 		}
 		r.mu.Lock()
-		r.longest, r.renewed = max(r.longest, time.Since(start)), r.renewed+1
+		r.longestRenewal, r.renewalCount = max(r.longestRenewal, time.Since(start)), r.renewalCount+1
 		r.mu.Unlock()
 		g = next
 	}
@@ -71,7 +71,7 @@ func (r *renewer) stop() {
 func (r *renewer) count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.renewed
+	return r.renewalCount
 }
 
 // Case 4, G3, G5: the leader, which holds a lease itself, is killed. Holders on the other nodes keep their leases.
@@ -103,7 +103,7 @@ func TestProcesses_LeaderIsKilled(t *testing.T) {
 			others = append(others, id)
 		}
 	}
-	renewals := renewAll(t, c.client(others...), 15*time.Second, "kept 1", "kept 2", "kept 3")
+	renewals := startRenewing(t, c.client(others...), 15*time.Second, "kept 1", "kept 2", "kept 3")
 	c.eventually("renewals", func() bool { return renewals.count() > 5 })
 
 	killed := time.Now()
@@ -138,7 +138,7 @@ func TestProcesses_LeaderIsKilled(t *testing.T) {
 	before := renewals.count()
 	c.eventually("renewals", func() bool { return renewals.count() > before+5 })
 	renewals.stop()
-	t.Logf("%d renewals meanwhile, the longest took %v", renewals.renewed, renewals.longest.Round(time.Millisecond))
+	t.Logf("%d renewals meanwhile, the longest took %v", renewals.renewalCount, renewals.longestRenewal.Round(time.Millisecond))
 }
 
 // G5: acknowledged grants survive a simultaneous kill of all nodes, and tokens keep increasing.
@@ -212,7 +212,7 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 	if _, err := cl.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	renewals := renewAll(t, cl, 10*time.Second, "kept")
+	renewals := startRenewing(t, cl, 10*time.Second, "kept")
 	c.freeze(frozen)
 	old, _ := frozen.lastReport("renewed")
 	g, err := cl.AcquireWait(testContext(t), job.Job, "successor", ttl)

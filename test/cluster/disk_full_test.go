@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// G5: the leader's disk fills up. It stops, another node takes over, and all acknowledged data survives, also on
-// the first node after its restart.
+// G5: the leader's disk fills up. The leader stops and another node takes over. All acknowledged data survives, and the
+// former leader has that data after its restart.
 func TestProcesses_DiskIsFull(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

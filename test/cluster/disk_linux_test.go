@@ -28,7 +28,7 @@ func runTool(name string, args ...string) error {
 // cannot even be killed.
 type volume struct{ dir string }
 
-// mountVolume creates and mounts a volume. It returns nil if this user or machine cannot.
+// mountVolume creates and mounts a volume. It returns nil if this user or machine cannot mount file systems.
 func mountVolume(t *testing.T) *volume {
 	t.Helper()
 	image, dir := filepath.Join(t.TempDir(), "image"), filepath.Join(t.TempDir(), "volume")
@@ -52,7 +52,7 @@ func mountVolume(t *testing.T) *volume {
 	v := &volume{dir}
 	v.startWatchdog(t)
 	t.Cleanup(func() {
-		_ = v.freeze(false)
+		_ = v.setFrozen(false)
 		eventually(t, "unmounted", func() bool { return runTool("umount", dir) == nil })
 	})
 	return v
@@ -72,7 +72,7 @@ func (v *volume) startWatchdog(t *testing.T) {
 	})
 }
 
-func (v *volume) freeze(frozen bool) error {
+func (v *volume) setFrozen(frozen bool) error {
 	if frozen {
 		return runTool("fsfreeze", "-f", v.dir)
 	}
@@ -123,7 +123,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*process) 
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
-	renewals := renewAll(t, others, 15*time.Second, "held 1", "held 2")
+	renewals := startRenewing(t, others, 15*time.Second, "held 1", "held 2")
 	all := c.client()
 	kept := map[string]lease.Grant{}
 	keep := func() {
@@ -165,7 +165,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*process) 
 		t.Errorf("G5: acknowledged and lost: %v", kept)
 	}
 	renewals.stop()
-	t.Logf("the next grant took %v; %d renewals, the longest took %v", first.Round(time.Millisecond), renewals.renewed, renewals.longest.Round(time.Millisecond))
+	t.Logf("the next grant took %v; %d renewals, the longest took %v", first.Round(time.Millisecond), renewals.renewalCount, renewals.longestRenewal.Round(time.Millisecond))
 }
 
 // Case 28: the disk of the leader hangs.
@@ -182,11 +182,11 @@ func TestProcesses_DiskHangs(t *testing.T) {
 	c := startCluster(t, specs, "a", "b", "c")
 	checkLeaderDiskFault(t, c, func(p *process) func() {
 		if v != nil {
-			if err := v.freeze(true); err != nil {
+			if err := v.setFrozen(true); err != nil {
 				t.Fatal(err)
 			}
 			return func() {
-				if err := v.freeze(false); err != nil {
+				if err := v.setFrozen(false); err != nil {
 					t.Error(err)
 				}
 			}
@@ -215,8 +215,8 @@ func TestProcesses_SyncFails(t *testing.T) {
 	})
 }
 
-// Case 28: a follower's disk fails, and its first write is the term of a new leader. raft panics if that write
-// fails.
+// Case 28: a follower's disk fails, and the first write to fail stores the term of a new leader. The Raft library
+// panics if that write returns an error, but the node must stop without a panic.
 func TestProcesses_SyncFailsAtALeaderChange(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -243,8 +243,8 @@ func TestProcesses_SyncFailsAtALeaderChange(t *testing.T) {
 	c.startAll("c")
 }
 
-// A leader whose flushes take 1.3 s delays every acquire, although the other nodes could form a majority without
-// it.
+// A leader whose flushes take 1.3 s delays every acquire, although the other nodes could form a majority without it. So
+// it must transfer leadership.
 func TestProcesses_LeaderWithASlowDiskHandsOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

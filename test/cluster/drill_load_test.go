@@ -24,22 +24,22 @@ type load struct {
 	stop   chan struct{}
 	work   sync.WaitGroup
 
-	mu          sync.Mutex
-	lastNow     time.Duration // the last result of now
-	holds       []oracle.Hold
-	tokenOwners map[uint64]string // the owner to which each token was granted
-	attempted   map[string]int    // by name, the number of the last value that a holder tried to write
-	acked       map[string]int    // by name, the number of the last acknowledged value
-	violations  []error
+	mu                 sync.Mutex
+	lastNow            time.Duration // the value that now returned last
+	holds              []oracle.Hold
+	tokenOwners        map[uint64]string // the owner to which each token was granted
+	lastAttemptedValue map[string]int    // by name, the number of the last value that a holder tried to write
+	lastAckedValue     map[string]int    // by name, the number of the last acknowledged value
+	violations         []error
 }
 
 func startLoad(cl *client.Client, seed uint64, ttl time.Duration) *load {
-	l := &load{cl: cl, maxTTL: ttl, began: time.Now(), stop: make(chan struct{}), tokenOwners: map[uint64]string{}, attempted: map[string]int{}, acked: map[string]int{}}
+	l := &load{cl: cl, maxTTL: ttl, began: time.Now(), stop: make(chan struct{}), tokenOwners: map[uint64]string{}, lastAttemptedValue: map[string]int{}, lastAckedValue: map[string]int{}}
 	for i := range 8 {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+i)))
 		l.work.Go(func() {
 			for n := 0; !l.stopped(); { // after a release, continue under a new owner name (rule 15)
-				if l.tenure(rng, fmt.Sprintf("job-%d", rng.IntN(4)), fmt.Sprintf("%d.%d", i, n)) {
+				if l.runTenure(rng, fmt.Sprintf("job-%d", rng.IntN(4)), fmt.Sprintf("%d.%d", i, n)) {
 					n++
 				}
 			}
@@ -71,22 +71,22 @@ func (l *load) stopAndWait() {
 	l.work.Wait()
 }
 
-// tenure acquires the name, renews and writes for a while, and then either releases the lease or simulates a crash.
-// After a crash, the hold lasts until the grant expires.
-func (l *load) tenure(rng *rand.Rand, name, owner string) (released bool) {
+// runTenure acquires the name, renews and writes for a while, and then either releases the lease or simulates a crash.
+// After a crash, the hold lasts until the grant expires. It returns true if the grant may have been released.
+func (l *load) runTenure(rng *rand.Rand, name, owner string) (released bool) {
 	ttl := time.Second + time.Duration(rng.Int64N(int64(l.maxTTL-time.Second))).Truncate(time.Millisecond)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	g, err := l.cl.AcquireWait(ctx, name, owner, ttl)
 	if err != nil {
-		time.Sleep(drillStep)
+		time.Sleep(drillPollInterval)
 		return true // the store may have released a grant for the abandoned wait
 	}
 	l.noteGrant(g)
 	hold := oracle.Hold{Name: name, Owner: owner, Token: g.Token, From: l.now()}
 	hold.To = hold.From
 	workUntil := time.Now().Add(time.Duration(rng.Int64N(int64(ttl))))
-	for nextRenewal := time.Now().Add(ttl / 3); ; time.Sleep(drillStep) {
+	for nextRenewal := time.Now().Add(ttl / 3); ; time.Sleep(drillPollInterval) {
 		now := l.now() // read before the check, because real time may pass between the two
 		if g.Check() != nil {
 			break
@@ -143,18 +143,18 @@ func (l *load) renew(g lease.Grant, ttl time.Duration) lease.Grant {
 	return g
 }
 
-// put writes the name's next sequence number under g.
+// put writes the next sequence number for g's name as the lease's data.
 func (l *load) put(g lease.Grant) {
 	l.mu.Lock()
-	l.attempted[g.Name]++
-	n := l.attempted[g.Name]
+	l.lastAttemptedValue[g.Name]++
+	n := l.lastAttemptedValue[g.Name]
 	l.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if l.cl.Put(ctx, g, fmt.Append(nil, n)) == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.acked[g.Name] = n
+		l.lastAckedValue[g.Name] = n
 	}
 }
 
@@ -164,12 +164,12 @@ func (l *load) release(g lease.Grant) {
 	_ = l.cl.Release(ctx, g) // after an error, the grant expires
 }
 
-// acknowledged returns the last acknowledged value of each name.
-func (l *load) acknowledged() map[string]int {
+// acknowledgedValues returns the last acknowledged value of each name.
+func (l *load) acknowledgedValues() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := map[string]int{}
-	for name, n := range l.acked {
+	for name, n := range l.lastAckedValue {
 		all[name] = n
 	}
 	return all

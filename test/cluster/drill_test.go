@@ -33,13 +33,13 @@ var (
 )
 
 const (
-	drillTTL  = 40 * time.Second // the longest TTL in use
-	drillStep = 200 * time.Millisecond
+	drillTTL          = 40 * time.Second // the longest TTL in use
+	drillPollInterval = 200 * time.Millisecond
 )
 
 // G1–G3, G5: a cluster is lost under load, and a new one starts from a backup or from the remaining disk. No two
-// holders overlap, no token is granted twice, no holder loses a lease before its deadline, and the data that must
-// survive does.
+// holders overlap, no token is granted twice, and no holder loses a lease before its deadline. The data in the backup
+// or on the remaining disk survives.
 func TestDrill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -71,7 +71,7 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// drill is the loss of one cluster and the start of its replacement.
+// drill is one disaster recovery exercise: a cluster is lost, and a new cluster replaces it.
 type drill struct {
 	t                *testing.T
 	rng              *rand.Rand
@@ -83,13 +83,13 @@ type drill struct {
 	cl               *client.Client
 	load             *load
 	valuesChecked    int // the number of values whose survival was checked
-	grantsBeforeLoss int // the number of grants by the lost cluster
+	grantsBeforeLoss int // the number of grants that the lost cluster made
 }
 
 var drillNodes = []string{"a", "b", "c"}
 
 func newDrill(t *testing.T, seed uint64) *drill {
-	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // first tokens derive from the date
+	time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // a cluster's first token is computed from the date
 	d := &drill{
 		t: t, rng: rand.New(rand.NewPCG(seed, 3)), dir: t.TempDir(), network: memnet.New(),
 		places: map[string]*clustertest.Place{}, nodes: map[string]*raftlease.Node{},
@@ -107,20 +107,20 @@ func newDrill(t *testing.T, seed uint64) *drill {
 		t.Fatal(err)
 	}
 	d.load = startLoad(d.cl, seed, drillTTL)
-	d.pause(5*time.Second, 40*time.Second)
+	d.sleepBetween(5*time.Second, 40*time.Second)
 	return d
 }
 
-// pause lets the holders work for a random time in [low, high).
-func (d *drill) pause(low, high time.Duration) {
+// sleepBetween lets the holders work for a random time in [low, high).
+func (d *drill) sleepBetween(low, high time.Duration) {
 	time.Sleep(low + time.Duration(d.rng.Int64N(int64(high-low))))
 }
 
-func (d *drill) path(id string) string { return filepath.Join(d.dir, id) }
+func (d *drill) dirOf(id string) string { return filepath.Join(d.dir, id) }
 
 func (d *drill) start(id string) {
 	d.t.Helper()
-	machine := host.Machine(d.path(id))
+	machine := host.Machine(d.dirOf(id))
 	machine.Network, machine.SnapshotEvery = d.network.Host(id), 200
 	membership := raftlease.Founders("a:7400", "b:7400", "c:7400")
 	if d.registry != nil {
@@ -151,7 +151,7 @@ func (d *drill) crash() {
 // wipe deletes the data directory of a node.
 func (d *drill) wipe(id string) {
 	d.t.Helper()
-	if err := os.RemoveAll(d.path(id)); err != nil {
+	if err := os.RemoveAll(d.dirOf(id)); err != nil {
 		d.t.Fatal(err)
 	}
 	if p := d.places[id]; p != nil {
@@ -160,9 +160,9 @@ func (d *drill) wipe(id string) {
 	}
 }
 
-// restore loses everything except a backup that was taken under load, and restores the cluster from it.
+// restore takes a backup under load, deletes all data directories, and restores the cluster from the backup.
 func (d *drill) restore() {
-	minValues := d.load.acknowledged()
+	minValues := d.load.acknowledgedValues()
 	file, err := os.Create(filepath.Join(d.dir, "backup"))
 	if err != nil {
 		d.t.Fatal(err)
@@ -171,7 +171,7 @@ func (d *drill) restore() {
 	if err := d.cl.SaveSnapshot(testContext(d.t), file); err != nil {
 		d.t.Fatal(err)
 	}
-	d.pause(0, time.Minute)
+	d.sleepBetween(0, time.Minute)
 	d.crash()
 	for _, id := range drillNodes {
 		d.wipe(id)
@@ -180,17 +180,17 @@ func (d *drill) restore() {
 		d.t.Fatal(err)
 	}
 	chosen := drillNodes[d.rng.IntN(3)]
-	if _, err := raftlease.RestoreSnapshot(d.path(chosen), file, drillTTL); err != nil {
+	if _, err := raftlease.RestoreSnapshot(d.dirOf(chosen), file, drillTTL); err != nil {
 		d.t.Fatal(err)
 	}
 	d.startNewCluster(chosen)
 	d.checkValues(minValues)
 }
 
-// recover recovers the cluster from one disk. The other two are either lost, or only presumed lost and return
-// later.
+// recover recovers the cluster from one node's disk. The other two disks are either lost, or only presumed lost and
+// return later.
 func (d *drill) recover() {
-	minValues := d.load.acknowledged()
+	minValues := d.load.acknowledgedValues()
 	time.Sleep(5 * time.Second) // until every member has these values
 	d.crash()
 	chosen := drillNodes[d.rng.IntN(3)]
@@ -200,7 +200,7 @@ func (d *drill) recover() {
 			d.wipe(id)
 		}
 	}
-	if _, err := raftlease.Recover(d.path(chosen), drillTTL); err != nil {
+	if _, err := raftlease.Recover(d.dirOf(chosen), drillTTL); err != nil {
 		d.t.Fatal(err)
 	}
 	d.startNewCluster(chosen)
@@ -215,11 +215,11 @@ func (d *drill) startNewCluster(chosen string) {
 		s := d.nodes[chosen].Status()
 		return s.State != "waiting" && s.State != "forming"
 	})
-	d.pause(0, time.Minute)
+	d.sleepBetween(0, time.Minute)
 	for _, id := range drillNodes {
 		if id != chosen {
 			d.start(id)
-			d.pause(0, 10*time.Second)
+			d.sleepBetween(0, 10*time.Second)
 		}
 	}
 	d.awaitOneCluster()
@@ -255,7 +255,7 @@ func (d *drill) awaitOneCluster() {
 
 func (d *drill) eventually(what string, ok func() bool) {
 	d.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(drillStep) {
+	for began := time.Now(); !ok(); time.Sleep(drillPollInterval) {
 		if time.Since(began) > 5*time.Minute {
 			for id, n := range d.nodes {
 				d.t.Logf("node %s: %+v", id, n.Status())
@@ -283,7 +283,7 @@ func (d *drill) checkValues(minValues map[string]int) {
 
 // finish lets the new cluster work for a while, stops it, and checks what the holders observed.
 func (d *drill) finish() {
-	d.pause(10*time.Second, time.Minute)
+	d.sleepBetween(10*time.Second, time.Minute)
 	if d.load.grantCount() == d.grantsBeforeLoss {
 		d.t.Error("the new cluster granted nothing")
 	}

@@ -13,14 +13,15 @@ import (
 	"time"
 )
 
-// Thousands of connections send garbage. The leader must stay in office, and free their resources afterwards.
+// Thousands of connections send garbage to the leader. It must remain the leader, and free the connections' resources
+// afterwards.
 func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	before, err := b.client.Status(testContext(t), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	lead := b.running[before.Leader]
-	fds, memory := lead.openFiles(), lead.residentBytes()
+	fds, memory := lead.openFileCount(), lead.residentBytes()
 	ctx, stop := context.WithCancel(context.Background())
 	var slowSenders sync.WaitGroup
 	for _, payload := range garbagePayloads[1:] {
@@ -32,11 +33,11 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 			t.Errorf("acquire: %v", err)
 		}
 	}
-	peakFDs, peakMemory := lead.openFiles(), lead.residentBytes()
+	peakFDs, peakMemory := lead.openFileCount(), lead.residentBytes()
 	closeConns()
 	stop()
 	slowSenders.Wait()
-	eventually(t, "the leader closes them", func() bool { return lead.openFiles() < fds+50 })
+	eventually(t, "the leader closes them", func() bool { return lead.openFileCount() < fds+50 })
 	after, err := b.client.Status(testContext(t), "")
 	if err != nil || after.Term != before.Term || after.Leader != before.Leader {
 		t.Errorf("the leader of term %d was %q; now it is %q in term %d, %v", before.Term, before.Leader, after.Leader, after.Term, err)
@@ -44,11 +45,11 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	if peakMemory > memory+256<<20 {
 		t.Errorf("memory went from %d to %d MiB", memory>>20, peakMemory>>20)
 	}
-	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, lead.openFiles(), memory>>20, peakMemory>>20, lead.residentBytes()>>20)
+	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, lead.openFileCount(), memory>>20, peakMemory>>20, lead.residentBytes()>>20)
 }
 
-// openFiles returns the number of the process's open file descriptors.
-func (d *daemon) openFiles() int {
+// openFileCount returns the number of the process's open file descriptors.
+func (d *daemon) openFileCount() int {
 	open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", d.cmd.Process.Pid))
 	return len(open)
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// testHostNames lists the founders by host name, so each node must recognize one name in the list as its own.
-// Members keep their names after a restart and after a lost disk, and a client needs only one of them.
+// testHostNames lists the founders by host name, so each node must recognize one name in the list as its own. Members
+// keep their host names after a restart and after a lost disk. A client needs the host name of only one member.
 func testHostNames(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	named := strings.NewReplacer("127.0.0.1", "localhost").Replace
-	b.cluster = named(b.cluster)
+	b.clusterFlag = named(b.clusterFlag)
 	ids := slices.Sorted(maps.Keys(b.peers))
 	haveNames := func() {
 		t.Helper()
@@ -32,7 +32,7 @@ func testHostNames(t *testing.T, b *binaryCluster) {
 			}, func() { t.Logf("its members: %+v", s.Members) })
 		}
 	}
-	b.join(ids...)
+	b.startAndAwaitJoin(ids...)
 	haveNames()
 	cl, err := client.Dial(named(b.peers["a"]))
 	if err != nil {
@@ -45,12 +45,12 @@ func testHostNames(t *testing.T, b *binaryCluster) {
 	}
 
 	b.stop("b")
-	b.join("b")
+	b.startAndAwaitJoin("b")
 	b.stop("a")
 	if err := os.RemoveAll(b.dirOf("a")); err != nil {
 		t.Fatal(err)
 	}
-	b.join("a")
+	b.startAndAwaitJoin("a")
 	haveNames()
 	if _, err := cl.Renew(testContext(t), kept, time.Hour); err != nil {
 		t.Error(err)

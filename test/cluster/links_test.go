@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// links are the network paths between node processes. Each goes through a relay, which can delay it. If the machine
-// allows, each node has its own network namespace and a cut drops packets. Otherwise all nodes are on loopback, and
-// the relay blocks the traffic.
+// links are the network paths between node processes. Each path goes through a relay, which can delay its traffic. If
+// the machine allows, each node has its own network namespace and a cut drops packets. Otherwise all nodes are on
+// loopback, and the relay blocks the traffic.
 type links struct {
 	t          testing.TB
 	ids        []string
@@ -35,15 +35,15 @@ func newLinks(t testing.TB, ids ...string) *links {
 	hosts, err := netns.New(ids...)
 	if err != nil {
 		t.Logf("cuts are made by relays on loopback: %v", err)
-		return linksOn(t, nil, ids...)
+		return newLinksOn(t, nil, ids...)
 	}
 	t.Log("cuts are made by nftables between network namespaces")
 	t.Cleanup(hosts.Close)
-	return linksOn(t, hosts, ids...)
+	return newLinksOn(t, hosts, ids...)
 }
 
-// linksOn is like newLinks for the given hosts, or for loopback if hosts is nil.
-func linksOn(t testing.TB, hosts *netns.Net, ids ...string) *links {
+// newLinksOn is like newLinks for the given hosts, or for loopback if hosts is nil.
+func newLinksOn(t testing.TB, hosts *netns.Net, ids ...string) *links {
 	t.Helper()
 	l := &links{t: t, ids: ids, hosts: hosts, addrs: map[string]string{}, directions: map[netPath]*relay.Direction{}, routes: map[string]map[string]string{}}
 	for _, id := range ids {
@@ -99,8 +99,8 @@ func (l *links) start(id string, cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-// cut cuts or restores these paths.
-func (l *links) cut(cut bool, paths ...netPath) {
+// setCut cuts the given paths if cut is true, and restores them otherwise.
+func (l *links) setCut(cut bool, paths ...netPath) {
 	l.t.Helper()
 	for _, p := range paths {
 		if l.hosts == nil {
@@ -111,14 +111,14 @@ func (l *links) cut(cut bool, paths ...netPath) {
 	}
 }
 
-// delay sets the latency of these paths.
-func (l *links) delay(d time.Duration, paths ...netPath) {
+// setDelay sets the latency of these paths.
+func (l *links) setDelay(d time.Duration, paths ...netPath) {
 	for _, p := range paths {
 		l.directions[p].Delay(d)
 	}
 }
 
-// toAndFrom returns the paths to a node and those from it.
+// toAndFrom returns the paths to a node and the paths from it.
 func (l *links) toAndFrom(id string) (to, from []netPath) {
 	for _, other := range slices.Sorted(slices.Values(l.ids)) {
 		if other != id {

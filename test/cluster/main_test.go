@@ -30,7 +30,7 @@ type nodeSpec struct {
 	ID, Dir, Listen string
 	Peers           map[string]string
 	Routes          map[string]string // the relay for each address; other addresses are dialed directly
-	Insecure        bool              // the addresses are not loopback addresses
+	Insecure        bool              // allows addresses other than loopback without authentication
 	Job             string            // the name of a lease to hold; empty for none
 	Contended       []string          // the names of leases to hold briefly and repeatedly
 	TTL             time.Duration     // the TTL of all these leases
@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	_ = flag.Set("test.parallel", "2")                             // most tests wait for processes; package test/bubble would set it to 1
+	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes; with package test/bubble the default may be 1
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	goleak.VerifyTestMain(m)
 }
@@ -99,7 +99,7 @@ func runNode(spec string) error {
 	if p.Job != "" {
 		holdLease(ctx, n, p, out)
 	}
-	contend(ctx, n, p, out)
+	contendForLeases(ctx, n, p, out)
 	select {
 	case <-ctx.Done():
 	case <-n.Done():

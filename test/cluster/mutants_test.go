@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// The patches of tools/mutants, which each remove one rule of docs/DESIGN.md, section 8, still match the source.
-// `make mutants` then checks that some test detects each removal.
+// Each patch of tools/mutants removes one rule of docs/DESIGN.md, section 8. This test checks that the patches still
+// apply to the source. `make mutants` then checks that some test detects each removal.
 func TestMutants_Match(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

@@ -32,13 +32,14 @@ type service struct {
 	ids        []string // the nodes that should be running
 	nodesAdded int
 
-	database string            // the file that contains the cluster record
-	hosts    *netns.Net        // nil for loopback
-	hostOf   map[string]string // the network namespace of each node
+	databasePath string            // the file that contains the cluster record
+	hosts        *netns.Net        // nil for loopback
+	hostOf       map[string]string // the network namespace of each node
 
-	// kept is granted at the start and must survive. last is the grant after the latest operation.
-	kept, last    lease.Grant
-	longestOutage time.Duration // the longest time from the end of an operation to a grant
+	// longGrant is acquired at the start and must survive every operation. latestGrant is a new grant, acquired after
+	// each operation.
+	longGrant, latestGrant lease.Grant
+	longestOutage          time.Duration // the longest time from the end of an operation to a grant
 }
 
 // testRandomOperations performs routine operations while holders compete for leases. There must always be one
@@ -52,12 +53,12 @@ func testRandomOperations(t *testing.T, b *binaryCluster) {
 		seed = rand.Uint64()
 	}
 	t.Logf("reproduce with: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
-	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, database: filepath.Join(b.dir, "app.db")}
-	b.cluster = "sqlite:" + s.database + "#orders"
-	operations := s.prepare()
-	s.join(s.ids...)
+	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, databasePath: filepath.Join(b.dir, "app.db")}
+	b.clusterFlag = "sqlite:" + s.databasePath + "#orders"
+	operations := s.prepareOperations()
+	s.startAndAwaitJoin(s.ids...)
 	var err error
-	s.kept, err = b.client.Acquire(testContext(t), "kept", "the test", time.Hour)
+	s.longGrant, err = b.client.Acquire(testContext(t), "kept", "the test", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,8 +87,9 @@ type operation struct {
 	do   func()
 }
 
-// prepare returns the operations of this run, and creates the network namespaces that they need.
-func (s *service) prepare() []operation {
+// prepareOperations returns the operations that this run may perform, and creates the network namespaces that they
+// need.
+func (s *service) prepareOperations() []operation {
 	operations := []operation{
 		{"scale", s.scale},
 		{"down to one and back", s.shrink},
@@ -96,13 +98,13 @@ func (s *service) prepare() []operation {
 		{"crash of one", func() { s.crash(s.ids[0]) }},
 		{"crash of all", func() { s.crash(s.ids...) }},
 		{"new addresses", s.changeAddresses},
-		{"lost disk", s.wipe},
+		{"lost disk", s.replaceDisk},
 		{"freeze", s.freeze},
 	}
 	if !*operationOutages {
 		return operations
 	}
-	operations = append(operations, operation{"registry unavailable", s.withoutRegistry})
+	operations = append(operations, operation{"registry unavailable", s.replaceNodeWithoutRegistry})
 	if err := s.useNamespaces(); err != nil {
 		s.t.Logf("no node is cut off: %v", err)
 		return operations
@@ -110,16 +112,17 @@ func (s *service) prepare() []operation {
 	return append(operations, operation{"cut off", s.cutOff})
 }
 
-// checkServes checks that the original client gets a higher token, and still holds its first lease.
+// checkServes checks that the original client can acquire a new lease with a higher token, and can still renew its
+// first lease.
 func (s *service) checkServes() {
 	s.t.Helper()
 	began, ctx := time.Now(), testContext(s.t)
-	g, err := s.client.Acquire(ctx, fmt.Sprint("after ", s.last.Token), "the test", time.Minute)
-	if err != nil || g.Token <= s.last.Token {
-		s.t.Fatalf("token %d after %d: %v", g.Token, s.last.Token, err)
+	g, err := s.client.Acquire(ctx, fmt.Sprint("after ", s.latestGrant.Token), "the test", time.Minute)
+	if err != nil || g.Token <= s.latestGrant.Token {
+		s.t.Fatalf("token %d after %d: %v", g.Token, s.latestGrant.Token, err)
 	}
-	s.last, s.longestOutage = g, max(s.longestOutage, time.Since(began))
-	s.kept, err = s.client.Renew(ctx, s.kept, time.Hour)
+	s.latestGrant, s.longestOutage = g, max(s.longestOutage, time.Since(began))
+	s.longGrant, err = s.client.Renew(ctx, s.longGrant, time.Hour)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -158,7 +161,7 @@ func (s *service) addNode() {
 	id := fmt.Sprint("n", s.nodesAdded)
 	s.ids = append(s.ids, id)
 	s.assignAddress(id)
-	s.join(id)
+	s.startAndAwaitJoin(id)
 }
 
 func (s *service) stopNodes(nodes int) {
@@ -166,7 +169,7 @@ func (s *service) stopNodes(nodes int) {
 	s.ids = s.ids[nodes:]
 }
 
-// scale goes from three nodes to five, or back.
+// scale grows the service from three nodes to five, or shrinks it from five to three.
 func (s *service) scale() {
 	if len(s.ids) == 5 {
 		s.stopNodes(2)
@@ -176,8 +179,8 @@ func (s *service) scale() {
 	s.addNode()
 }
 
-// shrink scales down to one node and back to three. A database cannot report that a voter is permanently gone, so
-// an operator stops and removes the last two, as docs/SQL.md describes.
+// shrink scales down to one node and back to three. A database cannot report that a voter is permanently gone, so the
+// test acts as the operator: it stops and removes the second and third voter, as docs/SQL.md describes.
 func (s *service) shrink() {
 	s.stopNodes(len(s.ids) - 3)
 	s.awaitThreeVoters()
@@ -205,7 +208,7 @@ func (s *service) rollingUpdate() {
 func (s *service) rollingRestart() {
 	for _, id := range s.ids {
 		s.stop(id)
-		s.join(id)
+		s.startAndAwaitJoin(id)
 	}
 }
 
@@ -224,9 +227,9 @@ func (s *service) changeAddresses() {
 	s.crash(s.ids[1:]...)
 }
 
-func (s *service) wipe() {
+func (s *service) replaceDisk() {
 	s.killAndWipe(s.ids[0])
-	s.join(s.ids[0])
+	s.startAndAwaitJoin(s.ids[0])
 }
 
 // killAndWipe kills a node and deletes its data directory.

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// serviceHosts are enough for a rolling update of five nodes.
+// serviceHosts names the network namespaces. Six are enough for a rolling update of five nodes.
 var serviceHosts = []string{"1", "2", "3", "4", "5", "6"}
 
 // useNamespaces gives each node a network namespace, if the machine allows it. The client can always reach all of
@@ -73,22 +73,22 @@ func (s *service) awaitStatus(id, what string, ok func(client.Status) bool) {
 	}, func() { s.t.Logf("status %+v, %v", status, err) })
 }
 
-// cutOff drops the packets between one node and the others, sometimes for so long that a standby gets its vote. The
-// node can still reach the registry.
+// cutOff drops the packets between one node and the others, sometimes for so long that the node's vote moves to a
+// standby. The node can still reach the registry.
 func (s *service) cutOff() {
 	id, l := s.ids[0], links{t: s.t, ids: serviceHosts, hosts: s.hosts}
 	paths := slices.Concat(l.toAndFrom(s.hostOf[id]))
-	l.cut(true, paths...)
+	l.setCut(true, paths...)
 	s.checkServes()
 	s.awaitStatus(id, "knows no leader", func(status client.Status) bool { return status.Leader == "" })
 	time.Sleep(time.Duration(s.rng.IntN(20)) * time.Second)
 	s.checkServes()
-	l.cut(false, paths...)
+	l.setCut(false, paths...)
 }
 
-// withoutRegistry replaces a crashed node while the database is locked. The other nodes keep serving, and the new
-// one waits for the cluster record.
-func (s *service) withoutRegistry() {
+// replaceNodeWithoutRegistry replaces a crashed node while the database is locked. The other nodes keep serving, and
+// the new one waits for the cluster record.
+func (s *service) replaceNodeWithoutRegistry() {
 	defer s.lockDatabase().Close()
 	s.checkServes()
 	id := s.ids[0]
@@ -100,10 +100,10 @@ func (s *service) withoutRegistry() {
 	s.checkServes()
 }
 
-// lockDatabase keeps readers and writers out until the file is closed. It takes the eight locks of SQLite's write-ahead
-// log (https://www.sqlite.org/walformat.html), since this module has no driver.
+// lockDatabase blocks all readers and writers of the database until the returned file is closed. This module has no
+// SQLite driver, so it takes the eight locks of the write-ahead log directly (https://www.sqlite.org/walformat.html).
 func (s *service) lockDatabase() *os.File {
-	f, err := os.OpenFile(s.database+"-shm", os.O_RDWR, 0)
+	f, err := os.OpenFile(s.databasePath+"-shm", os.O_RDWR, 0)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -14,10 +14,10 @@ import (
 
 // whileCut cuts these paths, runs f, waits for a random time and restores them.
 func (c *chaos) whileCut(paths []netPath, f func()) {
-	c.links.cut(true, paths...)
+	c.links.setCut(true, paths...)
 	f()
 	c.wait(c.randomDuration(chaosTTL/4, 2*chaosTTL))
-	c.links.cut(false, paths...)
+	c.links.setCut(false, paths...)
 }
 
 // cutOff isolates a node. The other nodes must keep granting, and the isolated one must grant nothing (G3).
@@ -49,28 +49,28 @@ func (c *chaos) cutOnePath(id string) {
 	c.whileCut(paths[c.rng.IntN(len(paths)):][:1], func() { c.requireGrant("") })
 }
 
-// flap cuts and restores the links of a node several times a second.
-func (c *chaos) flap(id string) {
+// flapLinks cuts and restores the links of a node several times a second.
+func (c *chaos) flapLinks(id string) {
 	to, from := c.links.toAndFrom(id)
 	paths := append(to, from...)
 	for end := time.Now().Add(c.randomDuration(chaosTTL/2, 2*chaosTTL)); time.Now().Before(end); {
 		some := slices.DeleteFunc(slices.Clone(paths), func(netPath) bool { return c.rng.IntN(2) == 0 })
-		c.links.cut(true, some...)
+		c.links.setCut(true, some...)
 		c.wait(c.randomDuration(0, 300*time.Millisecond))
-		c.links.cut(false, some...)
+		c.links.setCut(false, some...)
 		c.wait(c.randomDuration(0, 150*time.Millisecond))
 	}
 }
 
-// slowLinks delays a node's incoming traffic, its outgoing traffic or both.
-func (c *chaos) slowLinks(id string) {
+// slowDownLinks delays a node's incoming traffic, its outgoing traffic or both.
+func (c *chaos) slowDownLinks(id string) {
 	to, from := c.links.toAndFrom(id)
 	paths := [][]netPath{to, from, append(to, from...)}[c.rng.IntN(3)]
 	for _, w := range paths {
-		c.links.delay(c.randomDuration(50*time.Millisecond, 1500*time.Millisecond), w)
+		c.links.setDelay(c.randomDuration(50*time.Millisecond, 1500*time.Millisecond), w)
 	}
 	c.wait(c.randomDuration(chaosTTL/2, 2*chaosTTL))
-	c.links.delay(0, paths...)
+	c.links.setDelay(0, paths...)
 }
 
 // G1, G3, cases 1 and 4: whichever direction of the leader's links is cut, a holder that can reach the majority
@@ -87,7 +87,7 @@ func TestProcesses_LeaderIsCutOff(t *testing.T) {
 		{"incoming", func(to, _ []netPath) []netPath { return to }, newLinks},
 		{"outgoing", func(_, from []netPath) []netPath { return from }, newLinks},
 		{"one of its links", func(to, from []netPath) []netPath { return []netPath{to[0], from[0]} }, newLinks},
-		{"both ways, on loopback", both, func(t testing.TB, ids ...string) *links { return linksOn(t, nil, ids...) }},
+		{"both ways, on loopback", both, func(t testing.TB, ids ...string) *links { return newLinksOn(t, nil, ids...) }},
 	} {
 		t.Run(cut.what, func(t *testing.T) {
 			t.Parallel()
@@ -104,9 +104,9 @@ func checkLeasesSurviveCut(t *testing.T, l *links, paths []netPath) {
 		t.Fatal(err)
 	}
 	others, old := c.client("b", "c"), c.client("a")
-	renewals := renewAll(t, others, 15*time.Second, "kept 1", "kept 2")
+	renewals := startRenewing(t, others, 15*time.Second, "kept 1", "kept 2")
 	c.eventually("renewals", func() bool { return renewals.count() > 3 })
-	l.cut(true, paths...)
+	l.setCut(true, paths...)
 	var g lease.Grant
 	c.eventually("the other nodes grant a lease", func() (ok bool) {
 		var err error
@@ -115,11 +115,11 @@ func checkLeasesSurviveCut(t *testing.T, l *links, paths []netPath) {
 	})
 	before := renewals.count()
 	c.eventually("renewals", func() bool { return renewals.count() > before+5 })
-	l.cut(false, paths...)
+	l.setCut(false, paths...)
 	c.eventually("the former leader sees the new grant", func() bool {
 		r, err := old.Get(testContext(t), g.Name)
 		return err == nil && r.Token == g.Token
 	})
 	renewals.stop()
-	t.Logf("%d renewals, the longest took %v", renewals.renewed, renewals.longest.Round(time.Millisecond))
+	t.Logf("%d renewals, the longest took %v", renewals.renewalCount, renewals.longestRenewal.Round(time.Millisecond))
 }

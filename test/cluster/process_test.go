@@ -47,7 +47,7 @@ type process struct {
 	done  chan struct{} // closed when the process has ended and its output is read
 
 	mu      sync.Mutex
-	reports []report      // all reports except those of holds
+	reports []report      // all reports except those of the kind "holds"
 	holds   []oracle.Hold // the holds that its holders have reported
 }
 
@@ -119,14 +119,14 @@ func (c *processCluster) launch(id string) *process {
 	p := &process{id: id, cmd: cmd, stdin: stdin, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
-		p.read(stdout)
+		p.readReports(stdout)
 		_ = cmd.Wait() // the test checks the exit status where it matters
 	}()
 	c.running[id] = p
 	return p
 }
 
-func (p *process) read(r io.Reader) {
+func (p *process) readReports(r io.Reader) {
 	for lines := bufio.NewScanner(r); lines.Scan(); {
 		var r report
 		if json.Unmarshal(lines.Bytes(), &r) == nil {
@@ -176,7 +176,7 @@ func (c *processCluster) kill(p *process) {
 	delete(c.running, p.id)
 }
 
-// freeze stops a process until thaw.
+// freeze suspends a process with SIGSTOP until thaw is called.
 func (c *processCluster) freeze(p *process) { c.signal(p, syscall.SIGSTOP) }
 func (c *processCluster) thaw(p *process)   { c.signal(p, syscall.SIGCONT) }
 

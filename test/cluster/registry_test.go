@@ -26,7 +26,7 @@ import (
 // must keep their leases.
 func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	b.cluster = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
+	b.clusterFlag = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
 
 	// The library is rolled out to a running service: the first node does not wait for the others.
 	b.running["a"] = b.start("a")
@@ -35,24 +35,24 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.join("b", "c")
+	b.startAndAwaitJoin("b", "c")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: a, b, c")
 	lost := runJobs(t, b.peers["a"], 100)
 
 	// A rolling update to new nodes with empty disks, until no original node is left.
-	b.join("d", "e", "f")
+	b.startAndAwaitJoin("d", "e", "f")
 	for _, id := range []string{"a", "b", "c"} {
 		b.stop(id)
 	}
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: d, e, f")
 
-	// From five to three: two voters stop at once.
-	b.join("g", "h")
+	// The service scales from five nodes to three, and two voters stop at once.
+	b.startAndAwaitJoin("g", "h")
 	b.stop("d", "e")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 
-	// The service grows again on a retained volume, and shrinks.
-	b.join("d")
+	// A former node returns with its old data directory, and stops again.
+	b.startAndAwaitJoin("d")
 	b.stop("d")
 
 	// A disk is lost, and the node returns without it. Meanwhile, a live voter cannot be removed.
@@ -64,20 +64,20 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	if err := os.RemoveAll(b.dirOf("f")); err != nil {
 		t.Fatal(err)
 	}
-	b.join("f")
+	b.startAndAwaitJoin("f")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 	if n := lost(); n > 0 {
 		t.Errorf("%d of 100 holders lost their leases", n)
 	}
 
-	// All addresses change at once, and a node of another service takes over an old one.
+	// All addresses change at once, and a node of another service takes over one of the old addresses.
 	b.kill("f", "g", "h")
 	old := b.peers["f"]
 	for _, id := range []string{"f", "g", "h"} {
 		b.peers[id] = loopback.Addr(t)
 	}
-	b.start("foreign", "--listen", old, "--cluster", strings.Replace(b.cluster, "#orders", "#bills", 1))
-	b.join("f", "g", "h")
+	b.start("foreign", "--listen", old, "--cluster", strings.Replace(b.clusterFlag, "#orders", "#bills", 1))
+	b.startAndAwaitJoin("f", "g", "h")
 	cl, err := client.Dial(b.peers["g"])
 	if err != nil {
 		t.Fatal(err)
@@ -100,8 +100,8 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 // higher tokens (G2).
 func testLostMajority(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	b.cluster = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
-	b.join("a", "b", "c")
+	b.clusterFlag = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
+	b.startAndAwaitJoin("a", "b", "c")
 	b.awaitStatusText("3 of 3 voters are up")
 	before, err := b.client.Acquire(testContext(t), "job", "before", 15*time.Second)
 	if err != nil {
@@ -119,15 +119,15 @@ func testLostMajority(t *testing.T, b *binaryCluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone := []string{"cluster", "gone", "--cluster", b.cluster}
+	gone := []string{"cluster", "gone", "--cluster", b.clusterFlag}
 	for _, m := range s.Members {
 		if m.ID != "a" {
 			gone = append(gone, m.ID+"/"+m.Server)
 		}
 	}
-	eventually(t, "cluster gone accepts the lost disks", func() bool { return exec.Command(b.path, gone...).Run() == nil })
+	eventually(t, "cluster gone accepts the lost disks", func() bool { return exec.Command(b.executable, gone...).Run() == nil })
 	b.awaitExit(b.running["a"], 67, "permanently lost its majority")
-	b.running["a"], b.running["b"] = b.start("a"), b.start("b") // as a supervisor does
+	b.running["a"], b.running["b"] = b.start("a"), b.start("b") // restart the nodes, as a supervisor would
 	b.awaitStatusText("1 of 1 voters is up: nothing is granted for another ")
 	after, err := b.client.AcquireWait(testContext(t), "job", "after", time.Minute)
 	if err != nil {
@@ -138,8 +138,8 @@ func testLostMajority(t *testing.T, b *binaryCluster) {
 	}
 }
 
-// join starts nodes, and waits until each knows the leader and has applied entries.
-func (b *binaryCluster) join(ids ...string) {
+// startAndAwaitJoin starts nodes, and waits until each knows the leader and has applied entries.
+func (b *binaryCluster) startAndAwaitJoin(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {
 		if b.peers[id] == "" {

@@ -11,20 +11,20 @@ import (
 
 // history is the combined content of all versions of the job record.
 type history struct {
-	runs   map[uint64]jobrecord.Result // by token
-	skips  []jobrecord.Result
-	epochs []epoch
-	final  *jobrecord.Record
+	runs        map[uint64]jobrecord.Result // by token
+	skips       []jobrecord.Result
+	epochs      []epoch
+	finalRecord *jobrecord.Record
 }
 
-// epoch is a period in which the job record had one schedule. Each scheduled time in (from, until] needs an
+// epoch is a period in which the job's schedule did not change. Each scheduled time in (from, until] must have an
 // outcome.
 type epoch struct {
 	period      time.Duration
 	from, until time.Time
 }
 
-func (e epoch) times() (times []time.Time) {
+func (e epoch) scheduledTimes() (times []time.Time) {
 	for t := e.from.Truncate(e.period).Add(e.period); !t.After(e.until); t = t.Add(e.period) {
 		times = append(times, t)
 	}
@@ -32,7 +32,7 @@ func (e epoch) times() (times []time.Time) {
 }
 
 func (w *world) readHistory(end time.Time) history {
-	h := history{runs: map[uint64]jobrecord.Result{}, final: new(jobrecord.Record)}
+	h := history{runs: map[uint64]jobrecord.Result{}, finalRecord: new(jobrecord.Record)}
 	for _, token := range slices.Sorted(maps.Keys(w.versions)) {
 		v := w.versions[token]
 		if !v.stored {
@@ -42,12 +42,12 @@ func (w *world) readHistory(end time.Time) history {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		if r.Schedule != h.final.Schedule {
-			if n := len(h.epochs); n > 0 { // a replica that takes over starts with its latest scheduled time
-				h.epochs[n-1].until = v.clock.Add(-periods[r.Schedule] - time.Second)
+		if r.Schedule != h.finalRecord.Schedule {
+			if n := len(h.epochs); n > 0 { // a replica that changes the schedule starts with its own latest scheduled time
+				h.epochs[n-1].until = v.writerTime.Add(-periods[r.Schedule] - time.Second)
 			}
-			from := v.clock
-			if closed, _ := slotmark.ParseMark([]byte(h.final.Times)); closed.Latest.After(from) {
+			from := v.writerTime
+			if closed, _ := slotmark.ParseMark([]byte(h.finalRecord.Times)); closed.Latest.After(from) {
 				from = closed.Latest
 			}
 			h.epochs = append(h.epochs, epoch{periods[r.Schedule], from, end.Add(-3 * time.Second)})
@@ -62,12 +62,13 @@ func (w *world) readHistory(end time.Time) history {
 			}
 			h.runs[result.Token] = result
 		}
-		h.final = r
+		h.finalRecord = r
 	}
 	return h
 }
 
-// addSkip adds a skipped result, or replaces the one that it extends.
+// addSkip adds a skipped result. If the history already has a shorter version of the same range of skipped times,
+// addSkip replaces that version.
 func (h *history) addSkip(result jobrecord.Result) {
 	i := slices.IndexFunc(h.skips, func(s jobrecord.Result) bool {
 		return s.ScheduledAt.Equal(result.ScheduledAt) && s.Error == result.Error
@@ -81,8 +82,8 @@ func (h *history) addSkip(result jobrecord.Result) {
 
 func within(t, from, through time.Time) bool { return !t.Before(from) && !t.After(through) }
 
-// outcomes returns how many runs and how many skips the record has for a scheduled time.
-func (h history) outcomes(t time.Time) (runs, skips int) {
+// countOutcomes returns how many runs and how many skips the job record has for the scheduled time t.
+func (h history) countOutcomes(t time.Time) (runs, skips int) {
 	for _, r := range h.runs {
 		if !r.Manual && r.ScheduledAt.Equal(t) {
 			runs++
@@ -96,8 +97,8 @@ func (h history) outcomes(t time.Time) (runs, skips int) {
 	return runs, skips
 }
 
-// disturbed reports whether a fault, or the recovery from it, overlaps the given interval.
-func (w *world) disturbed(from, until time.Time) bool {
+// faultOverlaps reports whether a fault, or the recovery from it, overlaps the given interval.
+func (w *world) faultOverlaps(from, until time.Time) bool {
 	return slices.ContainsFunc(w.faults, func(f interval) bool { return !f.from.After(until) && f.until.Add(2*ttl).After(from) })
 }
 
@@ -106,8 +107,8 @@ func (w *world) check(end time.Time) {
 	w.checkCalls(h, end)
 	w.checkReports(h)
 	for _, e := range h.epochs {
-		for _, t := range e.times() {
-			w.checkTime(h, t)
+		for _, t := range e.scheduledTimes() {
+			w.checkScheduledTime(h, t)
 		}
 	}
 	if len(w.calls) < 20 {
@@ -120,9 +121,10 @@ func (w *world) check(end time.Time) {
 	}
 }
 
-// checkTime checks that a scheduled time has an outcome, and that it is the right one.
-func (w *world) checkTime(h history, t time.Time) {
-	runs, skips := h.outcomes(t)
+// checkScheduledTime checks that the scheduled time t has an outcome. Unless clocks are wrong, it also checks that t
+// was not both run and skipped, and that the job ran on time if nothing prevented it.
+func (w *world) checkScheduledTime(h history, t time.Time) {
+	runs, skips := h.countOutcomes(t)
 	if runs+skips == 0 {
 		w.t.Errorf("the scheduled time %v has no outcome", t)
 	}
@@ -136,23 +138,24 @@ func (w *world) checkTime(h history, t time.Time) {
 		return !c.scheduledAt.Equal(t) && c.start.Before(t.Add(time.Second)) && c.end.Add(time.Second).After(t)
 	})
 	punctual := slices.ContainsFunc(w.calls, func(c *call) bool { return c.scheduledAt.Equal(t) && c.start.Sub(t) < ttl })
-	if !punctual && !busy && !w.disturbed(t, t.Add(ttl)) {
+	if !punctual && !busy && !w.faultOverlaps(t, t.Add(ttl)) {
 		w.t.Errorf("the scheduled time %v did not run on time, although nothing prevented it", t)
 	}
 }
 
-// checkCalls checks each call of the function against the rules and against its recorded outcome.
+// checkCalls checks each call of the job's function. A call must match its recorded outcome, stay within the limit of
+// attempts, and neither overlap nor repeat another call. Every acknowledged trigger must be followed by a run.
 func (w *world) checkCalls(h history, end time.Time) {
 	manual := 0
 	for i, c := range w.calls {
 		recorded := h.runs[c.token]
-		unreachable := c.replica.dead.Load() || w.disturbed(c.start, c.end.Add(ttl))
+		unreachable := c.replica.dead.Load() || w.faultOverlaps(c.start, c.end.Add(ttl))
 		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(end)
 		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce {
 			w.t.Errorf("the call %+v is recorded as %+v", *c, recorded)
 		}
-		if c.attempt > w.attempts {
-			w.t.Errorf("the call %+v exceeds %d attempts", *c, w.attempts)
+		if c.attempt > w.maxAttempts {
+			w.t.Errorf("the call %+v exceeds %d attempts", *c, w.maxAttempts)
 		}
 		for _, earlier := range w.calls[:i] {
 			if earlier.end.After(c.start) && !earlier.replica.dead.Load() {
@@ -167,7 +170,7 @@ func (w *world) checkCalls(h history, end time.Time) {
 			manual++
 		}
 		if !c.manual && c.attempt == 1 && !w.wrongClocks {
-			w.checkStart(h, c)
+			w.checkFirstAttempt(h, c)
 		}
 	}
 	if manual > w.triggerAttempts {
@@ -182,8 +185,9 @@ func (w *world) checkCalls(h history, end time.Time) {
 	}
 }
 
-// checkStart checks that the first attempt was for the latest time of the replica's own schedule.
-func (w *world) checkStart(h history, c *call) {
+// checkFirstAttempt checks that the first attempt c ran for the latest scheduled time of its replica's schedule. That
+// time must not fall in a pause, or before the schedule was deployed.
+func (w *world) checkFirstAttempt(h history, c *call) {
 	period, decided := periods[c.replica.expression], h.runs[c.token].Started
 	if !decided.Truncate(period).Equal(c.scheduledAt) {
 		w.t.Errorf("the call %+v was started at %v, when its time was not the latest", *c, decided)
@@ -193,19 +197,19 @@ func (w *world) checkStart(h history, c *call) {
 	}
 	deployed := slices.ContainsFunc(h.epochs, func(e epoch) bool { return e.period == period && e.from.Before(c.scheduledAt) })
 	newlyDeployed := slices.ContainsFunc(h.epochs, func(e epoch) bool {
-		return e.period == period && e.from.After(c.scheduledAt) && c.replica.started.After(c.scheduledAt) && e.from.Before(decided)
+		return e.period == period && e.from.After(c.scheduledAt) && c.replica.startedAt.After(c.scheduledAt) && e.from.Before(decided)
 	})
 	if !deployed || newlyDeployed {
 		w.t.Errorf("the call %+v is for a time before its schedule was deployed", *c)
 	}
 }
 
-// checkReports checks that every outcome is counted, and logged unless it is a success.
+// checkReports checks that the job record counts every outcome, and that every outcome except a success was logged.
 func (w *world) checkReports(h history) {
 	counts := map[string]uint64{}
 	for token, r := range h.runs {
 		counts[r.Outcome]++
-		logged := slices.ContainsFunc(w.logged, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
+		logged := slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
 		called := slices.ContainsFunc(w.calls, func(c *call) bool { return c.token == token })
 		if r.Outcome == jobrecord.Succeeded && !called || r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "") {
 			w.t.Errorf("%+v: called %t, logged %t", r, called, logged)
@@ -214,7 +218,7 @@ func (w *world) checkReports(h history) {
 	for _, s := range h.skips {
 		counts[s.Outcome] += uint64(s.Times)
 		for _, t := range []time.Time{s.ScheduledAt, s.Through} {
-			if !slices.ContainsFunc(w.logged, func(l logLine) bool { return l.outcome == s.Outcome && within(t, l.scheduled, l.through) }) {
+			if !slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == s.Outcome && within(t, l.scheduled, l.through) }) {
 				w.t.Errorf("%+v was not logged", s)
 			}
 		}
@@ -223,11 +227,11 @@ func (w *world) checkReports(h history) {
 		Succeeded: counts[jobrecord.Succeeded], Failed: counts[jobrecord.Failed], Interrupted: counts[jobrecord.Interrupted],
 		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped],
 	}
-	if w.wrongClocks { // a time can be skipped twice, and the history cannot distinguish the two
-		want.Skipped = max(want.Skipped, h.final.Counts.Skipped)
+	if w.wrongClocks { // a scheduled time can be skipped twice, which the history shows as one skip
+		want.Skipped = max(want.Skipped, h.finalRecord.Counts.Skipped)
 	}
-	if h.final.Counts != want || h.final.Current != nil {
-		w.t.Errorf("the record ends with the counts %+v and the run %+v, want %+v and none", h.final.Counts, h.final.Current, want)
+	if h.finalRecord.Counts != want || h.finalRecord.Current != nil {
+		w.t.Errorf("the record ends with the counts %+v and the run %+v, want %+v and none", h.finalRecord.Counts, h.finalRecord.Current, want)
 	}
 	w.t.Logf("%d calls, %d schedules, %+v", len(w.calls), len(h.epochs), want)
 }

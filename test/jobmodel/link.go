@@ -12,24 +12,25 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// link is a process's connection to the store, its clock and its log. It injects faults, and reports each version
-// of the job record that passes through it. Every write follows a read, so none is missed.
+// link is one process's environment: its connection to the store, its clock and its log handler. It injects faults, and
+// records each version of the job record that passes through it. No stored version is missed, because every write is
+// preceded by a read.
 type link struct {
 	store jobs.Store
 	world *world
 
 	dead, cut, lossy atomic.Bool
-	diesAfter        atomic.Int64 // the number of calls until the process dies; 0 for never
-	calls            atomic.Int64
-	skew             atomic.Int64
+	callsUntilDeath  atomic.Int64 // the number of calls until the process dies; 0 for never
+	callCount        atomic.Int64
+	clockSkew        atomic.Int64
 }
 
-// version is one version of the job record.
-type version struct {
-	data    []byte
-	stored  bool      // a read has returned it
-	written time.Time // the true time of the write
-	clock   time.Time // what the writer's clock showed
+// recordVersion is one version of the job record.
+type recordVersion struct {
+	data       []byte
+	stored     bool      // a read has returned this version, so the store accepted it
+	writtenAt  time.Time // the true time of the write
+	writerTime time.Time // the time of the write on the writer's clock
 }
 
 type logLine struct {
@@ -38,7 +39,7 @@ type logLine struct {
 	scheduled, through time.Time
 }
 
-func (l *link) now() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }
+func (l *link) now() time.Time { return time.Now().Add(time.Duration(l.clockSkew.Load())) }
 
 // callWithFaults makes a call unless a fault prevents it, and may drop its response.
 func callWithFaults[T any](l *link, call func() (T, error)) (result T, err error) {
@@ -47,10 +48,10 @@ func callWithFaults[T any](l *link, call func() (T, error)) (result T, err error
 		return result, lease.ErrUnavailable
 	}
 	response, err := call()
-	if l.diesAfter.Load() > 0 && l.diesAfter.Add(-1) == 0 {
+	if l.callsUntilDeath.Load() > 0 && l.callsUntilDeath.Add(-1) == 0 {
 		l.dead.Store(true)
 	}
-	if l.dead.Load() || l.lossy.Load() && l.calls.Add(1)%7 == 0 {
+	if l.dead.Load() || l.lossy.Load() && l.callCount.Add(1)%7 == 0 {
 		return result, lease.ErrUnknownOutcome
 	}
 	return response, err
@@ -79,7 +80,7 @@ func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 	return callWithFaults(l, func() (lease.Record, error) {
 		r, err := l.store.Get(ctx, name)
 		if err == nil && name != jobName && r.DataToken != 0 {
-			l.world.locked(func() { l.world.versions[r.DataToken].stored = true })
+			l.world.withLock(func() { l.world.versions[r.DataToken].stored = true })
 		}
 		return r, err
 	})
@@ -88,7 +89,9 @@ func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	_, err := callWithFaults(l, func() (any, error) {
 		if g.Name != jobName {
-			l.world.locked(func() { l.world.versions[g.Token] = &version{data: data, written: time.Now(), clock: l.now()} })
+			l.world.withLock(func() {
+				l.world.versions[g.Token] = &recordVersion{data: data, writtenAt: time.Now(), writerTime: l.now()}
+			})
 		}
 		return nil, l.store.Put(ctx, g, data)
 	})
@@ -138,6 +141,6 @@ func (l *link) Handle(_ context.Context, r slog.Record) error {
 			line.through = a.Value.Time()
 		}
 	}
-	l.world.locked(func() { l.world.logged = append(l.world.logged, line) })
+	l.world.withLock(func() { l.world.logLines = append(l.world.logLines, line) })
 	return nil
 }

@@ -27,7 +27,7 @@ const (
 	longestPeriod = 15 * time.Second
 )
 
-// periods has the schedules that a rollout chooses from.
+// periods maps each schedule that a rollout may choose to its period.
 var periods = map[string]time.Duration{"@every 7s": 7 * time.Second, "@every 10s": 10 * time.Second, "*/15 * * * * *": longestPeriod}
 
 var seeds = flag.Int("jobmodel.seeds", 0, "number of seeds to run, instead of the test's default")
@@ -47,7 +47,7 @@ type world struct {
 	t           *testing.T
 	store       jobs.Store
 	seed        uint64
-	attempts    int
+	maxAttempts int
 	wrongClocks bool
 	expression  string // the schedule of replicas that start from now on
 	replicas    [3]*replica
@@ -55,14 +55,14 @@ type world struct {
 
 	mu              sync.Mutex
 	calls           []*call
-	versions        map[uint64]*version // the versions of the job record, by the token that wrote each
-	logged          []logLine
+	versions        map[uint64]*recordVersion // the versions of the job record, by the token that wrote each
+	logLines        []logLine
 	faults          []interval // the intervals in which a scheduled time need not run on time
 	pauses          []interval
 	triggers        []time.Time // the request times of acknowledged triggers
 	triggerAttempts int         // the number of triggers, acknowledged or not
 	savedCheckpoint uint64      // the highest token whose checkpoint was acknowledged
-	noOverruns      bool        // runs no longer exceed their timeout
+	noOverruns      bool        // from now on, runs stay within their timeout
 }
 
 type interval struct {
@@ -70,7 +70,7 @@ type interval struct {
 	what        string
 }
 
-// call is one call of the job's function. Its start and end are true times.
+// call is one call of the job's function. Its start and end are true times, unaffected by the replica's clock skew.
 type call struct {
 	replica     *replica
 	token       uint64
@@ -78,24 +78,25 @@ type call struct {
 	manual      bool
 	attempt     int
 	start, end  time.Time
-	outcome     string // what the function did
+	outcome     string // the outcome that the job record should show
 }
 
 // replica is one process.
 type replica struct {
 	*link
 	expression string
-	started    time.Time
+	startedAt  time.Time
 	stop       context.CancelFunc
 	done       chan struct{}
 }
 
-// Run checks one seed with the given number of faults on store, inside a synctest bubble. disturb, if not
-// nil, is one kind of fault: it disrupts the store itself, and returns when that has recovered.
+// Run injects the given number of faults, chosen by seed, and checks the outcomes. Call it inside a synctest bubble.
+// disturb, if not nil, is an additional kind of fault: it disrupts the store itself, and returns when the store has
+// recovered.
 func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()) {
 	w := &world{
-		t: t, store: store, seed: seed, attempts: 1 + int(seed%3), wrongClocks: seed%4 == 2,
-		expression: "@every 10s", versions: map[uint64]*version{},
+		t: t, store: store, seed: seed, maxAttempts: 1 + int(seed%3), wrongClocks: seed%4 == 2,
+		expression: "@every 10s", versions: map[uint64]*recordVersion{},
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	w.recordFault("start", func() {
@@ -105,13 +106,13 @@ func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()
 	})
 	for range faults {
 		time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
-		w.inject(random, disturb)
+		w.injectFault(random, disturb)
 	}
 	w.recordFault("repair", func() {
 		for _, r := range w.replicas {
-			r.skew.Store(0)
+			r.clockSkew.Store(0)
 		}
-		w.locked(func() { w.noOverruns = true })
+		w.withLock(func() { w.noOverruns = true })
 	})
 	time.Sleep(2 * time.Minute)
 	end := time.Now()
@@ -125,7 +126,7 @@ func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()
 	w.check(end)
 }
 
-func (w *world) inject(random *rand.Rand, disturb func()) {
+func (w *world) injectFault(random *rand.Rand, disturb func()) {
 	i, d := random.IntN(len(w.replicas)), time.Duration(random.Int64N(int64(40*time.Second)))
 	if random.IntN(2) == 0 {
 		i = w.awaitHolder(i)
@@ -137,9 +138,9 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 			time.Sleep(d / 4)
 			w.start(i)
 		})
-	case kind == 1: // at any step of the protocol
+	case kind == 1: // the process dies after a random store call, so at any step of the protocol
 		w.recordFault("crash at a call", func() {
-			w.replicas[i].diesAfter.Store(1 + random.Int64N(16))
+			w.replicas[i].callsUntilDeath.Store(1 + random.Int64N(16))
 			time.Sleep(longestPeriod)
 			w.kill(i)
 			w.start(i)
@@ -188,16 +189,16 @@ func (w *world) inject(random *rand.Rand, disturb func()) {
 	case w.wrongClocks:
 		skew := []time.Duration{d, -d, time.Hour, -time.Hour}[random.IntN(4)]
 		w.recordFault(fmt.Sprint("clock off by ", skew), func() {
-			w.replicas[i].skew.Store(int64(skew))
+			w.replicas[i].clockSkew.Store(int64(skew))
 			time.Sleep(time.Minute + d)
-			w.replicas[i].skew.Store(int64(skew / 3600))
+			w.replicas[i].clockSkew.Store(int64(skew / 3600))
 		})
 	case disturb != nil:
 		w.recordFault("store disrupted", disturb)
 	}
 }
 
-func (w *world) locked(f func()) {
+func (w *world) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
@@ -212,14 +213,14 @@ func (w *world) eachReplica(f func(i int)) {
 func (w *world) recordFault(what string, fault func()) {
 	from := time.Now()
 	fault()
-	w.locked(func() { w.faults = append(w.faults, interval{from, time.Now(), what}) })
+	w.withLock(func() { w.faults = append(w.faults, interval{from, time.Now(), what}) })
 }
 
-// awaitHolder returns the replica that is in a run, or fallback if none starts soon.
+// awaitHolder returns the index of the replica that is running the job, or fallback if no run starts soon.
 func (w *world) awaitHolder(fallback int) int {
 	for range 100 {
 		holder := -1
-		w.locked(func() {
+		w.withLock(func() {
 			for i, r := range w.replicas {
 				if n := len(w.calls); n > 0 && w.calls[n-1].end.IsZero() && w.calls[n-1].replica == r {
 					holder = i
@@ -235,15 +236,15 @@ func (w *world) awaitHolder(fallback int) int {
 }
 
 func (w *world) start(i int) {
-	r := &replica{link: &link{store: w.store, world: w}, expression: w.expression, started: time.Now(), done: make(chan struct{})}
+	r := &replica{link: &link{store: w.store, world: w}, expression: w.expression, startedAt: time.Now(), done: make(chan struct{})}
 	if old := w.replicas[i]; old != nil {
-		r.skew.Store(old.skew.Load())
+		r.clockSkew.Store(old.clockSkew.Load())
 	}
 	ctx, stop := context.WithCancel(jobrecord.WithClock(context.Background(), r.now))
 	r.stop, w.replicas[i] = stop, r
 	runner := jobs.New(r.asStore(), jobs.Config{Replica: fmt.Sprint("r", i), TTL: ttl, Logger: slog.New(r.link)})
 	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.jobFunc(ctx, r, run) },
-		jobs.Options{Attempts: w.attempts, Timeout: 35 * time.Second})
+		jobs.Options{Attempts: w.maxAttempts, Timeout: 35 * time.Second})
 	w.work.Go(func() {
 		defer close(r.done)
 		if err := runner.Run(ctx); err != nil {
@@ -313,7 +314,7 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	random := rand.New(rand.NewPCG(w.seed, uint64(run.ScheduledAt.Unix())*8+uint64(run.Attempt)))
 	length := time.Duration(random.Int64N(int64(2 * time.Second)))
 	checkpoint, _ := strconv.ParseUint(string(run.LastCheckpoint()), 10, 64)
-	w.locked(func() {
+	w.withLock(func() {
 		w.calls = append(w.calls, c)
 		if checkpoint < w.savedCheckpoint {
 			w.t.Errorf("the run with token %d starts from checkpoint %d, but %d was saved", c.token, checkpoint, w.savedCheckpoint)
@@ -323,11 +324,11 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 		}
 	})
 	finish := func(outcome string) {
-		w.locked(func() { c.end, c.outcome = time.Now(), outcome })
+		w.withLock(func() { c.end, c.outcome = time.Now(), outcome })
 	}
 	save := func(ctx context.Context) {
 		if run.Checkpoint(ctx, fmt.Append(nil, c.token)) == nil {
-			w.locked(func() { w.savedCheckpoint = max(w.savedCheckpoint, c.token) })
+			w.withLock(func() { w.savedCheckpoint = max(w.savedCheckpoint, c.token) })
 		}
 	}
 	save(ctx)

@@ -22,9 +22,9 @@ const nodePort, httpPort = "7400", "8080"
 
 const podNice = 5
 
-// images are the arguments with which each image runs examples/orders. The short TTL makes failovers
-// quick, and the short interval gives the oracle a dense record.
-var images = map[string][]string{
+// imageArgs maps each image name to the arguments with which it runs examples/orders. The short TTL makes failovers
+// quick, and the short interval gives the oracle frequent log lines.
+var imageArgs = map[string][]string{
 	"example.com/orders:1":            {"-ttl=6s", "-interval=250ms"},
 	"example.com/orders:keep-serving": {"-ttl=6s", "-interval=250ms", "-keep-serving"},
 	"example.com/orders:broken":       {"-dir="},
@@ -84,20 +84,20 @@ func (w *worker) start() error {
 	if err != nil {
 		return err
 	}
-	volumes, err := w.volumes()
+	volumes, err := w.prepareVolumes()
 	if err != nil {
 		return err
 	}
 	if w.sandbox == nil {
 		w.sandbox, err = newSandbox()
-		if err == nil && w.site.mesh.Load() {
+		if err == nil && w.site.injectSidecar.Load() {
 			err = w.sandbox.startSidecar()
 		}
 		if err != nil {
 			return err
 		}
 	}
-	cmd := exec.Command(lab.program, images[c.Image]...)
+	cmd := exec.Command(lab.program, imageArgs[c.Image]...)
 	user := w.pod.Spec.SecurityContext
 	cmd.Env, cmd.Dir = env, "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user.RunAsUser, Gid: user.RunAsGroup}}
@@ -138,7 +138,7 @@ func (w *worker) start() error {
 		w.site.logf("pod %s has exited: %v", name, cmd.Wait())
 	}()
 	w.process = p
-	w.starts++
+	w.startCount++
 	return nil
 }
 
@@ -151,7 +151,7 @@ func (w *worker) environment(c container) ([]string, error) {
 	for _, e := range c.Env {
 		if ref := e.ValueFrom.SecretKeyRef; ref.Name != "" {
 			var secret struct{ Data map[string][]byte }
-			if err := lab.call(http.MethodGet, w.site.path("secrets", ref.Name), nil, &secret); err != nil {
+			if err := lab.call(http.MethodGet, w.site.apiPath("secrets", ref.Name), nil, &secret); err != nil {
 				return nil, err
 			}
 			e.Value = string(secret.Data[ref.Key])
@@ -161,23 +161,24 @@ func (w *worker) environment(c container) ([]string, error) {
 	return env, nil
 }
 
-// volumes returns the directory of each volume. Like an emptyDir, it belongs to root and has mode 0777.
-func (w *worker) volumes() (map[string]string, error) {
+// prepareVolumes creates the directory of each volume, and returns the directories by volume name. Like an emptyDir,
+// each belongs to root and has mode 0777.
+func (w *worker) prepareVolumes() (map[string]string, error) {
 	dirs := map[string]string{}
 	for _, v := range w.pod.Spec.Volumes {
 		dir := filepath.Join(w.dir, v.Name)
 		switch {
 		case v.Projected != nil:
 			dir = filepath.Join(w.dir, "account")
-			if err := w.writeAccount(); err != nil && w.starts == 0 {
+			if err := w.writeServiceAccount(); err != nil && w.startCount == 0 {
 				return nil, err
 			}
 		case v.PersistentVolumeClaim != nil:
 			var claim struct{ Metadata struct{ UID string } }
-			if err := lab.call(http.MethodGet, w.site.path("persistentvolumeclaims", v.PersistentVolumeClaim.ClaimName), nil, &claim); err != nil {
+			if err := lab.call(http.MethodGet, w.site.apiPath("persistentvolumeclaims", v.PersistentVolumeClaim.ClaimName), nil, &claim); err != nil {
 				return nil, err
 			}
-			dir = lab.file("claims/" + claim.Metadata.UID)
+			dir = lab.statePath("claims/" + claim.Metadata.UID)
 		}
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o777)); err != nil {
 			return nil, err
@@ -187,19 +188,19 @@ func (w *worker) volumes() (map[string]string, error) {
 	return dirs, nil
 }
 
-// writeAccount writes the service account's files, with a new token that is bound to the pod.
-func (w *worker) writeAccount() error {
+// writeServiceAccount writes the service account's files, with a new token that is bound to the pod.
+func (w *worker) writeServiceAccount() error {
 	const lifetime = 10 * time.Minute // the shortest that Kubernetes allows
-	w.refreshAt = time.Now().Add(10 * time.Second)
+	w.tokenRefreshAt = time.Now().Add(10 * time.Second)
 	request := object{"spec": object{
 		"expirationSeconds": lifetime.Seconds(),
 		"boundObjectRef":    object{"apiVersion": "v1", "kind": "Pod", "name": w.pod.Metadata.Name, "uid": w.pod.Metadata.UID},
 	}}
 	var response struct{ Status struct{ Token string } }
-	if err := lab.call(http.MethodPost, w.site.path("serviceaccounts", w.pod.Spec.ServiceAccountName, "token"), request, &response); err != nil {
+	if err := lab.call(http.MethodPost, w.site.apiPath("serviceaccounts", w.pod.Spec.ServiceAccountName, "token"), request, &response); err != nil {
 		return err
 	}
-	w.refreshAt = time.Now().Add(lifetime * 8 / 10)
+	w.tokenRefreshAt = time.Now().Add(lifetime * 8 / 10)
 	dir, temporary := filepath.Join(w.dir, "account"), filepath.Join(w.dir, "new")
 	err := os.MkdirAll(dir, 0o755)
 	for name, text := range map[string]string{"token": response.Status.Token, "ca.crt": string(lab.ca), "namespace": w.site.name} {

@@ -29,9 +29,9 @@ const apiAddress = routerIP + ":6443"
 // object is a Kubernetes object, or a part of one, in JSON form.
 type object = map[string]any
 
-// controlPlane is the real Kubernetes daemons, and an administrator's client for them.
+// controlPlane runs the real Kubernetes daemons, and has an administrator's client for them.
 type controlPlane struct {
-	program, state, logs string // the example service's executable, and two directories
+	program, stateDir, logDir string // the example service's executable; the directories for state and logs
 
 	ca        []byte
 	token     string
@@ -39,14 +39,14 @@ type controlPlane struct {
 	apiServer *exec.Cmd
 }
 
-func (c *controlPlane) file(name string) string { return filepath.Join(c.state, name) }
+func (c *controlPlane) statePath(name string) string { return filepath.Join(c.stateDir, name) }
 
 func startControlPlane(program, state, logs string) (*controlPlane, error) {
-	c := &controlPlane{program: program, state: state, logs: logs, token: rand.Text()}
+	c := &controlPlane{program: program, stateDir: state, logDir: logs, token: rand.Text()}
 	if err := c.writeCredentials(); err != nil {
 		return nil, err
 	}
-	_, err := c.start("etcd", "--data-dir="+c.file("etcd"), "--listen-client-urls=http://127.0.0.1:2379",
+	_, err := c.start("etcd", "--data-dir="+c.statePath("etcd"), "--listen-client-urls=http://127.0.0.1:2379",
 		"--advertise-client-urls=http://127.0.0.1:2379", "--listen-peer-urls=http://127.0.0.1:2380")
 	if err == nil {
 		err = c.startAPIServer()
@@ -54,14 +54,14 @@ func startControlPlane(program, state, logs string) (*controlPlane, error) {
 	if err != nil {
 		return nil, err
 	}
-	common := []string{"--kubeconfig=" + c.file("kubeconfig"), "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200", "--kube-api-burst=300"}
+	common := []string{"--kubeconfig=" + c.statePath("kubeconfig"), "--leader-elect=false", "--secure-port=0", "--kube-api-qps=200", "--kube-api-burst=300"}
 	_, scheduler := c.start("kube-scheduler", common...)
 	_, manager := c.start("kube-controller-manager", append(common,
-		"--root-ca-file="+c.file("ca.crt"), "--flex-volume-plugin-dir="+c.file("flex"), "--pvclaimbinder-sync-period=5s",
+		"--root-ca-file="+c.statePath("ca.crt"), "--flex-volume-plugin-dir="+c.statePath("flex"), "--pvclaimbinder-sync-period=5s",
 		"--controllers=deployment,replicaset,statefulset,disruption,garbagecollector,namespace,serviceaccount,podgc,"+
 			"nodelifecycle,taint-eviction-controller,persistentvolume-binder,pvc-protection,pv-protection",
-		// A dead machine is noticed after 20 s, not 50 s, and one site's dead machines do not delay evictions
-		// in another.
+		// Notice a dead machine after 20 s instead of 50 s. The eviction rates keep one site's dead machines from
+		// delaying evictions in another site.
 		"--node-monitor-grace-period=20s", "--node-monitor-period=2s",
 		"--node-eviction-rate=10", "--secondary-node-eviction-rate=10", "--large-cluster-size-threshold=0")...)
 	if err := errors.Join(scheduler, manager); err != nil {
@@ -72,13 +72,13 @@ func startControlPlane(program, state, logs string) (*controlPlane, error) {
 
 func (c *controlPlane) startAPIServer() (err error) {
 	c.apiServer, err = c.start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address="+routerIP, "--advertise-address="+routerIP,
-		"--tls-cert-file="+c.file("ca.crt"), "--tls-private-key-file="+c.file("key.pem"), "--cert-dir="+c.file("certs"),
-		"--token-auth-file="+c.file("tokens.csv"), "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/24",
+		"--tls-cert-file="+c.statePath("ca.crt"), "--tls-private-key-file="+c.statePath("key.pem"), "--cert-dir="+c.statePath("certs"),
+		"--token-auth-file="+c.statePath("tokens.csv"), "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/24",
 		"--service-account-issuer=https://kubernetes.default.svc",
-		"--service-account-key-file="+c.file("key.pem"), "--service-account-signing-key-file="+c.file("key.pem"),
+		"--service-account-key-file="+c.statePath("key.pem"), "--service-account-signing-key-file="+c.statePath("key.pem"),
 		"--enable-admission-plugins=PodNodeSelector",      // keeps a site's pods on its machines
 		"--feature-gates=PodTopologyLabelsAdmission=true", // the default from Kubernetes 1.35
-		"--default-unreachable-toleration-seconds=5")      // not 300
+		"--default-unreachable-toleration-seconds=5")      // the default is 300
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (c *controlPlane) killAPIServer() {
 
 // start starts a daemon, which runs until the lab ends.
 func (c *controlPlane) start(program string, args ...string) (*exec.Cmd, error) {
-	log, err := os.OpenFile(filepath.Join(c.logs, program+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, err := os.OpenFile(filepath.Join(c.logDir, program+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,8 @@ func (c *controlPlane) await(path string) error {
 	return poll(waitLimit, func() error { return c.call(http.MethodGet, path, nil, nil) })
 }
 
-// writeCredentials creates one key that serves TLS and signs service account tokens, and the kubeconfig.
+// writeCredentials writes the certificate, the administrator's token and the kubeconfig. One key both serves TLS and
+// signs service account tokens.
 func (c *controlPlane) writeCredentials() error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -133,17 +134,17 @@ current-context: lab
 contexts: [{name: lab, context: {cluster: lab, user: lab}}]
 clusters: [{name: lab, cluster: {server: "https://%s", certificate-authority: %q}}]
 users: [{name: lab, user: {token: %q}}]
-`, apiAddress, c.file("ca.crt"), c.token)
+`, apiAddress, c.statePath("ca.crt"), c.token)
 	return errors.Join(
-		os.WriteFile(c.file("ca.crt"), c.ca, 0o600),
-		os.WriteFile(c.file("key.pem"), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private}), 0o600),
-		os.WriteFile(c.file("tokens.csv"), []byte(c.token+",admin,1,system:masters\n"), 0o600),
-		os.WriteFile(c.file("kubeconfig"), kubeconfig, 0o600),
+		os.WriteFile(c.statePath("ca.crt"), c.ca, 0o600),
+		os.WriteFile(c.statePath("key.pem"), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private}), 0o600),
+		os.WriteFile(c.statePath("tokens.csv"), []byte(c.token+",admin,1,system:masters\n"), 0o600),
+		os.WriteFile(c.statePath("kubeconfig"), kubeconfig, 0o600),
 	)
 }
 
-// open sends a request as the administrator and returns the body of a successful response.
-func (c *controlPlane) open(ctx context.Context, method, path string, in any) (io.ReadCloser, error) {
+// openRequest sends a request as the administrator and returns the body of a successful response.
+func (c *controlPlane) openRequest(ctx context.Context, method, path string, in any) (io.ReadCloser, error) {
 	var body []byte
 	if in != nil {
 		var err error
@@ -173,11 +174,11 @@ func (c *controlPlane) open(ctx context.Context, method, path string, in any) (i
 	return resp.Body, nil
 }
 
-// call sends a request and decodes the response into out, unless that is nil.
+// call sends a request as the administrator. If out is not nil, it decodes the response into out.
 func (c *controlPlane) call(method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	body, err := c.open(ctx, method, path, in)
+	body, err := c.openRequest(ctx, method, path, in)
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ func (c *controlPlane) call(method, path string, in, out any) error {
 // waitLimit is how long the lab waits for anything. It is generous, so that a busy host fails no test.
 const waitLimit = 3 * time.Minute
 
-// poll calls check until it returns nil, and returns its last error after the limit.
+// poll calls check until it returns nil. If limit passes first, poll returns the last error.
 func poll(limit time.Duration, check func() error) error {
 	for deadline := time.Now().Add(limit); ; time.Sleep(250 * time.Millisecond) {
 		if err := check(); err == nil || time.Now().After(deadline) {

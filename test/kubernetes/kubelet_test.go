@@ -15,21 +15,21 @@ import (
 	"time"
 )
 
-// machine is a Kubernetes Node. Tests set its fields, and the workers of its pods follow them.
+// machine is a Kubernetes Node. Tests set its fields to inject faults, and the workers of its pods react to them.
 type machine struct {
-	name, zone  string
-	off         atomic.Bool  // the machine has no power
-	cut         atomic.Bool  // the machine runs, but has no network
-	rejectsPods atomic.Bool  // after a reboot, the kubelet rejects the pods that it had
-	outages     atomic.Int32 // the number of power cuts so far
+	name, zone    string
+	poweredOff    atomic.Bool  // the machine has no power
+	networkCut    atomic.Bool  // the machine runs, but has no network
+	rejectsPods   atomic.Bool  // after a reboot, the kubelet rejects the pods that it had
+	powerCutCount atomic.Int32 // the number of power cuts so far
 }
 
 func (m *machine) powerOff() {
-	m.off.Store(true)
-	m.outages.Add(1)
+	m.poweredOff.Store(true)
+	m.powerCutCount.Add(1)
 }
 
-func (m *machine) reachable() bool { return !m.off.Load() && !m.cut.Load() }
+func (m *machine) reachable() bool { return !m.poweredOff.Load() && !m.networkCut.Load() }
 
 // register creates the Node and the Lease for its heartbeats.
 func (m *machine) register(site string) error {
@@ -42,9 +42,9 @@ func (m *machine) register(site string) error {
 
 const nodeLeases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
-// heartbeat renews the Node's Lease while the machine is reachable. It reports the Node as ready at the start,
-// after an outage, and once in a while in case the control plane has missed heartbeats.
-func (m *machine) heartbeat(ctx context.Context) {
+// sendHeartbeats renews the Node's Lease while the machine is reachable. It also reports the Node as ready: at the
+// start, after an outage, and once a minute in case the control plane has missed heartbeats.
+func (m *machine) sendHeartbeats(ctx context.Context) {
 	var renewed, reported time.Time
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		if !m.reachable() {
@@ -106,21 +106,21 @@ type kubelet struct {
 
 	mu      sync.Mutex
 	pods    map[string]*pod    // by UID, as the API server has them
-	workers map[string]*worker // by UID
+	workers map[string]*worker // by the pod's UID
 }
 
-// run lists and watches the site's pods until ctx ends, and then kills them.
+// run lists and watches the site's pods until ctx ends, and then kills the pods.
 func (k *kubelet) run(ctx context.Context) {
 	defer k.running.Wait()
 	for _, m := range k.site.machines {
-		k.running.Go(func() { m.heartbeat(ctx) })
+		k.running.Go(func() { m.sendHeartbeats(ctx) })
 	}
 	for ; ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
 		var list struct {
 			Metadata struct{ ResourceVersion string }
 			Items    []*pod
 		}
-		if lab.call(http.MethodGet, k.site.path("pods"), nil, &list) != nil {
+		if lab.call(http.MethodGet, k.site.apiPath("pods"), nil, &list) != nil {
 			continue
 		}
 		k.mu.Lock()
@@ -134,7 +134,7 @@ func (k *kubelet) run(ctx context.Context) {
 }
 
 func (k *kubelet) watch(ctx context.Context, version string) {
-	body, err := lab.open(ctx, http.MethodGet, k.site.path("pods")+"?watch=1&resourceVersion="+version, nil)
+	body, err := lab.openRequest(ctx, http.MethodGet, k.site.apiPath("pods")+"?watch=1&resourceVersion="+version, nil)
 	if err != nil {
 		return
 	}
@@ -161,7 +161,7 @@ func (k *kubelet) notePod(ctx context.Context, p *pod) {
 	uid := p.Metadata.UID
 	k.pods[uid] = p
 	if p.Spec.NodeName != "" && k.workers[uid] == nil {
-		w := &worker{site: k.site, machine: k.site.machine(p), pod: p, dir: lab.file("pods/" + uid)}
+		w := &worker{site: k.site, machine: k.site.machine(p), pod: p, dir: lab.statePath("pods/" + uid)}
 		k.workers[uid] = w
 		k.running.Go(func() { w.run(ctx) })
 	}
@@ -181,7 +181,7 @@ func (k *kubelet) list() []*pod {
 	return slices.SortedFunc(maps.Values(k.pods), func(a, b *pod) int { return strings.Compare(a.Metadata.Name, b.Metadata.Name) })
 }
 
-// evict ends a pod as the kubelet does under memory pressure: the pod fails, and its object stays.
+// evict ends a pod as the kubelet does under memory pressure: the pod fails, but is not deleted from the API server.
 func (k *kubelet) evict(p *pod) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

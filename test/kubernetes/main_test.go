@@ -16,24 +16,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var enabled = flag.Bool("lab", false, "run the tests on a real Kubernetes control plane")
+var labEnabled = flag.Bool("lab", false, "run the tests on a real Kubernetes control plane")
 
-// dirVariable names the lab's directory. It is set only inside the lab's namespaces.
-const dirVariable = "RAFTLEASE_LAB_DIR"
+// labDirEnv is the environment variable that holds the lab's directory. It is set only inside the lab's namespaces.
+const labDirEnv = "RAFTLEASE_LAB_DIR"
 
 var (
 	lab        *controlPlane // nil if the lab is not running
 	skipReason error         // why the lab is not running
 )
 
-// The main thread must stay in the lab's namespaces, so it must never be used by onThread.
+// The main thread must stay in the lab's namespaces, so it must never be used by onDiscardedThread.
 func init() { runtime.LockOSThread() }
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	var code int
 	var err error
-	if dir := os.Getenv(dirVariable); dir != "" {
+	if dir := os.Getenv(labDirEnv); dir != "" {
 		code, err = runInside(m, dir)
 	} else {
 		skipReason = checkHost()
@@ -55,7 +55,7 @@ func checkHost() error {
 	switch {
 	case testing.Short():
 		return errors.New("slow: runs a Kubernetes control plane")
-	case !*enabled:
+	case !*labEnabled:
 		return errors.New("the Kubernetes lab runs only with -lab; see make kubernetes")
 	case os.Geteuid() != 0:
 		return errors.New("the Kubernetes lab needs root to create network namespaces")
@@ -73,8 +73,8 @@ func checkHost() error {
 	return nil
 }
 
-// runIsolated builds the example service and runs this test binary again in new namespaces. There it is
-// process 1, so the kernel ends all daemons and pods with it.
+// runIsolated builds the example service and runs this test binary again in new namespaces. There the binary is process
+// 1, so the kernel ends all daemons and pods when it exits.
 func runIsolated() (code int, err error) {
 	dir, err := os.MkdirTemp("", "raftlease-lab-")
 	if err != nil {
@@ -87,9 +87,10 @@ func runIsolated() (code int, err error) {
 	if err := runProgram("", "go", "build", "-o", program, "../../examples/orders"); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
-	// The scenarios mostly wait, so more of them than CPUs can run at once. A later flag overrides this one.
+	// The scenarios mostly wait, so run more of them at once than there are CPUs. A -test.parallel flag from the user
+	// comes later and overrides this one.
 	cmd := exec.Command("/proc/self/exe", append([]string{"-test.parallel=5"}, os.Args[1:]...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), dirVariable+"="+dir), os.Stdout, os.Stderr
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), labDirEnv+"="+dir), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID, Pdeathsig: unix.SIGKILL}
 	if err := cmd.Run(); err != nil {
 		return 0, errors.Join(fmt.Errorf("%w; the logs are in %s", err, filepath.Join(dir, "logs")), os.Remove(program))
@@ -97,11 +98,11 @@ func runIsolated() (code int, err error) {
 	return 0, os.RemoveAll(dir)
 }
 
-// runInside starts the control plane and runs the tests. All state is in memory: on a busy disk, etcd
-// and the nodes would time out.
+// runInside starts the control plane and runs the tests, inside the lab's namespaces. It keeps all state in memory,
+// because etcd and the nodes would time out on a busy disk.
 func runInside(m *testing.M, dir string) (code int, err error) {
 	if os.Getpid() != 1 {
-		return 0, fmt.Errorf("%s is reserved for the lab itself: unset it", dirVariable)
+		return 0, fmt.Errorf("%s is reserved for the lab itself: unset it", labDirEnv)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return 0, fmt.Errorf("make the mounts private: %w", err)

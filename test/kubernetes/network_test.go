@@ -20,8 +20,8 @@ import (
 // runs the control plane.
 const routerIP = "10.77.0.1"
 
-// setUpRouter prepares that namespace. The blackhole route makes a dead address silent, as in a cloud
-// network: a connection to it times out and is not refused.
+// setUpRouter configures the lab's own network namespace as the router. The blackhole route makes a dead address
+// silent, as in a cloud network: a connection to it times out and is not refused.
 func setUpRouter() error {
 	return errors.Join(
 		runProgram("link set lo up\naddr add "+routerIP+"/32 dev lo\nroute add blackhole 10.77.0.0/16\n", "ip", "-batch", "-"),
@@ -39,9 +39,9 @@ func runProgram(input, program string, args ...string) error {
 	return nil
 }
 
-// onThread calls f on a thread that is discarded afterwards, so f may change the thread's namespaces.
+// onDiscardedThread calls f on a thread that is discarded afterwards, so f may change the thread's namespaces.
 // Sockets and processes that f creates inherit them.
-func onThread(f func() error) error {
+func onDiscardedThread(f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -54,16 +54,16 @@ func onThread(f func() error) error {
 type sandbox struct {
 	namespace *os.File
 	ip, link  string
-	sidecar   net.Listener // nil without one
+	sidecar   net.Listener // the sidecar proxy's listener; nil if the pod has no sidecar
 }
 
-var sandboxes atomic.Int32
+var sandboxCount atomic.Int32
 
 // newSandbox returns a sandbox with an address that was never used before.
 func newSandbox() (*sandbox, error) {
-	n := sandboxes.Add(1)
+	n := sandboxCount.Add(1)
 	s := &sandbox{ip: fmt.Sprintf("10.77.%d.%d", 1+n/250, 1+n%250), link: fmt.Sprint("pod", n)}
-	err := onThread(func() (err error) {
+	err := onDiscardedThread(func() (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
 			s.namespace, err = os.Open("/proc/thread-self/ns/net")
 		}
@@ -83,7 +83,7 @@ func newSandbox() (*sandbox, error) {
 
 // do calls f inside the sandbox.
 func (s *sandbox) do(f func() error) error {
-	return onThread(func() error {
+	return onDiscardedThread(func() error {
 		if err := unix.Setns(int(s.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
 		}
@@ -116,7 +116,7 @@ func (s *sandbox) startSidecar() error {
 	if err != nil {
 		return err
 	}
-	go forward(s.sidecar, io.Copy, func() (conn net.Conn, err error) {
+	go serveProxy(s.sidecar, io.Copy, func() (conn net.Conn, err error) {
 		err = s.do(func() error {
 			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 6)}}
 			conn, err = dialer.Dial("tcp4", net.JoinHostPort(s.ip, nodePort))
@@ -127,8 +127,8 @@ func (s *sandbox) startSidecar() error {
 	return nil
 }
 
-// forward is a TCP proxy. It returns when the listener is closed.
-func forward(listener net.Listener, pipe func(io.Writer, io.Reader) (int64, error), dial func() (net.Conn, error)) {
+// serveProxy is a TCP proxy. It returns when the listener is closed.
+func serveProxy(listener net.Listener, pipe func(io.Writer, io.Reader) (int64, error), dial func() (net.Conn, error)) {
 	for {
 		in, err := listener.Accept()
 		if err != nil {
@@ -163,7 +163,7 @@ func newAPIRoute() (*apiRoute, error) {
 		return nil, err
 	}
 	r := &apiRoute{listener: listener}
-	go forward(listener, r.pipe, func() (net.Conn, error) {
+	go serveProxy(listener, r.pipe, func() (net.Conn, error) {
 		r.connections.Add(1)
 		return net.Dial("tcp", apiAddress)
 	})

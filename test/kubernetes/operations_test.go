@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-func (s *site) manifests() string { return "../../deploy/kubernetes/" + s.kind }
-func (s *site) workload() string  { return s.kind + "/orders" }
+func (s *site) manifestDir() string { return "../../deploy/kubernetes/" + s.kind }
+func (s *site) workload() string    { return s.kind + "/orders" }
 
 // apply applies the shipped manifests, which specify three replicas.
 func (s *site) apply() {
 	s.t.Helper()
-	s.kubectl("apply", "-k", s.manifests())
+	s.kubectl("apply", "-k", s.manifestDir())
 	s.replicas = 3
 }
 
-func (s *site) install() view {
+func (s *site) install() clusterView {
 	s.t.Helper()
 	s.apply()
 	return s.settle()
 }
 
-// uninstall deletes the objects of the manifests. The cluster record and the claims stay.
+// uninstall deletes the objects of the manifests. The cluster record and the persistent volume claims remain.
 func (s *site) uninstall() {
 	s.t.Helper()
-	s.kubectl("delete", "-k", s.manifests())
+	s.kubectl("delete", "-k", s.manifestDir())
 	s.replicas = 0
 	s.settle()
 }
@@ -49,25 +49,25 @@ func (s *site) resize(replicas int) {
 	s.replicas = replicas
 }
 
-func (s *site) scale(replicas int) view {
+func (s *site) scale(replicas int) clusterView {
 	s.t.Helper()
 	s.resize(replicas)
 	return s.settle()
 }
 
-func (s *site) rollout() view {
+func (s *site) rollout() clusterView {
 	s.t.Helper()
 	// Unlike "kubectl rollout restart", this also works twice within a second.
 	s.kubectl("set", "env", s.workload(), fmt.Sprint("RELEASE=", time.Now().UnixNano()))
 	return s.settle()
 }
 
-// rollBackBrokenRelease rolls out an image that exits at once, and undoes that when it has crashed.
-func (s *site) rollBackBrokenRelease() view {
+// rollBackBrokenRelease rolls out an image that exits at once, and undoes the rollout when a pod has crashed.
+func (s *site) rollBackBrokenRelease() clusterView {
 	s.t.Helper()
 	s.kubectl("set", "image", s.workload(), "orders=example.com/orders:broken")
 	s.await("a crash", func() error {
-		for _, p := range s.running() {
+		for _, p := range s.runningPods() {
 			if strings.HasSuffix(p.Spec.Containers[0].Image, ":broken") && p.Status.Phase == "Running" {
 				return nil
 			}
@@ -79,7 +79,7 @@ func (s *site) rollBackBrokenRelease() view {
 	return s.settle()
 }
 
-func (s *site) drain(m *machine) view {
+func (s *site) drain(m *machine) clusterView {
 	s.t.Helper()
 	s.kubectl("drain", m.name, "--delete-emptydir-data")
 	v := s.settle()
@@ -88,7 +88,7 @@ func (s *site) drain(m *machine) view {
 }
 
 // evict makes the kubelet evict a pod.
-func (s *site) evict(p *pod) view {
+func (s *site) evict(p *pod) clusterView {
 	s.t.Helper()
 	s.logf("evict %s", p.Metadata.Name)
 	s.kubelet.evict(p)
@@ -118,14 +118,14 @@ func (s *site) powerOff(machines ...*machine) {
 func (s *site) powerOn(machines ...*machine) {
 	for _, m := range machines {
 		s.logf("power on %s", m.name)
-		m.off.Store(false)
+		m.poweredOff.Store(false)
 	}
 }
 
 // advisedCommand returns the arguments of a kubectl command with this verb that a pod's status recommends, or nil.
 func (s *site) advisedCommand(verb string) []string {
 	command := regexp.MustCompile("`kubectl (" + verb + " [^`]*)`")
-	for _, p := range s.running() {
+	for _, p := range s.runningPods() {
 		if st, err := fetchStatus(p); err == nil {
 			if match := command.FindStringSubmatch(st.Waiting); match != nil {
 				return strings.Fields(match[1])

@@ -30,14 +30,15 @@ type tenure struct {
 
 // oracle checks the tenures of one site. It is safe for concurrent use.
 type oracle struct {
-	mu      sync.Mutex
-	tenures map[string]*tenure
-	polled  time.Time // when the poller last worked
-	poller  string    // the process in which it did
+	mu              sync.Mutex
+	tenures         map[string]*tenure
+	lastPollAt      time.Time // when the example's poller job last did work
+	lastPollProcess string    // the process in which the poller last did work
 }
 
-// record processes a log line of a process. It reports whether the line only continues a tenure.
-func (o *oracle) record(process string, l logLine) (continues bool) {
+// recordLine updates the tenures from one log line of a process. It reports whether the line merely continues a known
+// tenure.
+func (o *oracle) recordLine(process string, l logLine) (continues bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	key := fmt.Sprint(process, " ", l.Lease, " ", l.Token)
@@ -50,8 +51,8 @@ func (o *oracle) record(process string, l logLine) (continues bool) {
 			o.tenures[key] = t
 		}
 		t.until = l.Until
-		if l.Lease == "poller" && l.From.After(o.polled) {
-			o.polled, o.poller = l.From, process
+		if l.Lease == "poller" && l.From.After(o.lastPollAt) {
+			o.lastPollAt, o.lastPollProcess = l.From, process
 		}
 	case l.Msg == "stopped" && t != nil && l.Time.Before(t.until):
 		t.until = l.Time
@@ -59,15 +60,15 @@ func (o *oracle) record(process string, l logLine) (continues bool) {
 	return continues
 }
 
-// latest returns when the poller last worked, and in which pod.
-func (o *oracle) latest() (at time.Time, pod string) {
+// lastPoll returns when the example's poller job last did work, and in which pod.
+func (o *oracle) lastPoll() (at time.Time, pod string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	pod, _, _ = strings.Cut(o.poller, "/")
-	return o.polled, pod
+	pod, _, _ = strings.Cut(o.lastPollProcess, "/")
+	return o.lastPollAt, pod
 }
 
-// verdict returns the number of tenures, and every overlap and every token that repeats or falls.
+// verdict returns the number of tenures and the violations: overlapping tenures, and tokens that do not increase.
 func (o *oracle) verdict() (tenures int, violations []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -87,15 +88,15 @@ func (o *oracle) verdict() (tenures int, violations []string) {
 }
 
 func (t *tenure) String() string {
-	return fmt.Sprintf("%s held %s with token %d from %s to %s", t.holder, t.lease, t.token, t.from.Format(clockTime), t.until.Format(clockTime))
+	return fmt.Sprintf("%s held %s with token %d from %s to %s", t.holder, t.lease, t.token, t.from.Format(timeOfDayLayout), t.until.Format(timeOfDayLayout))
 }
 
-const clockTime = "15:04:05.000"
+const timeOfDayLayout = "15:04:05.000"
 
 func TestOracle(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	for name, c := range map[string]struct {
-		stopped, next int64 // the first tenure is from 10 to 20 and has token 5; 0 means that it does not stop
+		stopped, next int64 // when the first tenure (10 to 20, token 5) stops, 0 for never; when the next starts
 		token         uint64
 		want          string
 	}{
@@ -107,11 +108,11 @@ func TestOracle(t *testing.T) {
 		"a smaller token":                        {12, 13, 4, "the token does not rise"},
 	} {
 		o := oracle{tenures: map[string]*tenure{}}
-		o.record("a", logLine{Msg: "working", Lease: "poller", Token: 5, From: at(10), Until: at(20)})
-		o.record("a", logLine{Msg: "working", Lease: "another", Token: 9, From: at(11), Until: at(30)})
-		o.record("b", logLine{Msg: "working", Lease: "poller", Token: c.token, From: at(c.next), Until: at(30)})
+		o.recordLine("a", logLine{Msg: "working", Lease: "poller", Token: 5, From: at(10), Until: at(20)})
+		o.recordLine("a", logLine{Msg: "working", Lease: "another", Token: 9, From: at(11), Until: at(30)})
+		o.recordLine("b", logLine{Msg: "working", Lease: "poller", Token: c.token, From: at(c.next), Until: at(30)})
 		if c.stopped != 0 {
-			o.record("a", logLine{Msg: "stopped", Lease: "poller", Token: 5, Time: at(c.stopped)})
+			o.recordLine("a", logLine{Msg: "stopped", Lease: "poller", Token: 5, Time: at(c.stopped)})
 		}
 		_, violations := o.verdict()
 		if got, _, _ := strings.Cut(strings.Join(violations, "\n"), ":"); got != c.want {

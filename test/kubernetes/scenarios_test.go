@@ -11,15 +11,15 @@ import (
 
 // assertSameCluster fails the test if the cluster was lost and formed again, which loses the data stored with
 // leases.
-func (s *site) assertSameCluster(before, after view) {
+func (s *site) assertSameCluster(before, after clusterView) {
 	s.t.Helper()
 	if before.id != after.id {
 		s.t.Errorf("cluster %s was replaced by cluster %s", before.id, after.id)
 	}
 }
 
-// TestScenarios runs ordinary operations, each of which can cost a service its cluster. Every scenario begins
-// with a first install, in which the pods learn their addresses late.
+// TestScenarios runs ordinary operations that could make a service lose its cluster. Every scenario begins with a first
+// install, in which the pods learn their addresses late.
 func TestScenarios(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
@@ -33,7 +33,7 @@ func TestScenarios(t *testing.T) {
 		{"StatefulSet", statefulSet, 3, statefulSetReturnsTooSmall},
 		{"RenamedServiceAccount", deployment, 3, renamedServiceAccount},
 		{"NodeStopsInARunningService", deployment, 3, nodeStopsInARunningService},
-		{"Sidecar", deployment, 3, sidecar},
+		{"Sidecar", deployment, 3, rolloutWithSidecar},
 		{"DrainEvictAndRollBack", deployment, 4, drainEvictAndRollBack},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -45,11 +45,11 @@ func TestScenarios(t *testing.T) {
 
 func rolloutsKeepVotesApart(s *site) {
 	before := s.install()
-	var v view
+	var v clusterView
 	for range 2 {
 		s.kubectl("rollout", "restart", s.workload())
 		v = s.settle()
-		if n := distinct(v.voters, func(p *pod) string { return p.Spec.NodeName }); n != 3 {
+		if n := countDistinct(v.voters, func(p *pod) string { return p.Spec.NodeName }); n != 3 {
 			s.t.Fatalf("the voters are on %d machines\n%s", n, s.describe())
 		}
 	}
@@ -58,13 +58,13 @@ func rolloutsKeepVotesApart(s *site) {
 	s.assertSameCluster(before, s.settle())
 }
 
-func sidecar(s *site) {
-	s.mesh.Store(true)
+func rolloutWithSidecar(s *site) {
+	s.injectSidecar.Store(true)
 	s.assertSameCluster(s.install(), s.rollout())
 }
 
-// A released lease with a TTL of an hour must not delay the next cluster. The oracle checks that tokens
-// rise through every generation, and through the loss of the record.
+// A released lease with a TTL of an hour must not delay the next cluster. The oracle checks that tokens increase from
+// each generation to the next, and after the cluster record is lost.
 func scaleToZeroAndReinstall(s *site) {
 	s.install()
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
@@ -109,7 +109,8 @@ func renamedServiceAccount(s *site) {
 	s.assertSameCluster(before, s.settle())
 }
 
-// One of three volumes is not a majority. The status must name the command that ends the wait.
+// A StatefulSet restarts with one of its three volumes, which is not a majority. The pod's status must name the kubectl
+// command that restores the quorum.
 func statefulSetReturnsTooSmall(s *site) {
 	before := s.install()
 	s.rollout()
@@ -120,7 +121,8 @@ func statefulSetReturnsTooSmall(s *site) {
 	s.assertSameCluster(before, s.scale(1))
 }
 
-// Two replicas have one voter. Only an operator can know that its machine is really off.
+// A service with two replicas has one voter. If the voter's machine fails, only an operator can confirm that it is
+// really off.
 func onlyVoterLosesItsMachine(s *site) {
 	s.install()
 	s.powerOff(s.machine(s.scale(2).voters[0]))
@@ -156,7 +158,8 @@ func drainEvictAndRollBack(s *site) {
 	s.assertSameCluster(before, s.rollBackBrokenRelease())
 }
 
-// Leases fail over without the API server. This test stops the shared one, so it does not run in parallel.
+// Leases fail over without the API server. This test stops the API server that all sites share, so it does not run in
+// parallel.
 func TestAPIServerOutage(t *testing.T) {
 	s := newSite(t, deployment, 3)
 	before := s.install()
@@ -171,7 +174,7 @@ func TestAPIServerOutage(t *testing.T) {
 	s.assertSameCluster(before, s.settle())
 }
 
-// Many replicas keep a small host busy, so this test does not run in parallel either.
+// This test does not run in parallel, because its many replicas keep a small host busy.
 func TestScaleUpAndDown(t *testing.T) {
 	s := newSite(t, deployment, 3)
 	s.install()
@@ -181,12 +184,13 @@ func TestScaleUpAndDown(t *testing.T) {
 		t.Errorf("8 times the replicas cause %.0f times the API traffic, want at most 10", large/small)
 	}
 
-	// A ReplicaSet knows nothing about votes. The deletion cost makes it remove all voters.
+	// A ReplicaSet knows nothing about votes. A low deletion cost makes it delete all voters first, which is the worst
+	// case.
 	for _, p := range before.voters {
 		s.kubectl("annotate", "pod", p.Metadata.Name, "controller.kubernetes.io/pod-deletion-cost=-1")
 	}
 	s.assertSameCluster(before, s.scale(3))
-	for _, p := range s.running() {
+	for _, p := range s.runningPods() {
 		if n := p.Status.ContainerStatuses[0].RestartCount; n > 0 {
 			t.Errorf("pod %s has restarted %d times", p.Metadata.Name, n)
 		}
@@ -195,7 +199,7 @@ func TestScaleUpAndDown(t *testing.T) {
 
 // idleTraffic measures the traffic between the pods and the API server, in kB/s with TLS.
 func (s *site) idleTraffic() float64 {
-	const window = 20 * time.Second // four of the leader's rounds
+	const window = 20 * time.Second // covers four of the leader's rounds of probes
 	time.Sleep(5 * time.Second)
 	bytes, connections := s.api.bytes.Load(), s.api.connections.Load()
 	time.Sleep(window)

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// running returns the pods that have not terminated, except those on unreachable machines.
-func (s *site) running() []*pod {
+// runningPods returns the pods that have not terminated, except those on unreachable machines.
+func (s *site) runningPods() []*pod {
 	return slices.DeleteFunc(s.kubelet.list(), func(p *pod) bool {
 		m := s.machine(p)
 		return p.terminated() || m != nil && !m.reachable()
@@ -35,15 +35,16 @@ func fetchStatus(p *pod) (st cluster.Status, err error) {
 	return st, err
 }
 
-// view describes a settled cluster.
-type view struct {
+// clusterView describes a settled cluster.
+type clusterView struct {
 	id     string
 	leader *pod
 	voters []*pod
 }
 
-// settle waits until the service is healthy in every respect, without any help.
-func (s *site) settle() (v view) {
+// settle waits until the service is healthy, as checkSettled defines it, and returns the state of the cluster. It takes
+// no action itself.
+func (s *site) settle() (v clusterView) {
 	s.t.Helper()
 	began := time.Now()
 	s.await(fmt.Sprint(s.replicas, " healthy replicas"), func() (err error) {
@@ -53,10 +54,11 @@ func (s *site) settle() (v view) {
 	return v
 }
 
-// checkSettled checks that the rollout is complete, that all pods agree on a leader and on each other's addresses,
-// that the votes are spread as well as the pods allow, and that the poller has worked since a given time.
-func (s *site) checkSettled(since time.Time) (v view, err error) {
-	pods := s.running()
+// checkSettled returns an error unless the service is healthy: the rollout is complete, all pods agree on a leader and
+// on each other's addresses, the voters are in as many machines and zones as possible, and the poller job has done work
+// after the time since.
+func (s *site) checkSettled(since time.Time) (v clusterView, err error) {
+	pods := s.runningPods()
 	for _, p := range pods {
 		if !p.ready() || p.Metadata.DeletionTimestamp != "" {
 			return v, fmt.Errorf("pod %s is not ready, or terminating", p.Metadata.Name)
@@ -92,7 +94,7 @@ func (s *site) checkSettled(since time.Time) (v view, err error) {
 		"machines": func(p *pod) string { return p.Spec.NodeName },
 		"zones":    func(p *pod) string { return s.machine(p).zone },
 	} {
-		if got, possible := distinct(v.voters, of), min(want, distinct(pods, of)); got < possible {
+		if got, possible := countDistinct(v.voters, of), min(want, countDistinct(pods, of)); got < possible {
 			return v, fmt.Errorf("the voters are in %d %s, and %d are possible", got, domain, possible)
 		}
 	}
@@ -100,12 +102,12 @@ func (s *site) checkSettled(since time.Time) (v view, err error) {
 }
 
 // viewOf returns the cluster as one pod sees it. Every pod must be a member, and every voter one of the pods.
-func viewOf(p *pod, pods []*pod) (view, error) {
+func viewOf(p *pod, pods []*pod) (clusterView, error) {
 	st, err := fetchStatus(p)
 	if err != nil {
-		return view{}, err
+		return clusterView{}, err
 	}
-	v := view{id: st.Cluster}
+	v := clusterView{id: st.Cluster}
 	for _, other := range pods {
 		address := net.JoinHostPort(other.Status.PodIP, nodePort)
 		i := slices.IndexFunc(st.Members, func(m cluster.Member) bool { return m.ID == other.Metadata.Name && m.Address == address })
@@ -126,7 +128,7 @@ func viewOf(p *pod, pods []*pod) (view, error) {
 	return v, nil
 }
 
-func distinct(pods []*pod, key func(*pod) string) int {
+func countDistinct(pods []*pod, key func(*pod) string) int {
 	seen := map[string]bool{}
 	for _, p := range pods {
 		seen[key(p)] = true
@@ -139,7 +141,7 @@ func (s *site) checkRolledOut() error {
 		Metadata struct{ Generation int }
 		Status   struct{ ObservedGeneration, Replicas, UpdatedReplicas, ReadyReplicas int }
 	}
-	if err := lab.call(http.MethodGet, s.workloads()+"/orders", nil, &w); err != nil {
+	if err := lab.call(http.MethodGet, s.workloadsPath()+"/orders", nil, &w); err != nil {
 		return err
 	}
 	if st := w.Status; st.ObservedGeneration != w.Metadata.Generation || st.Replicas != s.replicas || st.UpdatedReplicas != s.replicas || st.ReadyReplicas != s.replicas {
@@ -149,24 +151,24 @@ func (s *site) checkRolledOut() error {
 }
 
 func (s *site) checkPolledSince(since time.Time) error {
-	if at, _ := s.oracle.latest(); at.Before(since) {
-		return fmt.Errorf("the poller last worked at %s", at.Format(clockTime))
+	if at, _ := s.oracle.lastPoll(); at.Before(since) {
+		return fmt.Errorf("the poller last worked at %s", at.Format(timeOfDayLayout))
 	}
 	return nil
 }
 
-// awaitPoller waits until the poller works in a pod whose machine is reachable, and returns that pod.
+// awaitPoller waits until the example's poller job does work in a pod whose machine is reachable, and returns that pod.
 func (s *site) awaitPoller() (holder *pod) {
 	s.t.Helper()
 	began := time.Now()
 	s.await("the poller", func() error {
-		at, name := s.oracle.latest()
-		for _, holder = range s.running() {
+		at, name := s.oracle.lastPoll()
+		for _, holder = range s.runningPods() {
 			if holder.Metadata.Name == name && at.After(began) {
 				return nil
 			}
 		}
-		return fmt.Errorf("it last worked at %s in pod %s", at.Format(clockTime), name)
+		return fmt.Errorf("it last worked at %s in pod %s", at.Format(timeOfDayLayout), name)
 	})
 	return holder
 }

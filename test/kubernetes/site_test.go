@@ -33,18 +33,18 @@ const maxReplicas = 24
 
 // site is a namespace with its own machines, in which one test runs the service.
 type site struct {
-	t        *testing.T
-	name     string
-	kind     string
-	secret   string
-	machines []*machine
-	kubelet  *kubelet
-	api      *apiRoute
-	oracle   oracle
-	mesh     atomic.Bool // new pods get an inbound sidecar
-	log      *log.Logger // the events of the lab and the logs of all pods, in one file
+	t             *testing.T
+	name          string
+	kind          string
+	secret        string
+	machines      []*machine
+	kubelet       *kubelet
+	api           *apiRoute
+	oracle        oracle
+	injectSidecar atomic.Bool // new pods get an inbound sidecar
+	log           *log.Logger // the events of the lab and the logs of all pods, in one file
 
-	replicas int // as last requested
+	replicas int // the number of replicas that was last requested
 }
 
 var siteCount atomic.Int32
@@ -56,7 +56,7 @@ func newSite(t *testing.T, kind string, machines int) *site {
 		t.Skip(skipReason)
 	}
 	s := &site{t: t, name: fmt.Sprint("site", siteCount.Add(1)), kind: kind, secret: secure.New(), oracle: oracle{tenures: map[string]*tenure{}}}
-	file, err := os.Create(filepath.Join(lab.logs, strings.ReplaceAll(t.Name(), "/", "-")+".log"))
+	file, err := os.Create(filepath.Join(lab.logDir, strings.ReplaceAll(t.Name(), "/", "-")+".log"))
 	s.must(err)
 	s.log = log.New(file, "", log.Ltime|log.Lmicroseconds)
 	s.api, err = newAPIRoute()
@@ -80,10 +80,10 @@ func newSite(t *testing.T, kind string, machines int) *site {
 			t.Error(v)
 		}
 		s.api.listener.Close()
-		s.check(file.Close())
-		s.check(lab.call(http.MethodDelete, "/api/v1/nodes?labelSelector=site%3D"+s.name, nil, nil))
-		// Deleting the namespace would keep the control plane busy for long.
-		s.check(lab.call(http.MethodDelete, s.workloads(), nil, nil))
+		s.reportError(file.Close())
+		s.reportError(lab.call(http.MethodDelete, "/api/v1/nodes?labelSelector=site%3D"+s.name, nil, nil))
+		// Delete only the workloads. Deleting the namespace would keep the control plane busy for a long time.
+		s.reportError(lab.call(http.MethodDelete, s.workloadsPath(), nil, nil))
 	})
 	s.createNamespace()
 	s.await("ready machines", func() error {
@@ -101,8 +101,8 @@ func newSite(t *testing.T, kind string, machines int) *site {
 	return s
 }
 
-// createNamespace creates the namespace, which enforces the restricted Pod Security Standard, with the service's
-// secret. For a StatefulSet it also acts as the volume provisioner.
+// createNamespace creates the site's namespace and the service's secret. The namespace enforces the restricted Pod
+// Security Standard. For a StatefulSet, createNamespace also creates the persistent volumes.
 func (s *site) createNamespace() {
 	s.t.Helper()
 	s.must(lab.call(http.MethodPost, "/api/v1/namespaces", object{"metadata": object{
@@ -110,7 +110,7 @@ func (s *site) createNamespace() {
 		"labels":      object{"pod-security.kubernetes.io/enforce": "restricted"},
 		"annotations": object{"scheduler.alpha.kubernetes.io/node-selector": "site=" + s.name},
 	}}, nil))
-	s.must(lab.call(http.MethodPost, s.path("secrets"), object{"metadata": object{"name": "raftlease-orders"}, "stringData": object{"secret": s.secret}}, nil))
+	s.must(lab.call(http.MethodPost, s.apiPath("secrets"), object{"metadata": object{"name": "raftlease-orders"}, "stringData": object{"secret": s.secret}}, nil))
 	for i := 0; s.kind == statefulSet && i < maxReplicas; i++ {
 		s.must(lab.call(http.MethodPost, "/api/v1/persistentvolumes", object{"metadata": object{"generateName": s.name + "-"}, "spec": object{
 			"capacity": object{"storage": "1Gi"}, "accessModes": []string{"ReadWriteOnce"}, "hostPath": object{"path": "/unused"},
@@ -119,13 +119,15 @@ func (s *site) createNamespace() {
 	}
 }
 
-// path returns the API path of core objects in the site's namespace.
-func (s *site) path(elements ...string) string {
+// apiPath returns the API path of core objects in the site's namespace.
+func (s *site) apiPath(elements ...string) string {
 	return path.Join("/api/v1/namespaces", s.name, path.Join(elements...))
 }
 
-// workloads returns the API path of the site's Deployments or StatefulSets.
-func (s *site) workloads() string { return "/apis/apps/v1/namespaces/" + s.name + "/" + s.kind + "s" }
+// workloadsPath returns the API path of the site's Deployments or StatefulSets.
+func (s *site) workloadsPath() string {
+	return "/apis/apps/v1/namespaces/" + s.name + "/" + s.kind + "s"
+}
 
 // machine returns the machine of a pod, or nil if the pod is not scheduled.
 func (s *site) machine(p *pod) *machine {
@@ -137,11 +139,11 @@ func (s *site) machine(p *pod) *machine {
 
 func (s *site) logf(format string, args ...any) { s.log.Printf("LAB "+format, args...) }
 
-// readLog gives the output of a container to the oracle and to the site's log.
+// readLog passes the output of a container to the oracle and to the site's log.
 func (s *site) readLog(pod, process string, output io.Reader) {
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		var l logLine
-		if json.Unmarshal(lines.Bytes(), &l) == nil && s.oracle.record(process, l) {
+		if json.Unmarshal(lines.Bytes(), &l) == nil && s.oracle.recordLine(process, l) {
 			continue
 		}
 		s.log.Printf("%s %s", pod, lines.Text())
@@ -151,8 +153,8 @@ func (s *site) readLog(pod, process string, output io.Reader) {
 	}
 }
 
-// check marks the test as failed if there is an error. Unlike must, any goroutine may call it.
-func (s *site) check(err error) {
+// reportError marks the test as failed if there is an error. Unlike must, any goroutine may call it.
+func (s *site) reportError(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Error(err)
@@ -170,7 +172,7 @@ func (s *site) must(err error) {
 func (s *site) await(what string, check func() error) {
 	s.t.Helper()
 	if err := poll(waitLimit, check); err != nil {
-		s.t.Fatalf("%s: waited %v for %s: %v\n%s", time.Now().Format(clockTime), waitLimit, what, err, s.describe())
+		s.t.Fatalf("%s: waited %v for %s: %v\n%s", time.Now().Format(timeOfDayLayout), waitLimit, what, err, s.describe())
 	}
 }
 
@@ -181,7 +183,7 @@ func (s *site) kubectl(args ...string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "kubectl", append([]string{"--namespace", s.name}, args...)...)
-	cmd.Env = []string{"KUBECONFIG=" + lab.file("kubeconfig"), "HOME=" + lab.state}
+	cmd.Env = []string{"KUBECONFIG=" + lab.statePath("kubeconfig"), "HOME=" + lab.stateDir}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("kubectl %s: %v\n%s\n%s", strings.Join(args, " "), err, out, s.describe())
 	}
@@ -191,7 +193,7 @@ func (s *site) kubectl(args ...string) {
 func (s *site) client() *client.Client {
 	s.t.Helper()
 	var addrs []string
-	for _, p := range s.running() {
+	for _, p := range s.runningPods() {
 		addrs = append(addrs, net.JoinHostPort(p.Status.PodIP, nodePort))
 	}
 	c, err := client.Open(client.Config{Addrs: addrs, Secret: s.secret})

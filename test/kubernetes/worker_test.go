@@ -12,42 +12,42 @@ import (
 	"time"
 )
 
-// statusDelay is the time from the start of a container to the pod's first status, which has its address.
+// statusDelay is how long after a container's start the kubelet first publishes the pod's status and address.
 const statusDelay = 1500 * time.Millisecond
 
-// worker takes one pod from its scheduling to its deletion. Only evicted is shared with other goroutines.
+// worker runs one pod, from its scheduling to its deletion. Other goroutines may access only the field evicted.
 type worker struct {
 	site    *site
 	machine *machine
 	pod     *pod
-	dir     string // holds the volumes that die with the pod
+	dir     string // the directory of the volumes that are deleted with the pod
 	evicted atomic.Bool
 
-	sandbox   *sandbox // nil before the first start and after a power cut
-	process   *process // nil while the container does not run
-	starts    int
-	startAt   time.Time // the earliest time for the next start
-	refreshAt time.Time // when to refresh the service account token
-	unplugged bool
-	finished  bool   // the pod has a final phase
-	reported  string // the latest status that the API server has accepted
+	sandbox         *sandbox // nil before the first start and after a power cut
+	process         *process // nil while the container does not run
+	startCount      int
+	nextStartAt     time.Time // the earliest time for the next start
+	tokenRefreshAt  time.Time // when to refresh the service account token
+	linkDown        bool
+	finished        bool   // the pod has a final phase
+	publishedStatus string // the latest status that the API server has accepted
 }
 
 func (w *worker) run(ctx context.Context) {
 	defer os.RemoveAll(w.dir)
 	defer w.crash()
-	for outages := w.machine.outages.Load(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-		if now := w.machine.outages.Load(); now != outages {
+	for outages := w.machine.powerCutCount.Load(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		if now := w.machine.powerCutCount.Load(); now != outages {
 			outages = now
 			w.crash()
 		}
-		if cut := w.machine.cut.Load(); cut != w.unplugged && w.sandbox != nil {
-			w.site.check(w.sandbox.setLinkUp(!cut))
-			w.unplugged, w.reported = cut, ""
+		if cut := w.machine.networkCut.Load(); cut != w.linkDown && w.sandbox != nil {
+			w.site.reportError(w.sandbox.setLinkUp(!cut))
+			w.linkDown, w.publishedStatus = cut, ""
 		}
 		if w.process != nil && w.process.exited() {
 			w.process = nil
-			w.startAt = time.Now().Add(min(time.Second<<min(w.starts-1, 4), 10*time.Second)) // a real kubelet backs off to 5 minutes
+			w.nextStartAt = time.Now().Add(min(time.Second<<min(w.startCount-1, 4), 10*time.Second)) // a real kubelet backs off to 5 minutes
 		}
 		if w.machine.reachable() && w.sync() {
 			return
@@ -58,12 +58,12 @@ func (w *worker) run(ctx context.Context) {
 // crash ends the pod's process. The network goes first, so that no peer receives a TCP reset.
 func (w *worker) crash() {
 	if w.sandbox != nil {
-		w.site.check(w.sandbox.close())
+		w.site.reportError(w.sandbox.close())
 	}
 	if w.process != nil {
 		w.process.kill()
 	}
-	w.sandbox, w.process, w.unplugged, w.reported = nil, nil, false, ""
+	w.sandbox, w.process, w.linkDown, w.publishedStatus = nil, nil, false, ""
 }
 
 // sync takes the next step toward the pod's desired state in the API server. If a step fails, for example because
@@ -79,38 +79,38 @@ func (w *worker) sync() (done bool) {
 		return w.process.terminate(2 * time.Second)
 	case deleted:
 		if w.process.terminate(time.Duration(w.pod.Metadata.DeletionGracePeriodSeconds)*time.Second) &&
-			(w.finished || w.report("Succeeded", terminated, nil)) {
+			(w.finished || w.publishStatus("Succeeded", terminated, nil)) {
 			options := object{"gracePeriodSeconds": 0, "preconditions": object{"uid": w.pod.Metadata.UID}}
-			return lab.call(http.MethodDelete, w.site.path("pods", w.pod.Metadata.Name), options, nil) == nil
+			return lab.call(http.MethodDelete, w.site.apiPath("pods", w.pod.Metadata.Name), options, nil) == nil
 		}
 	case w.finished:
 	case w.evicted.Load():
 		if w.process.terminate(30 * time.Second) {
 			w.crash()
-			w.finished = w.report("Failed", terminated, object{"reason": "Evicted"})
+			w.finished = w.publishStatus("Failed", terminated, object{"reason": "Evicted"})
 		}
-	case w.sandbox == nil && w.starts > 0 && w.machine.rejectsPods.Load():
-		w.finished = w.report("Failed", nil, object{"reason": "NodeAffinity", "message": "Pod was rejected: Predicate NodeAffinity failed"})
-	case w.process == nil && time.Now().After(w.startAt):
+	case w.sandbox == nil && w.startCount > 0 && w.machine.rejectsPods.Load():
+		w.finished = w.publishStatus("Failed", nil, object{"reason": "NodeAffinity", "message": "Pod was rejected: Predicate NodeAffinity failed"})
+	case w.process == nil && time.Now().After(w.nextStartAt):
 		if err := w.start(); err != nil {
 			w.site.logf("start pod %s: %v", w.pod.Metadata.Name, err)
-			w.startAt = time.Now().Add(2 * time.Second)
+			w.nextStartAt = time.Now().Add(2 * time.Second)
 		}
-	case w.process == nil && w.starts > 0:
-		w.report("Running", object{"waiting": object{"reason": "CrashLoopBackOff"}}, nil)
+	case w.process == nil && w.startCount > 0:
+		w.publishStatus("Running", object{"waiting": object{"reason": "CrashLoopBackOff"}}, nil)
 	case w.process != nil && time.Since(w.process.began) > statusDelay:
-		if time.Now().After(w.refreshAt) {
-			_ = w.writeAccount() // after an error, the old token remains
+		if time.Now().After(w.tokenRefreshAt) {
+			_ = w.writeServiceAccount() // after an error, the old token remains
 		}
-		w.process.probe(w.pod.Spec.Containers[0], w.sandbox.ip)
-		w.report("Running", object{"running": object{"startedAt": w.process.began.UTC().Format(time.RFC3339)}}, nil)
+		w.process.runProbes(w.pod.Spec.Containers[0], w.sandbox.ip)
+		w.publishStatus("Running", object{"running": object{"startedAt": w.process.began.UTC().Format(time.RFC3339)}}, nil)
 	}
 	return false
 }
 
-// report publishes the pod's status if it has changed, and reports whether the API server has it.
-// state is that of the container, or nil for a pod without one.
-func (w *worker) report(phase string, state, more object) bool {
+// publishStatus sends the pod's status to the API server if it has changed, and reports whether the API server now has
+// that status. state is the container's state, or nil for a pod without a container.
+func (w *worker) publishStatus(phase string, state, more object) bool {
 	started, ready := w.process != nil && w.process.started, w.process != nil && w.process.ready
 	status := object{"phase": phase, "podIP": nil, "podIPs": nil, "containerStatuses": nil}
 	if w.sandbox != nil {
@@ -118,7 +118,7 @@ func (w *worker) report(phase string, state, more object) bool {
 	}
 	if c := w.pod.Spec.Containers[0]; state != nil {
 		status["containerStatuses"] = []object{
-			{"name": c.Name, "image": c.Image, "started": started, "ready": ready, "restartCount": max(0, w.starts-1), "state": state},
+			{"name": c.Name, "image": c.Image, "started": started, "ready": ready, "restartCount": max(0, w.startCount-1), "state": state},
 		}
 	}
 	for key, value := range more {
@@ -126,7 +126,7 @@ func (w *worker) report(phase string, state, more object) bool {
 	}
 	// The control plane marks the pods of an unreachable machine as not ready, and the kubelet corrects that.
 	text := fmt.Sprint(status, w.pod.ready() == ready)
-	if text == w.reported {
+	if text == w.publishedStatus {
 		return true
 	}
 	condition := map[bool]string{true: "True", false: "False"}[ready]
@@ -135,20 +135,20 @@ func (w *worker) report(phase string, state, more object) bool {
 		{"type": "ContainersReady", "status": condition},
 	}
 	patch := object{"metadata": object{"uid": w.pod.Metadata.UID}, "status": status}
-	if lab.call(http.MethodPatch, w.site.path("pods", w.pod.Metadata.Name, "status"), patch, nil) != nil {
+	if lab.call(http.MethodPatch, w.site.apiPath("pods", w.pod.Metadata.Name, "status"), patch, nil) != nil {
 		time.Sleep(500 * time.Millisecond)
 		return false
 	}
-	w.reported = text
+	w.publishedStatus = text
 	return true
 }
 
 // process is a running container.
 type process struct {
 	os     *os.Process
-	done   chan struct{} // closed when it has exited and its log is read
+	done   chan struct{} // closed when the process has exited and its log is read
 	began  time.Time
-	killAt time.Time // set when SIGTERM is sent
+	killAt time.Time // when to send SIGKILL; zero until SIGTERM is sent
 
 	started, ready               bool
 	startup, liveness, readiness prober
@@ -183,8 +183,9 @@ func (p *process) terminate(grace time.Duration) bool {
 	return false
 }
 
-// probe runs the container's probes that are due, and acts on them.
-func (p *process) probe(c container, ip string) {
+// runProbes runs the container's probes that are due. It updates the container's readiness, and terminates the
+// container if its startup or liveness probe has failed.
+func (p *process) runProbes(c container, ip string) {
 	switch {
 	case !p.killAt.IsZero():
 		p.terminate(0)
@@ -205,8 +206,8 @@ func (p *process) probe(c container, ip string) {
 
 // prober is the state of one probe.
 type prober struct {
-	last     time.Time
-	failures int
+	lastRunAt time.Time
+	failures  int
 }
 
 // run executes the probe if it is due. failed means that the failure threshold is reached. A missing probe passes.
@@ -214,10 +215,10 @@ func (p *prober) run(c container, spec *probe, ip string) (passed, failed bool) 
 	if spec == nil {
 		return true, false
 	}
-	if time.Since(p.last) < time.Duration(spec.PeriodSeconds)*time.Second {
+	if time.Since(p.lastRunAt) < time.Duration(spec.PeriodSeconds)*time.Second {
 		return false, false
 	}
-	p.last = time.Now()
+	p.lastRunAt = time.Now()
 	url := fmt.Sprintf("http://%s:%d%s", ip, c.port(spec.HTTPGet.Port), spec.HTTPGet.Path)
 	if _, err := httpGet(url, time.Duration(spec.TimeoutSeconds)*time.Second); err != nil {
 		p.failures++

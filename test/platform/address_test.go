@@ -14,9 +14,10 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-func listedLate(one *pod) { one.listingDelay = 1500 * time.Millisecond }
+func withLateListing(one *pod) { one.listingDelay = 1500 * time.Millisecond }
 
-// behindSidecar makes inbound connections come from source, or from the pod's own address.
+// behindSidecar returns a pod option that makes inbound connections appear to come from source. If source is empty,
+// they appear to come from the pod's own address.
 func behindSidecar(source string) func(*pod) {
 	return func(one *pod) {
 		n := one.host.Network.(podNetwork)
@@ -28,22 +29,22 @@ func behindSidecar(source string) func(*pod) {
 	}
 }
 
-// Every member ends up with the right address of every other, through an install and a rollout.
+// After an install and a rollout, every member knows the right address of every other member.
 func TestAddress_PublishedLate(t *testing.T) {
 	for name, options := range map[string][]func(*pod){
-		"direct":                       {listedLate},
-		"sidecar on loopback":          {listedLate, behindSidecar("127.0.0.6")},
-		"sidecar on the pod's address": {listedLate, behindSidecar("")},
-		"source rewritten by the host": {listedLate, behindSidecar("192.168.0.1")},
+		"direct":                       {withLateListing},
+		"sidecar on loopback":          {withLateListing, behindSidecar("127.0.0.6")},
+		"sidecar on the pod's address": {withLateListing, behindSidecar("")},
+		"source rewritten by the host": {withLateListing, behindSidecar("192.168.0.1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
-				p.add(3, options...)
+				p.addPods(3, options...)
 				p.awaitVoters(3)
 				g := p.acquire("job", time.Hour)
 				p.assertRenewable(g)
-				p.add(1, options...)
-				p.remove(atOnce, p.pods[0])
+				p.addPods(1, options...)
+				p.removePods(atOnce, p.pods[0])
 				p.awaitVoters(3)
 				p.assertRenewable(g)
 				time.Sleep(10 * time.Second)
@@ -66,8 +67,8 @@ func TestAddress_IgnoresProxyAddress(t *testing.T) {
 		t.Run("source "+source, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				founded := func(one *pod) { one.cfg.Cluster = raftlease.Founders("10.0.0.1:7400") }
-				p.add(1, founded, behindSidecar(source))
-				guest := p.start(founded)
+				p.addPods(1, founded, behindSidecar(source))
+				guest := p.startPod(founded)
 				time.Sleep(5 * time.Second)
 				if addr := guest.Addr(); addr == "127.0.0.6:7400" || addr == "10.0.0.1:7400" {
 					t.Errorf("the second node has the address %s", addr)
@@ -98,7 +99,7 @@ func TestFounders_SharedAddress(t *testing.T) {
 		"load balancer": func(one *pod) {
 			var dialed atomic.Bool
 			one.host.Network = redirectedNetwork{one.host.Network, func(addr string) string {
-				if !dialed.Swap(true) { // the first connection, which the node keeps
+				if !dialed.Swap(true) { // the node keeps its first connection, so route that one to the node itself
 					return strings.Replace(addr, "orders", one.name, 1)
 				}
 				return strings.Replace(addr, "orders", fmt.Sprint("10.0.0.", 1+turn.Add(1)%2), 1)
@@ -108,8 +109,8 @@ func TestFounders_SharedAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				shared := func(one *pod) { one.cfg.Cluster = raftlease.Founders("orders:7400") }
-				p.add(1, shared, route)
-				second := p.create(shared, route)
+				p.addPods(1, shared, route)
+				second := p.createPod(shared, route)
 				n, err := raftlease.OpenOn(second.cfg, second.host)
 				if err == nil {
 					defer n.Close()

@@ -19,26 +19,26 @@ import (
 func TestWaiting_GivesAdvice(t *testing.T) {
 	for name, lose := range map[string]func(p *platform) (waiting, missing *pod){
 		"the only voter of two replicas is off": func(p *platform) (*pod, *pod) {
-			p.add(2)
+			p.addPods(2)
 			voter := p.awaitVoters(1)[0]
 			time.Sleep(10 * time.Second)
 			p.powerOff(voter)
 			return p.pods[0], voter
 		},
 		"one of three disks comes back": func(p *platform) (*pod, *pod) {
-			p.add(3)
+			p.addPods(3)
 			voters := p.awaitVoters(3)
 			time.Sleep(10 * time.Second)
 			p.powerOff(voters...)
-			voters[0].allow()
-			return p.run(voters[0]), voters[1]
+			voters[0].allowRegistry()
+			return p.openNode(voters[0]), voters[1]
 		},
 		"a new replica finds none of the voters": func(p *platform) (*pod, *pod) {
-			p.add(3)
+			p.addPods(3)
 			voters := p.awaitVoters(3)
 			time.Sleep(10 * time.Second)
 			p.powerOff(voters...)
-			return p.start(), voters[1]
+			return p.startPod(), voters[1]
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,11 +57,11 @@ func TestWaiting_GivesAdvice(t *testing.T) {
 
 func TestWaiting_NoAdviceAboutRunningVoters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		p.awaitVoters(3)
-		restored := p.create()
+		restored := p.createPod()
 		p.restore(restored, p.backup())
-		p.run(restored)
+		p.openNode(restored)
 		time.Sleep(15 * time.Second)
 		if got := restored.Status().Waiting; !strings.Contains(got, "is running") || strings.Contains(got, "bring back") {
 			t.Errorf("a restored node beside a healthy cluster: %s", got)
@@ -129,7 +129,7 @@ func TestHealth_MemberThatCannotServe(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				var blocks [2]blocklist
 				for i := range blocks {
-					p.add(1, func(one *pod) { one.host.Network = filteredNetwork{one.host.Network, &blocks[i]} })
+					p.addPods(1, func(one *pod) { one.host.Network = filteredNetwork{one.host.Network, &blocks[i]} })
 				}
 				leader, standby, block := p.pods[0], p.pods[1], &blocks[1]
 				if c.atLeader {
@@ -138,7 +138,7 @@ func TestHealth_MemberThatCannotServe(t *testing.T) {
 				seen := func() raftlease.Member { return leader.Status().Members[1] }
 				block.set(c.first)
 				time.Sleep(20 * time.Second)
-				for range 50 { // at every moment between two rounds of probes
+				for range 50 { // sample the whole interval between two rounds of probes
 					if m := seen(); m.Up() || !strings.Contains(m.Problem, c.want) || standby.Health() == nil {
 						t.Fatalf("the leader reports %+v, and the member's health is %v", m, standby.Health())
 					}

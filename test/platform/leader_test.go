@@ -16,7 +16,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// A leader whose process has exited is replaced immediately, and a silent one after a timeout.
+// A leader whose process has exited is replaced immediately. A leader that merely stops responding is replaced after a
+// timeout.
 func TestFailover(t *testing.T) {
 	for name, c := range map[string]struct {
 		silent bool
@@ -24,13 +25,13 @@ func TestFailover(t *testing.T) {
 	}{"crash": {false, 150 * time.Millisecond}, "power cut": {true, 4 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
-				p.add(3)
+				p.addPods(3)
 				leader := p.awaitVoters(3)[0]
 				g := p.acquire("job", time.Hour)
 				time.Sleep(time.Second)
-				p.forget(leader)
+				p.dropFromRunning(leader)
 				if c.silent {
-					p.silence(leader)
+					p.dropPackets(leader)
 				} else {
 					p.network.Crash(leader.name)
 					leader.host.Network.(podNetwork).dead.Store(true)
@@ -45,24 +46,24 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// gatedNetwork is a network whose outbound connections a test can reset, refuse and slow down.
-type gatedNetwork struct {
+// controlledNetwork is a network whose outbound connections a test can reset, refuse and slow down.
+type controlledNetwork struct {
 	transport.Network
-	*gate
+	*networkControl
 }
 
-type gate struct {
-	refused sync.Map     // the set of hosts to which dials are refused
-	conns   sync.Map     // maps each connection to its destination host
-	rate    atomic.Int64 // the bandwidth for large writes, in bytes per second; 0 for no limit
-	sent    atomic.Int64
+type networkControl struct {
+	refusedHosts   sync.Map     // the set of hosts to which dials are refused
+	conns          sync.Map     // maps each connection to its destination host
+	bytesPerSecond atomic.Int64 // the bandwidth for large writes, in bytes per second; 0 for no limit
+	bytesSent      atomic.Int64
 }
 
-func (g *gate) install(one *pod) { one.host.Network = gatedNetwork{one.host.Network, g} }
+func (g *networkControl) install(one *pod) { one.host.Network = controlledNetwork{one.host.Network, g} }
 
-func (g gatedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (g controlledNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(addr)
-	if _, refused := g.refused.Load(host); refused {
+	if _, refused := g.refusedHosts.Load(host); refused {
 		return nil, syscall.ECONNREFUSED
 	}
 	conn, err := g.Network.Dial(ctx, addr)
@@ -70,10 +71,10 @@ func (g gatedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	g.conns.Store(conn, host)
-	return gatedConn{conn, g.gate}, nil
+	return controlledConn{conn, g.networkControl}, nil
 }
 
-func (g *gate) reset(host string) {
+func (g *networkControl) resetConnsTo(host string) {
 	g.conns.Range(func(conn, to any) bool {
 		if to == host {
 			conn.(net.Conn).Close()
@@ -82,19 +83,19 @@ func (g *gate) reset(host string) {
 	})
 }
 
-type gatedConn struct {
+type controlledConn struct {
 	net.Conn
-	*gate
+	*networkControl
 }
 
-func (c gatedConn) Write(b []byte) (written int, err error) {
+func (c controlledConn) Write(b []byte) (written int, err error) {
 	const packet = 4 << 10
 	for part := range slices.Chunk(b, packet) {
-		if rate := c.rate.Load(); rate > 0 && len(b) > packet { // net/http makes small writes under a lock, and sleeping there would stop virtual time
+		if rate := c.bytesPerSecond.Load(); rate > 0 && len(b) > packet { // net/http makes small writes under a lock, and sleeping there would stop virtual time
 			time.Sleep(time.Duration(len(part)) * time.Second / time.Duration(rate))
 		}
 		n, err := c.Conn.Write(part)
-		c.sent.Add(int64(n))
+		c.bytesSent.Add(int64(n))
 		written += n
 		if err != nil {
 			return written, err
@@ -103,25 +104,26 @@ func (c gatedConn) Write(b []byte) (written int, err error) {
 	return written, nil
 }
 
-// A firewall that rejects the connections of one follower looks like a crash to that follower alone.
+// When a firewall rejects the connections between the leader and one follower, that follower concludes that the leader
+// has crashed. The other follower disagrees, so there must be no election.
 func TestFailover_NeedsAMajority(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		gates := map[*pod]*gate{}
+		gates := map[*pod]*networkControl{}
 		for range 3 {
-			g := &gate{}
-			gates[p.start(g.install)] = g
+			g := &networkControl{}
+			gates[p.startPod(g.install)] = g
 		}
 		voters := p.awaitVoters(3)
 		time.Sleep(time.Second)
 		leader, before := voters[0], voters[0].Status().Term
 		for _, follower := range voters[1:] {
-			gates[follower].refused.Store(leader.name, true)
-			gates[follower].reset(leader.name)
-			gates[leader].refused.Store(follower.name, true)
-			gates[leader].reset(follower.name)
+			gates[follower].refusedHosts.Store(leader.name, true)
+			gates[follower].resetConnsTo(leader.name)
+			gates[leader].refusedHosts.Store(follower.name, true)
+			gates[leader].resetConnsTo(follower.name)
 			time.Sleep(3 * time.Second)
-			gates[follower].refused.Clear()
-			gates[leader].refused.Clear()
+			gates[follower].refusedHosts.Clear()
+			gates[leader].refusedHosts.Clear()
 			time.Sleep(3 * time.Second)
 		}
 		if s := leader.Status(); s.Term != before || s.Leader != leader.name {
@@ -132,51 +134,51 @@ func TestFailover_NeedsAMajority(t *testing.T) {
 
 // startWithLaggingVoter returns three voters, the leader first. The last one is stopped, and has missed the given
 // number of 64 KiB puts.
-func (p *platform) startWithLaggingVoter(g *gate, puts int) []*pod {
-	p.add(3, g.install)
+func (p *platform) startWithLaggingVoter(g *networkControl, puts int) []*pod {
+	p.addPods(3, g.install)
 	voters := p.awaitVoters(3)
 	voters[2].Close()
-	p.forget(voters[2])
+	p.dropFromRunning(voters[2])
 	for i := range puts {
 		if err := voters[0].Put(p.t.Context(), p.acquire(fmt.Sprint("job ", i%20), time.Hour), make([]byte, 64<<10)); err != nil {
 			p.t.Fatal(err)
 		}
 	}
-	g.sent.Store(0)
+	g.bytesSent.Store(0)
 	return voters
 }
 
 func TestCatchUp_OverANarrowLink(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		g := &gate{}
+		g := &networkControl{}
 		voters := p.startWithLaggingVoter(g, 20)
-		g.rate.Store(1e6 / 8)
-		p.run(voters[2])
+		g.bytesPerSecond.Store(1e6 / 8)
+		p.openNode(voters[2])
 		time.Sleep(30 * time.Second)
 		if has, want := voters[2].Status().LastIndex, voters[0].Status().LastIndex; has < want {
-			t.Errorf("after %d kB the follower has the log up to %d of %d", g.sent.Load()/1000, has, want)
+			t.Errorf("after %d kB the follower has the log up to %d of %d", g.bytesSent.Load()/1000, has, want)
 		}
 	})
 }
 
-// The receiver of a snapshot votes as usual when its sender dies.
+// A follower that is receiving a snapshot still votes when the leader that sends it dies.
 func TestFailover_DuringASnapshot(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	onPlatform(t, func(t *testing.T, p *platform) {
-		g := &gate{}
+		g := &networkControl{}
 		voters := p.startWithLaggingVoter(g, 300) // after 8 MiB the log is trimmed up to the previous snapshot
 		time.Sleep(5 * time.Second)
-		g.rate.Store(10e6 / 8)
-		p.run(voters[2])
+		g.bytesPerSecond.Store(10e6 / 8)
+		p.openNode(voters[2])
 		p.await(func() error {
-			if g.sent.Load() < 400<<10 {
-				return fmt.Errorf("%d bytes are sent", g.sent.Load())
+			if g.bytesSent.Load() < 400<<10 {
+				return fmt.Errorf("%d bytes are sent", g.bytesSent.Load())
 			}
 			return nil
 		})
-		p.silence(voters[0])
+		p.dropPackets(voters[0])
 		began := time.Now()
 		if _, err := voters[1].Acquire(t.Context(), "next", "owner", time.Minute); err != nil || time.Since(began) > 6*time.Second {
 			t.Errorf("acquire after %v: %v", time.Since(began), err)
@@ -184,7 +186,8 @@ func TestFailover_DuringASnapshot(t *testing.T) {
 	})
 }
 
-// starvation delays a pod's scheduling probe and every message to it.
+// starvation simulates CPU starvation of a pod. It delays the pod's measurement of its scheduling delay, and every
+// message to the pod.
 type starvation struct{ delay atomic.Int64 }
 
 func (s *starvation) install(p *platform, one *pod) {
@@ -199,12 +202,12 @@ func (p *platform) startStarvablePods() map[*pod]*starvation {
 	all := map[*pod]*starvation{}
 	for range 3 {
 		s := &starvation{}
-		all[p.start(func(one *pod) { s.install(p, one) })] = s
+		all[p.startPod(func(one *pod) { s.install(p, one) })] = s
 	}
 	return all
 }
 
-// A sudden load on every replica causes no election, and one warning on each.
+// A sudden CPU load on every replica causes no election, and each replica logs one warning.
 func TestStarvation_KeepsTheLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		all := p.startStarvablePods()

@@ -36,7 +36,8 @@ type platform struct {
 	log strings.Builder
 }
 
-// onPlatform calls f in virtual time, with a clock that shows a date after the token epoch.
+// onPlatform calls f with a new platform in virtual time. The virtual date is after the epoch from which first tokens
+// are computed.
 func onPlatform(t *testing.T, f func(t *testing.T, p *platform)) {
 	t.Parallel()
 	inYear(t, 2027, func(t *testing.T) { f(t, newPlatform(t, t.TempDir(), clustertest.NewMemory(1))) })
@@ -71,8 +72,8 @@ func (p *platform) logText() string {
 	return p.log.String()
 }
 
-// create prepares a pod with the documented configuration.
-func (p *platform) create(options ...func(*pod)) *pod {
+// createPod prepares a pod with the documented configuration.
+func (p *platform) createPod(options ...func(*pod)) *pod {
 	p.podsCreated++
 	name := fmt.Sprint("10.0.0.", p.podsCreated)
 	one := &pod{name: name, Place: p.registry.Start(name)}
@@ -88,8 +89,8 @@ func (p *platform) create(options ...func(*pod)) *pod {
 	return one
 }
 
-// run opens the node of a pod.
-func (p *platform) run(one *pod) *pod {
+// openNode opens the node of a pod.
+func (p *platform) openNode(one *pod) *pod {
 	p.t.Helper()
 	if one.listingDelay > 0 {
 		one.Move("")
@@ -104,25 +105,25 @@ func (p *platform) run(one *pod) *pod {
 	return one
 }
 
-func (p *platform) start(options ...func(*pod)) *pod { return p.run(p.create(options...)) }
+func (p *platform) startPod(options ...func(*pod)) *pod { return p.openNode(p.createPod(options...)) }
 
-// add starts n pods and waits for the startup probes of all.
-func (p *platform) add(n int, options ...func(*pod)) {
+// addPods starts n pods, and waits until every running pod passes its startup probe.
+func (p *platform) addPods(n int, options ...func(*pod)) {
 	p.t.Helper()
 	for range n {
-		p.start(options...)
+		p.startPod(options...)
 	}
 	for _, one := range p.pods {
 		p.await(one.Started)
 	}
 }
 
-// remove deletes pods simultaneously. Each receives its SIGTERM after delay(its index), and must close within the
-// grace period of a Kubernetes pod.
-func (p *platform) remove(delay func(int) time.Duration, pods ...*pod) {
+// removePods deletes pods simultaneously. The pod at index i receives its SIGTERM after delay(i), and must close within
+// the grace period of a Kubernetes pod.
+func (p *platform) removePods(delay func(int) time.Duration, pods ...*pod) {
 	var ending sync.WaitGroup
 	for i, one := range slices.Clone(pods) {
-		p.forget(one)
+		p.dropFromRunning(one)
 		one.SetLeaving(true)
 		ending.Go(func() {
 			time.Sleep(delay(i))
@@ -130,8 +131,8 @@ func (p *platform) remove(delay func(int) time.Duration, pods ...*pod) {
 			if err := one.Close(); err != nil || time.Since(began) > 30*time.Second {
 				p.t.Errorf("close %s: %v after %v", one.name, err, time.Since(began))
 			}
-			p.silence(one)
-			time.Sleep(time.Second) // until the kubelet reports the end
+			p.dropPackets(one)
+			time.Sleep(time.Second) // the kubelet needs time to report that the pod has ended
 			one.End()
 		})
 	}
@@ -144,9 +145,9 @@ func atOnce(int) time.Duration { return 0 }
 func (p *platform) powerOff(pods ...*pod) {
 	pods = slices.Clone(pods)
 	for _, one := range pods {
-		p.forget(one)
-		p.silence(one)
-		one.deny()
+		p.dropFromRunning(one)
+		p.dropPackets(one)
+		one.denyRegistry()
 		p.network.Crash(one.name)
 	}
 	for _, one := range pods {
@@ -164,12 +165,12 @@ func (p *platform) destroy(pods ...*pod) {
 	}
 }
 
-func (p *platform) forget(one *pod) {
+func (p *platform) dropFromRunning(one *pod) {
 	p.pods = slices.DeleteFunc(slices.Clone(p.pods), func(other *pod) bool { return other == one })
 }
 
-// silence drops all packets from and to a pod, including those of pods that start later.
-func (p *platform) silence(one *pod) {
+// dropPackets drops all packets from and to a pod, including the packets of pods that start later.
+func (p *platform) dropPackets(one *pod) {
 	for i := range 64 {
 		other := fmt.Sprint("10.0.0.", i)
 		p.network.SetLink(one.name, other, memnet.Link{Cut: true})
@@ -211,7 +212,7 @@ func (p *platform) awaitVoters(n int) (voters []*pod) {
 	return voters
 }
 
-// acquire waits for a lease on the newest pod.
+// acquire acquires a lease through the newest pod, and waits if the lease is held.
 func (p *platform) acquire(name string, ttl time.Duration) lease.Grant {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), 2*time.Hour)

@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// pod is one replica. Its name is also its host.
+// pod is one replica. Its name is also its IP address.
 type pod struct {
 	*raftlease.Node
 	*clustertest.Place
@@ -26,10 +26,10 @@ type pod struct {
 	cfg          raftlease.Config
 	host         host.Host
 	location     cluster.Location
-	listingDelay time.Duration // how long after its start the registry does not list it
+	listingDelay time.Duration // the time from the pod's start until the registry lists its address
 
-	mu     sync.Mutex
-	denied bool // the registry rejects it
+	mu             sync.Mutex
+	registryDenied bool // the registry rejects the pod's calls
 }
 
 // virtualClock is a holder's clock that follows the bubble's virtual time.
@@ -89,21 +89,21 @@ type podRegistry struct{ *pod }
 
 var errDenied = errors.New("401 Unauthorized")
 
-func (one *pod) deny() {
+func (one *pod) denyRegistry() {
 	one.mu.Lock()
 	defer one.mu.Unlock()
-	one.denied = true
+	one.registryDenied = true
 }
 
-func (one *pod) allow() {
+func (one *pod) allowRegistry() {
 	one.mu.Lock()
 	defer one.mu.Unlock()
-	one.denied = false
+	one.registryDenied = false
 }
 
 func callIfAllowed[T any](one *pod, call func() (T, error)) (none T, err error) {
 	one.mu.Lock()
-	denied := one.denied
+	denied := one.registryDenied
 	one.mu.Unlock()
 	if denied {
 		return none, errDenied

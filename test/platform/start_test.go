@@ -7,19 +7,19 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Founders form their cluster as soon as the last one starts, whichever that is, without waiting for their next
-// attempt.
+// Founders form their cluster as soon as the last of them starts, in any starting order. The earlier ones do not wait
+// for their next retry.
 func TestFounders_FormWithoutAPause(t *testing.T) {
 	for last, name := range []string{"first", "second", "third"} {
 		t.Run("the "+name+" starts last", func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
 				var pods []*pod
 				for range 3 {
-					pods = append(pods, p.create(func(one *pod) { one.cfg.Cluster = cluster.Founders("10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400") }))
+					pods = append(pods, p.createPod(func(one *pod) { one.cfg.Cluster = cluster.Founders("10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400") }))
 				}
 				for i := range pods {
 					time.Sleep(210 * time.Millisecond)
-					p.run(pods[(last+1+i)%3])
+					p.openNode(pods[(last+1+i)%3])
 				}
 				began := time.Now()
 				p.acquire("job", time.Minute)
@@ -39,20 +39,20 @@ func TestFounders_FormWithoutAPause(t *testing.T) {
 	}
 }
 
-// The addresses of deleted pods drop packets. A new pod does not wait for them in each round of probes.
+// Packets to deleted pods are dropped. A new pod must not wait for those addresses in each round of discovery probes.
 func TestRollout_NewPodsStartPromptly(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		p.awaitVoters(3)
 		for range 5 {
 			began := time.Now()
-			p.add(1, func(one *pod) { one.listingDelay = 1500 * time.Millisecond })
+			p.addPods(1, func(one *pod) { one.listingDelay = 1500 * time.Millisecond })
 			took := time.Since(began)
 			t.Logf("started after %v", took)
 			if took > 2500*time.Millisecond {
 				t.Error("want at most 2.5 s")
 			}
-			p.remove(atOnce, p.pods[0])
+			p.removePods(atOnce, p.pods[0])
 		}
 	})
 }

@@ -33,22 +33,22 @@ func (p *platform) restore(into *pod, backup []byte) {
 // assertTokenRises starts a pod, checks that it grants a token above *last, and updates *last.
 func (p *platform) assertTokenRises(last *uint64, options ...func(*pod)) {
 	p.t.Helper()
-	p.start(options...)
+	p.startPod(options...)
 	g := p.acquire("job", time.Second)
 	if g.Token <= *last {
 		p.t.Errorf("token %d after %d", g.Token, *last)
 	}
 	*last = g.Token
 	p.release(g)
-	time.Sleep(time.Millisecond) // no virtual time passes during a grant
+	time.Sleep(time.Millisecond) // advance the clock, because a grant takes no virtual time
 }
 
-func firstToken(token uint64) func(*pod) { return func(one *pod) { one.cfg.FirstToken = token } }
+func withFirstToken(token uint64) func(*pod) { return func(one *pod) { one.cfg.FirstToken = token } }
 
-func alone(one *pod) { one.cfg.Cluster = raftlease.Alone() }
+func withClusterOfOne(one *pod) { one.cfg.Cluster = raftlease.Alone() }
 
-// G2: however many clusters follow each other, tokens stay behind the clock. So they also increase when the cluster
-// record is lost, with or without an old backup.
+// G2: however many clusters follow each other, their tokens stay below the token that the clock would give a new
+// cluster. So tokens also increase when the cluster record is lost, with or without an old backup.
 func TestTokens_RiseWhenTheRecordIsLost(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		var last uint64
@@ -57,10 +57,10 @@ func TestTokens_RiseWhenTheRecordIsLost(t *testing.T) {
 		for _, restores := range []bool{false, true} {
 			for i := range 6 {
 				if i%3 == 0 {
-					p.remove(atOnce, p.pods...)
+					p.removePods(atOnce, p.pods...)
 				} else {
 					p.destroy(p.pods...)
-					p.start() // this cluster is lost too, while it waits
+					p.startPod() // this cluster is lost too, while it waits for the old grants to expire
 					time.Sleep(time.Second)
 					p.destroy(p.pods...)
 				}
@@ -94,7 +94,8 @@ func TestTokens_RiseWhenTheClockFalls(t *testing.T) {
 	}
 }
 
-// G2: a record of an earlier release has no token, and its cluster may be months ahead of the clock.
+// G2: a cluster record from an earlier release stores no token, and that cluster's tokens may be months ahead of the
+// clock-based token. Tokens must still increase.
 func TestTokens_AfterAnEarlierRelease(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.registry.SetRecord(cluster.Record{Cluster: "old", Origin: "old", Generation: 9, Change: 5, TTL: 30 * time.Second})
@@ -115,14 +116,14 @@ func TestTokens_AfterAnEarlierRelease(t *testing.T) {
 func TestFirstToken(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		const first = 1 << 50
-		one := p.start(alone, firstToken(first))
+		one := p.startPod(withClusterOfOne, withFirstToken(first))
 		if g := p.acquire("a", time.Second); g.Token != first {
 			t.Errorf("first token %d, want %d", g.Token, first)
 		}
 		one.Close()
-		p.forget(one)
+		p.dropFromRunning(one)
 		one.cfg.FirstToken = 2 * first
-		p.run(one)
+		p.openNode(one)
 		last := p.acquire("b", time.Second).Token
 		if last != first+1 {
 			t.Errorf("token %d after a restart with another FirstToken, want %d", last, first+1)
@@ -131,15 +132,15 @@ func TestFirstToken(t *testing.T) {
 		// Without a cluster record, only the operator knows the highest token of the lost cluster.
 		backup := p.backup()
 		p.destroy(one)
-		restored := p.start(alone, func(one *pod) { p.restore(one, backup) })
+		restored := p.startPod(withClusterOfOne, func(one *pod) { p.restore(one, backup) })
 		time.Sleep(time.Minute)
 		if s := restored.Status(); !strings.Contains(s.Waiting, "set FirstToken") || restored.Health() == nil {
 			t.Errorf("a restored state that is ahead of the clock: %+v", s)
 		}
 		restored.Close()
-		p.forget(restored)
+		p.dropFromRunning(restored)
 		restored.cfg.FirstToken = first + 1000
-		p.run(restored)
+		p.openNode(restored)
 		if g := p.acquire("a", time.Second); g.Token != first+1000 {
 			t.Errorf("token %d after the restore, want %d", g.Token, first+1000)
 		}
@@ -151,14 +152,14 @@ func TestFirstToken(t *testing.T) {
 	})
 }
 
-// G2: the clock matters only when a cluster starts, and not when a host restarts with a wrong one.
+// G2: the clock affects tokens only when a cluster forms. A host that restarts with a wrong clock does not change them.
 func TestTokens_DoNotFollowTheClockAtARestart(t *testing.T) {
 	dir := t.TempDir()
 	var tokens []uint64
 	for _, year := range []int{2027, 2037, 2028} {
 		inYear(t, year, func(t *testing.T) {
 			p := newPlatform(t, dir, clustertest.NewMemory(1))
-			p.start(alone, slowDisk)
+			p.startPod(withClusterOfOne, withSlowDisk)
 			g := p.acquire("job", time.Second)
 			p.release(g)
 			tokens = append(tokens, g.Token)
@@ -169,8 +170,8 @@ func TestTokens_DoNotFollowTheClockAtARestart(t *testing.T) {
 	}
 }
 
-// slowDisk makes writes take time, so that a restarted node leads before it has applied its log.
-func slowDisk(one *pod) { one.host.Disk = delayedDisk{one.host.Disk} }
+// withSlowDisk makes writes take time, so that a restarted node leads before it has applied its log.
+func withSlowDisk(one *pod) { one.host.Disk = delayedDisk{one.host.Disk} }
 
 type delayedDisk struct{ raftstore.Disk }
 

@@ -16,26 +16,28 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-var largest = flag.Bool("largest", false, "also count the traffic of 100 members")
+var measure100Members = flag.Bool("largest", false, "also count the traffic of 100 members")
 
-// traffic is a number of writes to connections, and their size.
+// traffic counts writes to connections, and their total size in bytes.
 type traffic struct{ messages, bytes float64 }
 
 func (t traffic) String() string { return fmt.Sprintf("%.1f messages, %.0f B", t.messages, t.bytes) }
 
-// meter counts what each host sends and receives.
-type meter struct {
-	mu     sync.Mutex
-	byHost map[string]traffic
-	dialed []meteredConn
+// trafficMeter counts what each host sends and receives.
+type trafficMeter struct {
+	mu          sync.Mutex
+	byHost      map[string]traffic
+	dialedConns []meteredConn
 }
 
-func (m *meter) install(one *pod) { one.host.Network = meteredNetwork{one.host.Network, m, one.name} }
+func (m *trafficMeter) install(one *pod) {
+	one.host.Network = meteredNetwork{one.host.Network, m, one.name}
+}
 
 // disconnect closes the connections among pods.
-func (m *meter) disconnect(pods []*pod) {
+func (m *trafficMeter) disconnect(pods []*pod) {
 	m.mu.Lock()
-	dialed := slices.Clone(m.dialed)
+	dialed := slices.Clone(m.dialedConns)
 	m.mu.Unlock()
 	among := map[string]bool{}
 	for _, one := range pods {
@@ -48,8 +50,8 @@ func (m *meter) disconnect(pods []*pod) {
 	}
 }
 
-// perSecond measures the traffic for a while, and returns each host's rate.
-func (m *meter) perSecond() map[string]traffic {
+// measureRates measures the traffic for a while, and returns each host's rate.
+func (m *trafficMeter) measureRates() map[string]traffic {
 	const seconds = 10
 	m.mu.Lock()
 	clear(m.byHost)
@@ -66,7 +68,7 @@ func (m *meter) perSecond() map[string]traffic {
 
 type meteredNetwork struct {
 	transport.Network
-	meter *meter
+	meter *trafficMeter
 	host  string
 }
 
@@ -77,7 +79,7 @@ func (n meteredNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	}
 	n.meter.mu.Lock()
 	defer n.meter.mu.Unlock()
-	n.meter.dialed = append(n.meter.dialed, meteredConn{conn, n})
+	n.meter.dialedConns = append(n.meter.dialedConns, meteredConn{conn, n})
 	return meteredConn{conn, n}, nil
 }
 
@@ -119,46 +121,47 @@ func (c meteredConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// idleTraffic returns what the leader, another voter and the average standby send and receive per second.
-func idleTraffic(t *testing.T, members int) (leader, follower, standby traffic) {
+// measureIdleTraffic returns what the leader, another voter and the average standby send and receive per second.
+func measureIdleTraffic(t *testing.T, members int) (leader, follower, standby traffic) {
 	inYear(t, 2027, func(t *testing.T) {
-		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &meter{byHost: map[string]traffic{}}
-		p.add(3, m.install)
-		p.add(members-3, m.install)
+		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &trafficMeter{byHost: map[string]traffic{}}
+		p.addPods(3, m.install)
+		p.addPods(members-3, m.install)
 		voters := p.awaitVoters(3)
 		standbys := slices.DeleteFunc(slices.Clone(p.pods), func(one *pod) bool { return slices.Contains(voters, one) })
 		time.Sleep(15*time.Second + time.Duration(members)*time.Second/5) // until the hints about new addresses have expired
-		m.disconnect(standbys)                                            // connections from their start, which would otherwise be pinged until the idle timeout
+		m.disconnect(standbys)                                            // close the connections from startup, which would be pinged until the idle timeout
 		time.Sleep(6 * time.Second)
-		rates := m.perSecond()
+		rates := m.measureRates()
 		leader, follower = rates[voters[0].name], rates[voters[1].name]
 		for _, one := range standbys {
 			standby.messages += rates[one.name].messages / float64(len(standbys))
 			standby.bytes += rates[one.name].bytes / float64(len(standbys))
 		}
 		for _, one := range p.pods {
-			nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // no vote needs to move
+			nodetest.Parts(one.Node).Cancel(lease.ErrClosed) // skip the graceful shutdown, because no vote needs to move
 		}
 	})
 	t.Logf("%3d members: leader %v; follower %v; standby %v", members, leader, follower, standby)
 	return leader, follower, standby
 }
 
-// In an idle cluster, a standby's traffic does not depend on the number of members, and a voter's is linear in it.
+// In an idle cluster, a standby's traffic does not depend on the number of members. A voter's traffic grows linearly
+// with that number.
 func TestTraffic_GrowsLinearly(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
 	sizes := []int{30}
-	if *largest {
+	if *measure100Members {
 		sizes = append(sizes, 100)
 	}
-	idleTraffic(t, 3)
-	leader10, follower10, standby10 := idleTraffic(t, 10)
+	measureIdleTraffic(t, 3)
+	leader10, follower10, standby10 := measureIdleTraffic(t, 10)
 	for _, n := range sizes {
 		peers := float64(n-1) / 9
 		scale := func(at10 traffic) traffic { return traffic{peers * at10.messages, peers * at10.bytes} }
-		leader, follower, standby := idleTraffic(t, n)
+		leader, follower, standby := measureIdleTraffic(t, n)
 		for role, c := range map[string]struct{ got, want traffic }{
 			"leader": {leader, scale(leader10)}, "follower": {follower, scale(follower10)}, "standby": {standby, standby10},
 		} {

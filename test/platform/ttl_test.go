@@ -13,7 +13,7 @@ import (
 
 // G3: the next cluster waits for a long lease if and only if that lease may still be live.
 func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
-	orderly := func(p *platform) { p.remove(atOnce, p.pods...) }
+	orderly := func(p *platform) { p.removePods(atOnce, p.pods...) }
 	lostLater := func(p *platform) {
 		time.Sleep(6 * time.Minute)
 		p.destroy(p.pods...)
@@ -37,7 +37,7 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 				if c.minWait == 0 {
 					replicas = 3
 				}
-				p.add(replicas)
+				p.addPods(replicas)
 				p.awaitVoters(replicas)
 				last := p.acquire("job", 10*time.Minute)
 				if c.released {
@@ -46,7 +46,7 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 				c.stop(p)
 				began := time.Now()
 				for range replicas {
-					p.start(listedLate)
+					p.startPod(withLateListing)
 				}
 				next := p.acquire("job", time.Second)
 				if took := time.Since(began); took < c.minWait || took > c.maxWait || next.Token <= last.Token {
@@ -60,11 +60,11 @@ func TestNextCluster_WaitsForLiveLeasesOnly(t *testing.T) {
 	}
 }
 
-// G3: a waiting acquire is granted without another check of the cluster record, so the record must keep covering
-// its TTL.
+// G3: a waiter is granted the lease without another check of the cluster record. So the TTL in the cluster record must
+// stay at least as long as the waiter's TTL.
 func TestRecordedTTL_CoversWaiters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(1)
+		p.addPods(1)
 		held := p.acquire("job", 20*time.Minute)
 		go p.pods[0].AcquireWait(t.Context(), "job", "waiter", time.Hour)
 		time.Sleep(6 * time.Minute)
@@ -75,10 +75,11 @@ func TestRecordedTTL_CoversWaiters(t *testing.T) {
 	})
 }
 
-// G3: a server that leads again does not rely on what it recorded in an earlier term.
+// G3: a server that becomes leader again does not rely on the TTL that it wrote to the cluster record in an earlier
+// term.
 func TestRecordedTTL_RaisedAgainByAFormerLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		voters := p.awaitVoters(3)
 		p.release(p.acquire("job", time.Hour))
 		for _, next := range []*pod{voters[1], voters[0]} {
@@ -97,11 +98,12 @@ func TestRecordedTTL_RaisedAgainByAFormerLeader(t *testing.T) {
 	})
 }
 
-// G3: a member of an earlier release would not raise the TTL again.
+// G3: the TTL in the cluster record is not lowered while a member runs an earlier release, because that member would
+// not raise it again.
 func TestRecordedTTL_NotLoweredWithAnOlderMember(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(1)
-		p.add(1, func(one *pod) { one.host.Behind = 1 })
+		p.addPods(1)
+		p.addPods(1, func(one *pod) { one.host.Behind = 1 })
 		p.release(p.acquire("job", time.Hour))
 		time.Sleep(6 * time.Minute)
 		if got := p.registry.Record().TTL; got != time.Hour {
@@ -110,10 +112,11 @@ func TestRecordedTTL_NotLoweredWithAnOlderMember(t *testing.T) {
 	})
 }
 
-// G3: a disk that returns after its cluster was recorded as ended grants nothing until the recorded TTL is raised.
+// G3: the last voter leaves and sets the TTL in the cluster record to zero. If it restarts on the same disk, it grants
+// nothing until it has raised that TTL again.
 func TestRetiredDisk_GrantsNothingUntilRecordIsRaised(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(1)
+		p.addPods(1)
 		one := p.pods[0]
 		p.release(p.acquire("job", time.Second))
 		one.SetLeaving(true)
@@ -121,10 +124,10 @@ func TestRetiredDisk_GrantsNothingUntilRecordIsRaised(t *testing.T) {
 		if got := p.registry.Record().TTL; got != 0 {
 			t.Fatalf("the record has a TTL of %v after the last voter left", got)
 		}
-		p.forget(one)
+		p.dropFromRunning(one)
 		one.SetLeaving(false)
 		one.SetLink(clustertest.Link{Cut: true})
-		p.run(one)
+		p.openNode(one)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		if _, err := one.Acquire(ctx, "job", "owner", time.Second); !errors.Is(err, lease.ErrUnavailable) {
@@ -138,11 +141,11 @@ func TestRetiredDisk_GrantsNothingUntilRecordIsRaised(t *testing.T) {
 	})
 }
 
-// G3: a long grant changes the record even if its TTL is covered, and leaves the leader's term there.
-// Otherwise a write in flight, or a deposed leader, could lower the TTL after the grant.
+// G3: before a grant with a long TTL, the leader writes its term to the cluster record, even if the recorded TTL is
+// already long enough. Otherwise a write in flight, or a deposed leader, could lower the TTL after the grant.
 func TestRecordedTTL_FencesOtherWriters(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(1)
+		p.addPods(1)
 		time.Sleep(time.Second)
 		before := p.registry.Record()
 		before.TTL, before.Term = 2*time.Hour, 0

@@ -9,7 +9,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// G5: the cluster survives the deletion of all its voters, whenever the other deleted pods receive their signals.
+// G5: the cluster survives a scale-down that deletes all its voters, regardless of when the other deleted pods receive
+// SIGTERM.
 func TestScaleDown_KeepsTheCluster(t *testing.T) {
 	for name, c := range map[string]struct {
 		from  int
@@ -24,15 +25,15 @@ func TestScaleDown_KeepsTheCluster(t *testing.T) {
 				t.Skip("slow")
 			}
 			onPlatform(t, func(t *testing.T, p *platform) {
-				p.add(3)
-				p.add(c.from - 3)
+				p.addPods(3)
+				p.addPods(c.from - 3)
 				g, deleted := p.acquire("job", time.Hour), p.awaitVoters(3)
-				for _, one := range slices.Backward(p.pods) { // the leader prefers the newest
+				for _, one := range slices.Backward(p.pods) { // also delete the newest pods, which the leader prefers as voters
 					if len(deleted) < c.from-3 && !slices.Contains(deleted, one) {
 						deleted = append(deleted, one)
 					}
 				}
-				p.remove(c.delay, deleted...)
+				p.removePods(c.delay, deleted...)
 				p.assertRenewable(g)
 				p.awaitVoters(3)
 			})
@@ -64,17 +65,17 @@ func TestVotes_SpreadOverMachinesAndZones(t *testing.T) {
 				return nil
 			}
 		}
-		p.add(3, locatedAt("m1", "east"))
+		p.addPods(3, locatedAt("m1", "east"))
 		p.awaitVoters(3)
 		g := p.acquire("job", time.Hour)
 		if got := p.pods[1].Status().CriticalMachine(); got != "m1" {
 			t.Errorf("critical machine %q with all voters on m1", got)
 		}
-		p.add(2, locatedAt("m2", "east"))
-		p.add(1, locatedAt("m3", "east"))
+		p.addPods(2, locatedAt("m2", "east"))
+		p.addPods(1, locatedAt("m3", "east"))
 		p.await(domains(func(m cluster.Member) string { return m.Machine }))
-		p.add(1, locatedAt("m4", "west"))
-		p.add(1, locatedAt("m5", "north"))
+		p.addPods(1, locatedAt("m4", "west"))
+		p.addPods(1, locatedAt("m5", "north"))
 		p.await(domains(func(m cluster.Member) string { return m.Zone }))
 		time.Sleep(10 * time.Second)
 		before := p.registry.Record()
@@ -89,29 +90,30 @@ func TestVotes_SpreadOverMachinesAndZones(t *testing.T) {
 // G5: a rollout renames the service account, so the registry rejects every old pod.
 func TestRollout_WithNewCredentials(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		voters := p.awaitVoters(3)
 		g := p.acquire("job", time.Hour)
 		for _, old := range voters {
-			old.deny()
+			old.denyRegistry()
 		}
-		for _, old := range slices.Backward(voters) { // the leader last
-			p.add(1)
-			p.remove(atOnce, old)
+		for _, old := range slices.Backward(voters) { // replace the leader last
+			p.addPods(1)
+			p.removePods(atOnce, old)
 			p.awaitVoters(3)
 		}
 		p.assertRenewable(g)
 	})
 }
 
-// A database cannot report that a disk is gone. The old server must not remain a member alongside its successor.
+// A database registry cannot report that a disk is gone. When a node returns with an empty disk, its old server must
+// still be removed from the members.
 func TestReplacedDisk_IsForgotten(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		old := p.awaitVoters(3)[2]
-		p.forget(old)
+		p.dropFromRunning(old)
 		old.Close()
-		p.add(1, func(one *pod) {
+		p.addPods(1, func(one *pod) {
 			one.Move(old.name)
 			one.name, one.cfg.ID = old.name, old.name
 			one.host.Network = old.host.Network

@@ -32,21 +32,22 @@ func (p *platform) assertWarningMetric(n *pod, kind string, want float64) {
 	}
 }
 
-// Only the leader uses the registry, but an operator may reach just one member.
+// Only the leader uses the registry, but every member must show the warning, because an operator may be able to reach
+// only one member.
 func TestWarnings_RegistryIsUnreachable(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(4)
+		p.addPods(4)
 		leader := p.awaitVoters(3)[0]
 		p.assertWarningMetric(leader, cluster.WarningRegistry, 0)
 		for _, one := range p.pods {
-			one.deny()
+			one.denyRegistry()
 		}
 		for _, one := range p.pods {
 			p.awaitWarning(one, cluster.WarningRegistry, errDenied.Error())
 		}
 		p.assertWarningMetric(leader, cluster.WarningRegistry, 1)
 		for _, one := range p.pods {
-			one.allow()
+			one.allowRegistry()
 		}
 		for _, one := range p.pods {
 			p.awaitWarning(one, cluster.WarningRegistry, "")
@@ -69,12 +70,12 @@ func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {
-				p.add(3, c.right)
+				p.addPods(3, c.right)
 				one := p.awaitVoters(3)[2]
-				p.forget(one)
+				p.dropFromRunning(one)
 				one.Close()
 				c.wrong(one)
-				if err := p.run(one).Ready(t.Context()); err != nil {
+				if err := p.openNode(one).Ready(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				if _, err := one.Transfer(t.Context(), one.name); err != nil {
@@ -96,17 +97,17 @@ func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 // A standby does not probe the other standbys, but still knows their addresses and whether they respond.
 func TestStandby_LearnsOfOtherStandbysFromTheLeader(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
-		p.add(3)
+		p.addPods(3)
 		p.awaitVoters(3)
-		p.add(1)
+		p.addPods(1)
 		watcher := p.pods[3]
 		time.Sleep(10 * time.Second)
-		p.add(1, locatedAt("m5", "north"))
+		p.addPods(1, locatedAt("m5", "north"))
 		other := p.pods[4]
 		assertSeen := func(silent bool) {
 			t.Helper()
 			time.Sleep(12 * time.Second)
-			for range 60 { // at every moment between two rounds
+			for range 60 { // sample the whole interval between two rounds of probes
 				m := watcher.Status().Members[4]
 				if m.ID != other.name || m.Address != other.name+":7400" || m.Machine != "m5" || (m.Silent > 0) != silent {
 					t.Fatalf("got %+v, want silent: %v", m, silent)

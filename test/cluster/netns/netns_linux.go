@@ -85,7 +85,7 @@ func (s *namespace) run(input, name string, args ...string) error {
 type Net struct {
 	bridge *namespace
 	hosts  map[string]*namespace
-	addrs  map[string]string // without a port
+	addrs  map[string]string // the IP address of each host, without a port
 }
 
 // firewallRules drop all incoming packets whose source address is in the set "from".

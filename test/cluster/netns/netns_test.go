@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/netns"
 )
 
-func open(t *testing.T, hosts ...string) *netns.Net {
+func newNetOrSkip(t *testing.T, hosts ...string) *netns.Net {
 	n, err := netns.New(hosts...)
 	if err != nil {
 		t.Skipf("no network namespaces, so the cluster tests use relays instead: %v", err)
@@ -32,7 +32,7 @@ func dialWithin(t *testing.T, n *netns.Net, from, addr string, d time.Duration) 
 }
 
 func TestNet_CutsOneWay(t *testing.T) {
-	n := open(t, "a", "b", "c")
+	n := newNetOrSkip(t, "a", "b", "c")
 	addr := n.Addr("b") + ":7400"
 	ln, err := n.Listen("b", addr)
 	if err != nil {
@@ -91,7 +91,7 @@ func TestNet_CutsOneWay(t *testing.T) {
 }
 
 func TestNet_Start(t *testing.T) {
-	n := open(t, "a")
+	n := newNetOrSkip(t, "a")
 	cmd := exec.Command("ip", "-brief", "address", "show", "eth0")
 	out, err := cmd.StdoutPipe()
 	if err != nil {

@@ -10,13 +10,14 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// check prunes ops and searches for a valid order until end. The search reads the clock itself, because porcupine's
-// timeout is a timer, and without preemption, as in tools/replay, no timer fires during a search.
-func check(ops []Operation, end time.Time) porcupine.CheckResult {
+// pruneAndSearch removes irrelevant operations, and searches for an order of the rest that explains all results. It
+// gives up at the time end. The search reads the clock itself instead of using porcupine's timeout. That timeout is a
+// timer, which cannot fire during a search when preemption is off, as in tools/replay.
+func pruneAndSearch(ops []Operation, end time.Time) porcupine.CheckResult {
 	return search(withoutRedundantAcquires(withoutIrrelevant(ops)), end)
 }
 
-// search is like check, but does not prune ops.
+// search is like pruneAndSearch, but keeps all operations.
 func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	history := make([]porcupine.Operation, 0, len(ops))
 	for _, o := range ops {
@@ -42,8 +43,9 @@ func search(ops []Operation, end time.Time) porcupine.CheckResult {
 	return porcupine.Illegal
 }
 
-// unreportedAttempt returns, as an operation of unknown outcome, a grant that the acquire o may have received in
-// addition to its result. The caller never learned of such a grant, and so never relied on it.
+// unreportedAttempt reports whether the acquire o may have received a grant that its result does not show. If so, it
+// returns that attempt as an operation of unknown outcome. The caller never learned of such a grant, and so never
+// relied on it.
 func (o Operation) unreportedAttempt() (_ Operation, possible bool) {
 	switch {
 	case o.Kind == Wait && o.Result == Refused:
@@ -65,9 +67,10 @@ func duplicateUnknownWaits(ops []Operation) []Operation {
 	return slices.Concat(ops, slices.DeleteFunc(slices.Clone(ops), func(o Operation) bool { return o.Kind != Wait || o.Result != Unknown }))
 }
 
-// CheckHistory returns nil if ops are linearizable: some order, with each operation placed between its call and its
-// return and with expiries where they are allowed, explains all results. Then no grant was lost, duplicated or
-// ended early (G1, G2, G3, G6). It also returns an error if it cannot decide the history of a name within limit.
+// CheckHistory returns nil if ops are linearizable. That means that some order of the operations explains all results,
+// where each operation takes effect between its call and its return, and grants expire only when allowed. Then no grant
+// was lost, duplicated or ended early (G1, G2, G3, G6). CheckHistory also returns an error if checking the history of
+// one name takes longer than limit.
 func CheckHistory(ops []Operation, limit time.Duration) error {
 	byName := map[string][]Operation{}
 	for _, o := range ops {
@@ -79,9 +82,9 @@ func CheckHistory(ops []Operation, limit time.Duration) error {
 	var errs []error
 	for name, ops := range byName {
 		end := time.Now().Add(limit)
-		result := check(ops, end)
-		if result == porcupine.Illegal { // only as a fallback, because this search takes longer
-			result = check(duplicateUnknownWaits(ops), end)
+		result := pruneAndSearch(ops, end)
+		if result == porcupine.Illegal { // try this search only as a fallback, because it takes longer
+			result = pruneAndSearch(duplicateUnknownWaits(ops), end)
 		}
 		switch result {
 		case porcupine.Unknown:
@@ -93,18 +96,19 @@ func CheckHistory(ops []Operation, limit time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// firstUnexplained returns an error that names the first result that the calls made until then cannot explain.
+// firstUnexplained returns an error that names the first operation whose result no order of the preceding calls
+// explains.
 func firstUnexplained(ops []Operation, end time.Time) error {
 	slices.SortFunc(ops, func(a, b Operation) int { return cmp.Compare(a.Return, b.Return) })
 	for i, last := range ops {
 		known := slices.Clone(ops[:i+1])
 		for _, o := range ops[i+1:] {
-			if o.Call < last.Return { // it may already have taken effect
+			if o.Call < last.Return { // o was in flight, so it may already have taken effect
 				o.Result, o.Return = Unknown, Never
 				known = append(known, o)
 			}
 		}
-		if check(known, end) == porcupine.Illegal {
+		if pruneAndSearch(known, end) == porcupine.Illegal {
 			return fmt.Errorf("the result %v", last)
 		}
 	}

@@ -8,11 +8,11 @@ import (
 
 const s = time.Second
 
-func put(owner string, token uint64, at time.Duration, result Result, data string) Operation {
+func putOp(owner string, token uint64, at time.Duration, result Result, data string) Operation {
 	return Operation{Name: "x", Kind: Put, Owner: owner, Token: token, Call: at, Return: at, Result: result, Data: data}
 }
 
-func read(owner string, token uint64, at time.Duration, data string) Operation {
+func getOp(owner string, token uint64, at time.Duration, data string) Operation {
 	return Operation{Name: "x", Kind: Get, Owner: owner, Token: token, Call: at, Return: at, Result: Succeeded, Data: data}
 }
 
@@ -33,8 +33,8 @@ func TestCheckHistory(t *testing.T) {
 		ops  []Operation
 		ok   bool
 	}{
-		{"data is gone after an erasure", []Operation{a1, put("a", 1, 2*s, Succeeded, "1"), op(Erase, "", 0, 3*s, 3*s, Succeeded), read("", 0, 20*s, "")}, true},
-		{"data is gone before an erasure", []Operation{a1, put("a", 1, 2*s, Succeeded, "1"), read("", 0, 20*s, ""), op(Erase, "", 0, 21*s, 21*s, Succeeded)}, false},
+		{"data is gone after an erasure", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "1"), op(Erase, "", 0, 3*s, 3*s, Succeeded), getOp("", 0, 20*s, "")}, true},
+		{"data is gone before an erasure", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "1"), getOp("", 0, 20*s, ""), op(Erase, "", 0, 21*s, 21*s, Succeeded)}, false},
 		{"an erasure ends a grant early", []Operation{a1, op(Erase, "", 0, 3*s, 3*s, Succeeded), op(Acquire, "b", 2, 4*s, 5*s, Succeeded)}, false},
 		{"a token repeats after an erasure", []Operation{a1, op(Erase, "", 0, 3*s, 3*s, Succeeded), op(Acquire, "b", 1, 20*s, 21*s, Succeeded)}, false},
 		{"granted and refused", []Operation{a1, held("b", 2*s, 3*s, "a", 1)}, true},
@@ -43,15 +43,15 @@ func TestCheckHistory(t *testing.T) {
 		{"two grants", []Operation{a1, op(Acquire, "b", 2, 2*s, 3*s, Succeeded)}, false},
 		{"two grants, one returned when the first may have expired", []Operation{a1, op(Acquire, "b", 2, 2*s, 10*s, Succeeded)}, true},
 		{"an early expiry", []Operation{a1, op(Renew, "a", 1, 5*s, 6*s, Succeeded), op(Acquire, "b", 2, 12*s, 14*s, Succeeded)}, false},
-		{"written data is read", []Operation{a1, put("a", 1, 2*s, Succeeded, "x"), read("a", 1, 3*s, "x")}, true},
-		{"written data is read after a release", []Operation{a1, put("a", 1, 2*s, Succeeded, "x"), op(Release, "a", 1, 3*s, 3*s, Succeeded), read("", 0, 4*s, "x")}, true},
-		{"written data is lost", []Operation{a1, put("a", 1, 2*s, Succeeded, "x"), read("a", 1, 3*s, "")}, false},
-		{"written data is lost with the grant", []Operation{a1, put("a", 1, 2*s, Succeeded, "x"), op(Release, "a", 1, 3*s, 3*s, Succeeded), read("", 0, 4*s, "")}, false},
-		{"unwritten data is read", []Operation{a1, read("a", 1, 3*s, "x")}, false},
-		{"a stale token writes", []Operation{a1, op(Release, "a", 1, 2*s, 2*s, Succeeded), put("a", 1, 3*s, Succeeded, "x")}, false},
-		{"the live token is refused", []Operation{a1, put("a", 1, 2*s, Refused, "x")}, false},
-		{"a put of unknown outcome was done", []Operation{a1, put("a", 1, 2*s, Unknown, "x"), read("a", 1, 3*s, "x")}, true},
-		{"a put of unknown outcome was not done", []Operation{a1, put("a", 1, 2*s, Unknown, "x"), read("a", 1, 3*s, "")}, true},
+		{"written data is read", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "x"), getOp("a", 1, 3*s, "x")}, true},
+		{"written data is read after a release", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "x"), op(Release, "a", 1, 3*s, 3*s, Succeeded), getOp("", 0, 4*s, "x")}, true},
+		{"written data is lost", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "x"), getOp("a", 1, 3*s, "")}, false},
+		{"written data is lost with the grant", []Operation{a1, putOp("a", 1, 2*s, Succeeded, "x"), op(Release, "a", 1, 3*s, 3*s, Succeeded), getOp("", 0, 4*s, "")}, false},
+		{"unwritten data is read", []Operation{a1, getOp("a", 1, 3*s, "x")}, false},
+		{"a stale token writes", []Operation{a1, op(Release, "a", 1, 2*s, 2*s, Succeeded), putOp("a", 1, 3*s, Succeeded, "x")}, false},
+		{"the live token is refused", []Operation{a1, putOp("a", 1, 2*s, Refused, "x")}, false},
+		{"a put of unknown outcome was done", []Operation{a1, putOp("a", 1, 2*s, Unknown, "x"), getOp("a", 1, 3*s, "x")}, true},
+		{"a put of unknown outcome was not done", []Operation{a1, putOp("a", 1, 2*s, Unknown, "x"), getOp("a", 1, 3*s, "")}, true},
 		{"an early expiry beside a call that never returned", []Operation{a1, op(Release, "b", 9, s, Never, Unknown), op(Acquire, "b", 2, 2*s, 3*s, Succeeded)}, false},
 		{"an expiry", []Operation{a1, op(Renew, "a", 1, 5*s, 6*s, Succeeded), op(Acquire, "b", 2, 12*s, 15*s, Succeeded)}, true},
 		{"a repeated token", []Operation{a1, op(Release, "a", 1, 2*s, 3*s, Succeeded), op(Acquire, "b", 1, 4*s, 5*s, Succeeded)}, false},
@@ -98,11 +98,12 @@ func TestCheckHistory(t *testing.T) {
 	}
 }
 
-// The search would try every subset of the reads before it could reject the last result.
+// The check times out, because the search would try every subset of the 60 reads before it could reject the last
+// result.
 func TestCheckHistory_TimesOutOnExponentialSearch(t *testing.T) {
-	ops := []Operation{read("nobody", 1, 2*s, "")}
+	ops := []Operation{getOp("nobody", 1, 2*s, "")}
 	for range 60 {
-		ops = append(ops, read("", 0, s, ""))
+		ops = append(ops, getOp("", 0, s, ""))
 	}
 	if err := CheckHistory(ops, 20*time.Millisecond); err == nil || !strings.Contains(err.Error(), "undecided") {
 		t.Errorf("%v, want undecided", err)

@@ -19,8 +19,8 @@ func (h Hold) String() string {
 	return fmt.Sprintf("%s holds %q with token %d from %v to %v", h.Owner, h.Name, h.Token, h.From, h.To)
 }
 
-// Extend records an observation of a grant. It extends the last hold of that name if it belongs to the same grant,
-// and otherwise appends a new hold.
+// Extend adds an observation of a grant to holds, and returns the updated slice. If the latest hold of that name
+// belongs to the same grant, Extend lengthens that hold. Otherwise it appends a new hold.
 func Extend(holds []Hold, observed Hold) []Hold {
 	for i := len(holds) - 1; i >= 0; i-- {
 		if h := &holds[i]; h.Name == observed.Name {

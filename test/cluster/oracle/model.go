@@ -8,26 +8,27 @@ import (
 
 // leaseState is the model's state for one name.
 type leaseState struct {
-	token          uint64 // the highest known token; if tokenKnown, that of the live grant
+	token          uint64 // the highest known token; if tokenKnown, it is the live grant's token
 	live           bool
 	tokenKnown     bool // if false, no caller has seen the live grant's token, which is above token
 	owner          string
 	earliestExpiry time.Duration // the earliest time at which the live grant may expire
 	lastExpiry     time.Duration // the time of the last expiry; no later operation can have returned before it
-	data           string        // outlives the grant
+	data           string        // the lease's data, which outlives the grant
 }
 
-// released returns l after a release of its grant.
-func (l leaseState) released() leaseState {
+// afterRelease returns l after a release of its grant.
+func (l leaseState) afterRelease() leaseState {
 	return leaseState{token: l.token, lastExpiry: l.lastExpiry, data: l.data}
 }
 
-// expired returns l after the expiry of its grant.
-func (l leaseState) expired() leaseState {
+// afterExpiry returns l after the expiry of its grant.
+func (l leaseState) afterExpiry() leaseState {
 	return leaseState{token: l.token, lastExpiry: max(l.lastExpiry, l.earliestExpiry), data: l.data}
 }
 
-// matchGrant reports whether the live grant can be that of owner with token. If so, it returns l with that token.
+// matchGrant reports whether the live grant can have this owner and token. If so, it returns l with the token marked as
+// known.
 func (l leaseState) matchGrant(owner string, token uint64) (leaseState, bool) {
 	if !l.live || l.owner != owner || l.tokenKnown && l.token != token || !l.tokenKnown && token <= l.token {
 		return l, false
@@ -36,8 +37,8 @@ func (l leaseState) matchGrant(owner string, token uint64) (leaseState, bool) {
 	return l, true
 }
 
-// extended returns l after the renewal o.
-func (l leaseState) extended(o Operation) leaseState {
+// afterRenewal returns l after the renewal o.
+func (l leaseState) afterRenewal(o Operation) leaseState {
 	l.earliestExpiry = max(l.earliestExpiry, o.Call+o.ValidFor)
 	return l
 }
@@ -49,10 +50,10 @@ func (l leaseState) step(o Operation) []leaseState {
 		return nil
 	}
 	after := l.apply(o)
-	// The grant may expire spontaneously, but not before the promised time. All that is known about when o took
-	// effect is that it was before o returned.
+	// The grant may expire by itself, but not before earliestExpiry. o took effect at some time before it returned, so
+	// the grant may have expired first if o returned late enough.
 	if l.live && o.Return >= l.earliestExpiry {
-		after = append(after, l.expired().apply(o)...)
+		after = append(after, l.afterExpiry().apply(o)...)
 	}
 	return after
 }
@@ -74,9 +75,9 @@ func (l leaseState) apply(o Operation) []leaseState {
 		held, mine := l.matchGrant(o.Owner, o.Token)
 		switch {
 		case mine && o.Result == Unknown:
-			return []leaseState{l, held.released()}
+			return []leaseState{l, held.afterRelease()}
 		case mine:
-			return []leaseState{held.released()}
+			return []leaseState{held.afterRelease()}
 		}
 		return []leaseState{l}
 	case Get:
@@ -103,12 +104,12 @@ func (l leaseState) acquire(o Operation) []leaseState {
 	case Succeeded:
 		if l.live {
 			held, mine := l.matchGrant(o.Owner, o.Token)
-			return stateIf(held.extended(o), mine)
+			return stateIf(held.afterRenewal(o), mine)
 		}
 		return stateIf(granted, o.Token > l.token)
 	case Refused:
 		if o.HolderOwner == "" {
-			return []leaseState{l} // a wait that timed out implies nothing about any particular moment
+			return []leaseState{l} // a blocking acquire that timed out does not show who held the name, or when
 		}
 		held, ok := l.matchGrant(o.HolderOwner, o.HolderToken)
 		return stateIf(held, ok && o.HolderOwner != o.Owner)
@@ -118,16 +119,16 @@ func (l leaseState) acquire(o Operation) []leaseState {
 	case !l.live:
 		return []leaseState{l, granted}
 	case l.owner == o.Owner:
-		return []leaseState{l, l.extended(o)}
+		return []leaseState{l, l.afterRenewal(o)}
 	}
 	return []leaseState{l}
 }
 
-// earliestUnreportedExpiry returns the earliest end of a grant that was created by o, an acquire of unknown
-// outcome.
+// earliestUnreportedExpiry returns the earliest time at which a grant can end if o, an acquire of unknown outcome,
+// created it.
 func (o Operation) earliestUnreportedExpiry() time.Duration {
 	if o.Kind == Wait {
-		return o.Call // the store releases it automatically
+		return o.Call // the store releases an undelivered grant automatically
 	}
 	return o.Call + o.ValidFor
 }
@@ -136,11 +137,11 @@ func (l leaseState) renew(o Operation) []leaseState {
 	held, mine := l.matchGrant(o.Owner, o.Token)
 	switch {
 	case o.Result == Succeeded:
-		return stateIf(held.extended(o), mine)
+		return stateIf(held.afterRenewal(o), mine)
 	case o.Result == Refused:
 		return stateIf(l, !mine)
 	case mine:
-		return []leaseState{l, held.extended(o)}
+		return []leaseState{l, held.afterRenewal(o)}
 	}
 	return []leaseState{l}
 }
@@ -167,8 +168,8 @@ func stateIf(l leaseState, ok bool) []leaseState {
 	return []leaseState{l}
 }
 
-// model describes a single name. Operations on different names are independent, because tokens are compared only
-// within a name.
+// model is the porcupine model of a single lease name. Operations on different names are independent, because tokens
+// are compared only within a name.
 var model = (&porcupine.NondeterministicModel{
 	Init: func() []any { return []any{leaseState{}} },
 	Step: func(state, input, _ any) []any {

@@ -28,17 +28,18 @@ const (
 	Succeeded   Result = "done"
 	Refused     Result = "refused" // the name is held, or the grant is lost
 	NotExecuted Result = "not done"
-	Unknown     Result = "unknown" // also if no response arrived, or the caller died first
+	Unknown     Result = "unknown" // includes calls without a response, and calls whose caller died
 )
 
-// Never is the return time of an operation without a response. It may take effect at any time after its call.
+// Never is the return time of an operation without a response. Such an operation may take effect at any time after its
+// call.
 const Never = time.Duration(math.MaxInt64)
 
 // Operation is one call to a store, for one name.
 type Operation struct {
 	Name         string
 	Kind         Kind
-	Caller       int // calls of one caller do not overlap
+	Caller       int // identifies the caller; calls of one caller do not overlap
 	Call, Return time.Duration
 
 	Owner    string        // the caller; for Get, the holder that was read, or "" if the name was free

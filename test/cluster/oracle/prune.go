@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// withoutIrrelevant returns ops without the operations that cannot explain any result: those that were not
-// executed, and those of unknown outcome whose effect was never observed or could equally be that of another
-// operation. If any order explains all results, then so does one in which these had no effect. Each of them would
-// double the search space.
+// withoutIrrelevant returns ops without the operations that cannot explain any result. It drops the operations that
+// were not executed. It also drops an operation of unknown outcome if its effect was never observed, or if another
+// operation could have had the same effect. If any order explains all results, then so does an order in which the
+// dropped operations had no effect. Keeping one would double the search space.
 func withoutIrrelevant(ops []Operation) []Operation {
 	type grant struct {
 		owner string
@@ -62,15 +62,15 @@ func withoutIrrelevant(ops []Operation) []Operation {
 	})
 }
 
-// withoutRedundantAcquires returns ops without the acquires of unknown outcome that no order needs. An owner that
-// retries during an outage leaves dozens of them, and the search would try every subset.
+// withoutRedundantAcquires returns ops without the acquires of unknown outcome that are not needed to explain any
+// result. An owner that retries during an outage leaves dozens of them, and the search would try every subset.
 //
-// This accepts no additional history: an omitted acquire had no effect, which its result allows. Nor does it reject
-// a valid one: such an acquire is needed only to create a grant whose token some operation mentions, so an owner
-// with n tokens needs at most n. If n others can substitute for a needed acquire, at least one of them is available
-// to do so.
+// Pruning never makes an invalid history pass: an omitted acquire is treated as having had no effect, which an unknown
+// outcome allows. Nor does it make a valid history fail. Such an acquire is needed only to create a grant whose token
+// some operation mentions, so an owner with n tokens needs at most n acquires. An acquire is omitted only if n others
+// can substitute for it, so at least one of those is free to do so.
 func withoutRedundantAcquires(ops []Operation) []Operation {
-	tokens := map[string][]uint64{} // by owner
+	tokens := map[string][]uint64{} // the distinct tokens of each owner
 	noteToken := func(owner string, token uint64) {
 		if token != 0 && !slices.Contains(tokens[owner], token) {
 			tokens[owner] = append(tokens[owner], token)

@@ -10,7 +10,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-var histories = flag.Int("histories", 300, "number of random histories to check with and without their redundant acquires")
+var historyCount = flag.Int("histories", 300, "number of random histories to check with and without their redundant acquires")
 
 // An owner tries to acquire 60 times without a response, and is then seen to hold the lease, either after the
 // previous grant's deadline or before it.
@@ -20,7 +20,7 @@ func TestCheckHistory_DecidesAfterAnOutage(t *testing.T) {
 		for i := range time.Duration(60) {
 			ops = append(ops, Operation{Name: "x", Kind: Acquire, Owner: "b", Call: s + i, Return: Never, Result: Unknown})
 		}
-		return CheckHistory(append(ops, read("a", 1, 2*s, ""), read("b", 2, at, "")), 30*s)
+		return CheckHistory(append(ops, getOp("a", 1, 2*s, ""), getOp("b", 2, at, "")), 30*s)
 	}
 	if err := seenAt(11 * s); err != nil {
 		t.Error(err)
@@ -33,7 +33,7 @@ func TestCheckHistory_DecidesAfterAnOutage(t *testing.T) {
 func TestWithoutRedundantAcquires_ChangesNoVerdict(t *testing.T) {
 	rng, end := rand.New(rand.NewPCG(1, 2)), time.Now().Add(time.Hour)
 	shortened := map[porcupine.CheckResult]int{}
-	for range *histories {
+	for range *historyCount {
 		all := randomHistory(rng)
 		for _, ops := range [][]Operation{all, withoutIrrelevant(all)} {
 			fewer := withoutRedundantAcquires(ops)
@@ -47,7 +47,7 @@ func TestWithoutRedundantAcquires_ChangesNoVerdict(t *testing.T) {
 		}
 	}
 	t.Logf("verdicts of shortened histories: %v", shortened)
-	if min(shortened[porcupine.Ok], shortened[porcupine.Illegal]) < *histories/10 {
+	if min(shortened[porcupine.Ok], shortened[porcupine.Illegal]) < *historyCount/10 {
 		t.Error("one verdict is too rare for the test to be meaningful")
 	}
 }

@@ -44,7 +44,7 @@ func (d *Direction) currentDelay() time.Duration {
 	return d.delay
 }
 
-// blocked returns nil if d is not cut, and otherwise a channel that is closed when that may have changed.
+// blocked returns nil if d is not cut. Otherwise it returns a channel that is closed when d's settings next change.
 func (d *Direction) blocked() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -68,8 +68,8 @@ type Relay struct {
 	wg     sync.WaitGroup
 }
 
-// Start relays each connection that ln accepts to a connection that dial opens. to controls the traffic toward the
-// target, and from the traffic back. Close stops the relay and closes ln.
+// Start relays each connection that ln accepts to a connection that dial opens. The argument to controls the traffic
+// toward the target, and the argument from controls the return traffic. Close stops the relay and closes ln.
 func Start(ln net.Listener, dial func(context.Context) (net.Conn, error), to, from *Direction) *Relay {
 	r := &Relay{listener: ln, dial: dial, to: to, from: from}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -125,11 +125,11 @@ func (r *Relay) serve(in net.Conn) {
 
 // chunk is the data of one read, with the time at which to deliver it.
 type chunk struct {
-	bytes []byte
-	due   time.Time
+	bytes     []byte
+	deliverAt time.Time
 }
 
-// pump copies src to dst in order, delivering each chunk when it is due. Meanwhile it reads ahead by a bounded
+// pump copies src to dst in order, and delivers each chunk after d's delay. While it waits, it reads ahead by a bounded
 // amount, like the buffers of a network.
 func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 	chunks := make(chan chunk, 256)
@@ -153,7 +153,7 @@ func pump(ctx context.Context, dst io.Writer, src io.Reader, d *Direction) {
 		}
 	})
 	for c := range chunks {
-		if !awaitDelivery(ctx, d, c.due) {
+		if !awaitDelivery(ctx, d, c.deliverAt) {
 			return
 		}
 		if _, err := dst.Write(c.bytes); err != nil {

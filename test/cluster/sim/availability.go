@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The bounds of the availability guarantee (G9 in docs/DESIGN.md).
+// These constants are the longest outages that the availability guarantee allows (G9 in docs/DESIGN.md).
 const (
 	// lanBound applies on a LAN, if the leader works or has failed entirely.
 	lanBound = 2500 * time.Millisecond
@@ -28,19 +28,20 @@ const sampleInterval = 100 * time.Millisecond
 type obligation struct {
 	majority []runningNode
 	bound    time.Duration
-	// largePacketsLost is true if the check must send a message that is too large for some path.
+	// largePacketsLost is true if some path drops large packets. The check then has to send a large message.
 	largePacketsLost bool
-	// key identifies the majority and the bound. The bound is measured from its last change.
-	key     string
-	outside string // describes the nodes outside the majority
+	// key identifies the majority and the bound. The time limit restarts whenever the key changes.
+	key               string
+	outsideConditions string // describes the conditions of the nodes outside the majority
 }
 
-// availabilityCheck is a set of calls to which an obligation applies.
+// availabilityCheck is a set of test calls, one per node of the majority, that must succeed within the obligation's
+// bound.
 type availabilityCheck struct {
 	obligation
-	began   time.Time
-	pending atomic.Int32
-	cancel  context.CancelFunc
+	began        time.Time
+	pendingCalls atomic.Int32
+	cancel       context.CancelFunc
 }
 
 // checkAvailability checks the guarantee after every change of the conditions, until stop is called.
@@ -54,16 +55,17 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 		defer func() { current.cancel() }()
 		for number := 0; ctx.Err() == nil; time.Sleep(sampleInterval) {
 			next := w.currentObligation(current.obligation)
-			// Any change outside the majority starts a check, unless one is still waiting for its calls.
-			if next.key != current.key || next.outside != current.outside && current.pending.Load() == 0 {
+			// A change outside the majority also starts a new check, unless the current check is still waiting for its
+			// calls.
+			if next.key != current.key || next.outsideConditions != current.outsideConditions && current.pendingCalls.Load() == 0 {
 				current.cancel()
 				number++
 				current = w.startCheck(next, number, &passed)
-			} else if current.pending.Load() > 0 && time.Since(current.began) >= current.bound {
+			} else if current.pendingCalls.Load() > 0 && time.Since(current.began) >= current.bound {
 				for _, r := range next.majority {
 					w.tracef("%+v", r.status)
 				}
-				w.reportViolation(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.key, next.outside))
+				w.reportViolation(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.key, next.outsideConditions))
 				return
 			}
 		}
@@ -75,25 +77,26 @@ func (w *world) checkAvailability() (stop func() (passed int)) {
 	}
 }
 
-// startCheck acquires a lease on every node of the majority, and stores more than one packet with it.
+// startCheck starts acquiring a lease on every node of the majority. If large packets are being lost, it also writes a
+// value that is larger than one packet.
 func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *availabilityCheck {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &availabilityCheck{obligation: o, began: time.Now(), cancel: cancel}
-	c.pending.Store(int32(len(o.majority)))
+	c.pendingCalls.Store(int32(len(o.majority)))
 	for _, r := range o.majority {
 		name, node := fmt.Sprintf("check-%d-%s", number, r.status.ID), r.process.node()
-		w.work.Go(func() {
+		w.goroutines.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(sampleInterval) {
 				g, err := node.Acquire(ctx, name, "check", 5*time.Second)
 				if err == nil && o.largePacketsLost {
-					err = node.Put(ctx, g, make([]byte, 2*maxPacket))
+					err = node.Put(ctx, g, make([]byte, 2*maxPacketSize))
 					_ = node.Put(ctx, g, nil) // keeps the state small
 				}
 				w.tracef("%s: %v", name, err)
 				if err != nil {
 					continue
 				}
-				if c.pending.Add(-1) == 0 {
+				if c.pendingCalls.Add(-1) == 0 {
 					passed.Add(1)
 				}
 				return
@@ -103,14 +106,14 @@ func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *avai
 	return c
 }
 
-// currentObligation returns what the guarantee requires now, or the zero value if its conditions do not hold. It
-// prefers the previous majority, so that a repair elsewhere does not restart the bound.
+// currentObligation returns what the guarantee requires now, or the zero value if the guarantee does not apply. It
+// prefers the previous majority, so that a repair elsewhere does not restart the time limit.
 func (w *world) currentObligation(previous obligation) obligation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := w.runningNodes()
 	waitsForOldLeases := slices.ContainsFunc(all, func(r runningNode) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
-	if w.forming || waitsForOldLeases || w.transfersInFlight.Load() > 0 || w.failedTransfer.active() {
+	if w.clusterForming || waitsForOldLeases || w.transfersInFlight.Load() > 0 || w.failedTransferPause.active() {
 		return obligation{}
 	}
 	var found obligation
@@ -134,8 +137,8 @@ func (w *world) currentObligation(previous obligation) obligation {
 	return found
 }
 
-// obligationOf returns the obligation of the nodes inside, and reports whether the guarantee applies to them. w.mu
-// is held.
+// obligationOf returns what the guarantee requires of the group inside, and reports whether the guarantee applies to
+// that group. outside contains all other nodes. w.mu is held.
 func (w *world) obligationOf(inside, outside []runningNode) (o obligation, applies bool) {
 	o = obligation{majority: inside, bound: lanBound}
 	leads := false
@@ -156,8 +159,8 @@ func (w *world) obligationOf(inside, outside []runningNode) (o obligation, appli
 		o.key += a.status.Owner + " "
 	}
 	for _, r := range outside {
-		c := w.conditionFrom(inside, r)
-		o.outside += fmt.Sprint(r.status.Owner, ":", c, " ")
+		c := w.conditionSeenBy(inside, r)
+		o.outsideConditions += fmt.Sprint(r.status.Owner, ":", c, " ")
 		switch {
 		case c == failed:
 		case c == sizeLimited && o.bound != distantBound:
@@ -173,15 +176,16 @@ func (w *world) obligationOf(inside, outside []runningNode) (o obligation, appli
 	return o, true
 }
 
-// conditionFrom returns the condition of r as the nodes of group see it. If they disagree, it is degraded.
-func (w *world) conditionFrom(group []runningNode, r runningNode) condition {
+// conditionSeenBy returns the condition of r as the nodes of group see it. It returns degraded if they see different
+// conditions.
+func (w *world) conditionSeenBy(group []runningNode, r runningNode) condition {
 	if r.condition == failed {
 		return failed
 	}
 	var seen []condition
 	for _, g := range group {
 		c := max(r.condition, w.pathCondition(g.process.host, r.process.host))
-		if c == failed && w.pathBetween(r.process.host, g.process.host).configured != failed {
+		if c == failed && w.pathBetween(r.process.host, g.process.host).configuredCondition != failed {
 			c = inboundCut
 		}
 		seen = append(seen, c)

@@ -10,9 +10,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// failoverScript runs script on three voters, and checks the availability guarantee throughout. The holders on the
+// runFailoverScript runs script on three voters, and checks the availability guarantee throughout. The holders on the
 // initial followers must keep their leases.
-func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *machine, followers []*machine)) {
+func runFailoverScript(t *testing.T, script func(t *testing.T, w *world, leader *machine, followers []*machine)) {
 	t.Helper()
 	runScriptWith(t, Options{Nodes: 3}, func(t *testing.T, w *world) {
 		w.step(noop)
@@ -27,7 +27,7 @@ func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *ma
 		w.mu.Unlock()
 		for i := range 10 { // spread the renewals over the whole renewal interval
 			h := w.newHolder(w.processOf(followers[i%2]), fmt.Sprint("steady-", i))
-			w.work.Go(func() { h.holdSteadily(h.name) })
+			w.goroutines.Go(func() { h.holdSteadily(h.ownerName) })
 			time.Sleep(steadyTTL / 3 / 10)
 		}
 		stop := w.checkAvailability()
@@ -45,17 +45,17 @@ func failoverScript(t *testing.T, script func(t *testing.T, w *world, leader *ma
 
 func (w *world) isolate(m *machine) { w.setLinksLocked(m, true, true, memnet.Link{Cut: true}) }
 
-// G9: a stall that has ended does not delay the next failover, whichever server had it.
+// G9: a stall that has ended does not delay the next failover, whether the leader or a follower stalled.
 func TestAvailability_AfterAStall(t *testing.T) {
 	for _, stalled := range []string{"follower", "leader"} {
 		t.Run(stalled, func(t *testing.T) {
-			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
 				w.mu.Lock()
-				stall(w, map[string]*machine{"follower": followers[0], "leader": leader}[stalled])
+				injectStall(w, map[string]*machine{"follower": followers[0], "leader": leader}[stalled])
 				w.mu.Unlock()
 				time.Sleep(stallTime + 5*time.Second)
 				w.step(func() {
-					if w.leader() != leader { // replaced during its stall, so the holders are on the new leader too
+					if w.leader() != leader { // the stalled leader was replaced, and the new leader hosts some of the holders
 						w.stop(w.leader(), true)
 						return
 					}
@@ -66,12 +66,12 @@ func TestAvailability_AfterAStall(t *testing.T) {
 	}
 }
 
-// G9: a distant voter's log lags under writes, so it cannot win an election. The near voter has to request its vote
-// again.
+// G9: while writes continue, a distant voter's log lags, so that voter cannot win an election. The nearby voter has to
+// request the distant voter's vote a second time.
 func TestAvailability_WithADistantVoter(t *testing.T) {
 	for run := range 4 {
-		failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
-			followers[run%2].distance.Store(int64(maxDistance))
+		runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+			followers[run%2].networkDelay.Store(int64(maxDistance))
 			for i := range 100 + run {
 				if _, err := w.processOf(leader).node().Acquire(t.Context(), fmt.Sprint("write-", i), "writer", time.Second); err != nil {
 					t.Fatal(err)
@@ -89,10 +89,10 @@ func TestAvailability_WithAllVotersDistant(t *testing.T) {
 		"crashed": func(w *world, m *machine) { w.stop(m, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
+			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
 				w.step(func() {
 					for _, m := range w.allMachines() {
-						m.distance.Store(int64(maxDistance))
+						m.networkDelay.Store(int64(maxDistance))
 					}
 				})
 				w.step(func() { fail(w, leader) })
@@ -108,13 +108,13 @@ func TestAvailability_ConnectionResets(t *testing.T) {
 		refusal   time.Duration
 		elections int
 	}{
-		"leader's proxy":             {refusal: reloadTime},
-		"all proxies":                {refusal: reloadTime, all: true},
+		"leader's proxy":             {refusal: proxyReloadTime},
+		"all proxies":                {refusal: proxyReloadTime, all: true},
 		"leader's proxy, for longer": {refusal: 150 * time.Millisecond, elections: 1},
 		"all proxies, for longer":    {refusal: 150 * time.Millisecond, all: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
 				node, term := w.processOf(followers[0]).node(), w.highestTerm()
 				if _, err := node.Acquire(t.Context(), "abandoned", "dead holder", steadyTTL); err != nil {
 					t.Fatal(err)
@@ -140,12 +140,12 @@ func TestAvailability_ConnectionResets(t *testing.T) {
 	}
 }
 
-// G9: a leader whose heartbeats pass, but not its large messages, is replaced.
+// G9: a leader is replaced if its heartbeats arrive but its large messages are lost.
 func TestAvailability_LargePacketsLost(t *testing.T) {
 	for name, c := range map[string]struct{ to, from bool }{"to": {to: true}, "from": {from: true}, "both": {true, true}} {
 		t.Run(name, func(t *testing.T) {
-			failoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
-				w.step(func() { w.setLinksLocked(leader, c.to, c.from, memnet.Link{MaxMessage: maxPacket}) })
+			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {
+				w.step(func() { w.setLinksLocked(leader, c.to, c.from, memnet.Link{MaxMessage: maxPacketSize}) })
 				w.step(noop)
 				w.step(func() {
 					if w.leader() == leader {
@@ -157,7 +157,8 @@ func TestAvailability_LargePacketsLost(t *testing.T) {
 	}
 }
 
-// One follower's large call is enough: the other follower and the leader test their own paths.
+// A large call on one follower is enough to replace a leader that loses large packets. The other follower and the
+// leader then test their own paths.
 func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 	for _, toLeader := range []bool{true, false} {
 		runScript(t, 3, func(t *testing.T, w *world) {
@@ -166,7 +167,7 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 			leader := w.leader()
 			node := w.randomOther(leader).process.node()
 			w.mu.Unlock()
-			large := make([]byte, 2*maxPacket)
+			large := make([]byte, 2*maxPacketSize)
 			g, err := node.Acquire(t.Context(), "offsets", "owner", time.Minute)
 			if err == nil {
 				err = node.Put(t.Context(), g, large)
@@ -174,7 +175,7 @@ func TestAvailability_OneFollowerNoticesLostPackets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.step(func() { w.setLinksLocked(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacket}) })
+			w.step(func() { w.setLinksLocked(leader, toLeader, !toLeader, memnet.Link{MaxMessage: maxPacketSize}) })
 			ctx, cancel := context.WithTimeout(t.Context(), unreachableBound)
 			defer cancel()
 			if toLeader {
@@ -199,7 +200,7 @@ func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 			target := w.randomOther(leader)
 			w.mu.Unlock()
 			node := w.processOf(leader).node()
-			w.work.Go(func() { _, _ = w.transferWithin(w.processOf(leader), target.id, 10*time.Millisecond) })
+			w.goroutines.Go(func() { _, _ = w.transferWithin(w.processOf(leader), target.id, 10*time.Millisecond) })
 			time.Sleep(after)
 			w.setLinks(target, memnet.Link{Cut: true})
 			ctx, cancel := context.WithTimeout(t.Context(), lanBound)
@@ -211,17 +212,18 @@ func TestAvailability_WhenATransferTargetFails(t *testing.T) {
 	}
 }
 
-// G9: raft backs off for up to 10 s after failed snapshots, which must not delay a voter that has returned.
+// G9: Raft backs off for up to 10 s after it fails to send snapshots. That backoff must not delay a voter that has
+// returned.
 func TestAvailability_WhenAVoterReturnsForASnapshot(t *testing.T) {
 	runScriptWith(t, Options{Nodes: 3, SnapshotEvery: frequentSnapshotEvery}, func(t *testing.T, w *world) {
 		w.step(noop)
 		w.mu.Lock()
 		leader := w.leader()
 		absent := w.randomOther(leader)
-		w.setLinksLocked(absent, true, true, memnet.Link{MaxMessage: maxPacket})
+		w.setLinksLocked(absent, true, true, memnet.Link{MaxMessage: maxPacketSize})
 		w.mu.Unlock()
 		node := w.processOf(leader).node()
-		for i := range 100 { // until every attempt to replicate is a snapshot
+		for i := range 100 { // write until the leader can replicate to the absent voter only by snapshot
 			if err := putLarge(t.Context(), node, fmt.Sprint("write-", i%3)); err != nil {
 				t.Fatal(err)
 			}
@@ -246,5 +248,5 @@ func putLarge(ctx context.Context, node *raftlease.Node, name string) error {
 	if err != nil {
 		return err
 	}
-	return node.Put(ctx, g, make([]byte, 2*maxPacket))
+	return node.Put(ctx, g, make([]byte, 2*maxPacketSize))
 }

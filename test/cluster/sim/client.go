@@ -7,13 +7,13 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// clientCloseLimit is longer than client.Client needs to close.
+// clientCloseLimit is the longest time that Client.Close may take.
 const clientCloseLimit = 3 * time.Second
 
-// startClient runs a client process for a while. Some of its owner names start with a node's owner name, like those
-// of the service that embeds the node.
+// startClient runs a client process for a random time. Some of the client's owner names start with a node's owner name,
+// as they would in the service that embeds the node.
 func startClient(w *world, m *machine) func() {
-	if w.foreignNodes > 0 {
+	if w.foreignNodeCount > 0 {
 		return noop
 	}
 	w.nameCounter++
@@ -22,7 +22,7 @@ func startClient(w *world, m *machine) func() {
 	w.connect(host)
 	p := w.newProcess(host, host.id)
 	var addrs []string
-	for _, id := range w.ids {
+	for _, id := range w.machineIDs {
 		addrs = append(addrs, w.machines[id].addr)
 	}
 	c, err := client.Open(client.Config{Addrs: addrs, Dial: p.net.Dial, Logger: discardLogger})
@@ -39,13 +39,13 @@ func startClient(w *world, m *machine) func() {
 		}
 		callers = append(callers, w.newHolder(p, name))
 	}
-	w.work.Go(func() {
-		_, _ = c.List(p.ctx, "") // a client stays with the first cluster that responds
+	w.goroutines.Go(func() {
+		_, _ = c.List(p.ctx, "") // this first call binds the client to the cluster that responds
 		w.mu.Lock()
 		w.connectingClients--
 		w.mu.Unlock()
 		for _, h := range callers {
-			w.work.Go(h.runWorkload)
+			w.goroutines.Go(h.runWorkload)
 		}
 	})
 	w.afterRandomDelay(2*maxRepairDelay, func() {

@@ -7,8 +7,8 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// maxRateError is how much faster or slower than the reference clock a machine's clock may run. Two machines then
-// differ by less than holders allow for (lease.MaxDrift).
+// maxRateError is how much faster or slower than the reference clock a machine's clock may run. The rates of two
+// machines then differ by less than the drift that holders assume (lease.MaxDrift).
 const maxRateError = 0.00045
 
 // machineClock is the clock that all processes on one machine share. It runs at its own rate. Its monotonic
@@ -20,8 +20,8 @@ type machineClock struct {
 	start          time.Time
 
 	mu             sync.Mutex
-	wallOffset     time.Duration // the error of the wall reading
-	suspendedTotal time.Duration // the total length of all suspends before the last, in reference time
+	wallOffset     time.Duration // how far the wall clock is from the true time
+	suspendedTotal time.Duration // the total length of all suspends except the latest, in reference time
 	suspendStart   time.Time     // when the last suspend began
 	suspendEnd     time.Time     // when the last suspend ends
 	pauseEnd       time.Time     // when paused processes resume
@@ -34,7 +34,7 @@ func (c *machineClock) elapsed() time.Duration {
 	return c.monotonic(time.Now())
 }
 
-// monotonic returns the reading that stops during a suspend. c.mu is held.
+// monotonic returns the machine's monotonic time, which does not advance during a suspend. c.mu is held.
 func (c *machineClock) monotonic(now time.Time) time.Duration {
 	d := now.Sub(c.start) - c.suspendedTotal
 	if now.Before(c.suspendEnd) {

@@ -12,19 +12,19 @@ import (
 
 func TestCheckRecord(t *testing.T) {
 	status := raftlease.Status{Cluster: "c", NextToken: 100}
-	assertErrorContains(t, checkRecord(cluster.Record{Cluster: "c", Token: 100, TTL: longTTL}, status), "")
+	assertErrorContains(t, checkRecordCovers(cluster.Record{Cluster: "c", Token: 100, TTL: longTTL}, status), "")
 	for _, r := range []cluster.Record{
 		{},
 		{Cluster: "d", Token: 100, TTL: longTTL},
 		{Cluster: "c", Token: 99, TTL: longTTL},
 		{Cluster: "c", Token: 100, TTL: time.Second},
 	} {
-		assertErrorContains(t, checkRecord(r, status), "does not cover")
+		assertErrorContains(t, checkRecordCovers(r, status), "does not cover")
 	}
 }
 
-// The injected dates reach the nodes: the next cluster reads its host's date, and only a cluster record makes it
-// wait and keeps its tokens above the previous ones.
+// The next cluster starts on hosts whose clocks are a day behind. It waits for the old grant and issues a higher token
+// only if the cluster record has survived. This also shows that the nodes read the injected dates.
 func TestLoseCluster_WithAClockThatIsBehind(t *testing.T) {
 	for _, recordToo := range []bool{false, true} {
 		runScript(t, 3, func(t *testing.T, w *world) {

@@ -22,10 +22,10 @@ const (
 	failed                // no message passes
 )
 
-// backlogTime is how long a connection may need to recover from a lossy or narrow link.
-const backlogTime = 10 * time.Second
+// linkRecoveryTime is how long a connection may need to recover from packet loss or low bandwidth.
+const linkRecoveryTime = 10 * time.Second
 
-// busyPeriod lasts until the effects of a fault have passed, such as a message that it has delayed.
+// busyPeriod tracks how long a fault still has an effect, for example until a delayed message has arrived.
 type busyPeriod struct{ until atomic.Int64 }
 
 // extend makes the period last for at least delay from now. It is safe for concurrent use.
@@ -44,11 +44,11 @@ func (b *busyPeriod) extend(delay time.Duration) {
 
 func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load() }
 
-// path is one direction between two hosts.
+// path is the state of the network in one direction between two hosts.
 type path struct {
-	configured    condition // guarded by world.mu
-	reopened      time.Time // when a cut last ended; guarded by world.mu
-	slow, distant busyPeriod
+	configuredCondition condition // guarded by world.mu
+	cutEndedAt          time.Time // when a cut last ended; guarded by world.mu
+	slow, distant       busyPeriod
 }
 
 // pathBetween returns the path from one host to another. w.mu is held.
@@ -75,10 +75,10 @@ func linkCondition(l memnet.Link) condition {
 // pathCondition returns the condition of the worse direction between two hosts. w.mu is held.
 func (w *world) pathCondition(a, b string) (worst condition) {
 	for _, p := range []*path{w.pathBetween(a, b), w.pathBetween(b, a)} {
-		if p.configured == failed && time.Since(p.reopened) <= sampleInterval { // a second failure, between two samples
+		if p.configuredCondition == failed && time.Since(p.cutEndedAt) <= sampleInterval { // the path was repaired and cut again between two samples
 			return degraded
 		}
-		worst = max(worst, p.configured)
+		worst = max(worst, p.configuredCondition)
 		if p.slow.active() {
 			worst = max(worst, degraded)
 		} else if p.distant.active() {
@@ -96,12 +96,12 @@ type runningNode struct {
 	condition condition
 }
 
-// runningNodes returns all nodes that can still send messages, including those that are closing and those whose
+// runningNodes returns all nodes that can still send messages. That includes nodes that are closing and nodes whose
 // disk has moved. w.mu is held.
 func (w *world) runningNodes() (all []runningNode) {
 	for _, p := range w.processes {
 		node := p.node()
-		if node == nil || p.dead.Load() || isClosed(node) {
+		if node == nil || p.crashed.Load() || isClosed(node) {
 			continue
 		}
 		r := runningNode{process: p, status: node.Status(), condition: degraded}
@@ -110,7 +110,7 @@ func (w *world) runningNodes() (all []runningNode) {
 		case p.clock.remainingSuspend() > 0:
 			r.condition = failed
 		case m == nil || m.process != p || m.opening || m.leaving || !slices.Contains([]string{"follower", "candidate", "leader"}, r.status.State):
-		case m.disk.isHealthy() && !m.disk.slow.active() && m.maxSchedulingDelay.Load() == 0 && !m.delayed.active():
+		case m.disk.isHealthy() && !m.disk.slowPeriod.active() && m.maxSchedulingDelay.Load() == 0 && !m.starvedPeriod.active():
 			r.condition, r.address = healthy, m.addr
 		}
 		all = append(all, r)
@@ -127,8 +127,8 @@ func isClosed(node *raftlease.Node) bool {
 	}
 }
 
-// seesMajority reports whether the group is a majority of the voters in r's configuration, and r knows
-// the address of each.
+// seesMajority reports whether group is a majority of the voters in r's Raft configuration, and r knows the current
+// address of each node in group.
 func (r runningNode) seesMajority(group []runningNode) bool {
 	voters, inGroup := 0, 0
 	for _, m := range r.status.Members {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A short delay must not overwrite a concurrent long one, or the availability check would apply its bound to a
-// path that is still slow.
+// Extending the period by a short delay must not undo a concurrent extension by a long delay. Otherwise the
+// availability check would apply its bound to a path that is still slow.
 func TestBusyPeriod_KeepsTheLongestConcurrentExtension(t *testing.T) {
 	var period busyPeriod
 	var done atomic.Bool
@@ -20,7 +20,7 @@ func TestBusyPeriod_KeepsTheLongestConcurrentExtension(t *testing.T) {
 			period.extend(time.Millisecond)
 		}
 	})
-	var want int64 // at most the end of the longest extension so far
+	var want int64 // a lower bound for the end of the period
 	for i := range time.Duration(1_000_000) {
 		if got := period.until.Load(); got < want {
 			t.Fatalf("the period was shortened by at least %v", time.Duration(want-got))

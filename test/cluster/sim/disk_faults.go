@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// diskHangTime is how long a write to a hung disk takes. It is longer than a node waits.
+// diskHangTime is how long a write to a hung disk takes. It exceeds the node's timeout for a disk write.
 const diskHangTime = 15 * time.Second
 
 // logWritesOnly returns a disk fault that applies only to log writes.
@@ -20,17 +20,18 @@ func logWritesOnly(fault func() (time.Duration, error)) func(writeKind) (time.Du
 
 func (m *machine) repairDisk() { m.disk.setFault(nil) }
 
-func slowDisk(w *world, m *machine) func() {
+func slowDownLogWrites(w *world, m *machine) func() {
 	m.disk.setFault(logWritesOnly(func() (time.Duration, error) {
-		return time.Duration(w.noise.float() * float64(300*time.Millisecond)), nil
+		return time.Duration(w.latencyRand.float() * float64(300*time.Millisecond)), nil
 	}))
 	return m.repairDisk
 }
 
-// slowFlush makes every write almost as slow as a node tolerates. Renewals need no disk, so a holder on another
-// node must not notice. It affects one node at a time, because without a fast majority there may be no leader.
-func slowFlush(w *world, m *machine) func() {
-	for _, id := range w.ids {
+// slowDownAllWrites makes every write on m almost as slow as a node tolerates. Renewals need no disk, so a holder on
+// another node must not notice. The fault affects one node at a time, because there may be no leader if most disks are
+// slow.
+func slowDownAllWrites(w *world, m *machine) func() {
+	for _, id := range w.machineIDs {
 		if !w.machines[id].disk.isHealthy() {
 			return noop
 		}
@@ -41,7 +42,7 @@ func slowFlush(w *world, m *machine) func() {
 	}
 	maxLatency := time.Duration(w.randomFloat() * float64(3500*time.Millisecond))
 	m.disk.setFault(func(writeKind) (time.Duration, error) {
-		return time.Duration((0.5 + w.noise.float()/2) * float64(maxLatency)), nil
+		return time.Duration((0.5 + w.latencyRand.float()/2) * float64(maxLatency)), nil
 	})
 	return func() {
 		m.repairDisk()
@@ -49,32 +50,32 @@ func slowFlush(w *world, m *machine) func() {
 	}
 }
 
-// slowDisks slows down the writes of all nodes at once, as on shared network storage.
-func slowDisks(w *world, _ *machine) func() {
-	for _, id := range w.ids {
+// slowDownAllDisks slows down the writes of all nodes at once, as on shared network storage.
+func slowDownAllDisks(w *world, _ *machine) func() {
+	for _, id := range w.machineIDs {
 		w.machines[id].disk.setFault(func(writeKind) (time.Duration, error) {
-			return time.Duration(w.noise.float() * float64(700*time.Millisecond)), nil
+			return time.Duration(w.latencyRand.float() * float64(700*time.Millisecond)), nil
 		})
 	}
 	return func() {
-		for _, id := range w.ids {
+		for _, id := range w.machineIDs {
 			w.machines[id].repairDisk()
 		}
 	}
 }
 
-func hungDisk(_ *world, m *machine) func() {
+func hangLogWrites(_ *world, m *machine) func() {
 	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return diskHangTime, nil }))
 	return m.repairDisk
 }
 
-func badDisk(_ *world, m *machine) func() {
+func failLogWrites(_ *world, m *machine) func() {
 	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return 0, errIO }))
 	return m.repairDisk
 }
 
-// crashInWrite crashes a node in the middle of its next log write, which is slow. If the node is the leader, its
-// followers have the entry by then, while its own disk may lose it.
+// crashInWrite slows down a node's next log write, and crashes the node in the middle of it. If the node is the leader,
+// its followers have the entry by then, while its own disk may lose the entry.
 func crashInWrite(w *world, m *machine) func() {
 	const writeTime = 400 * time.Millisecond
 	var begun atomic.Bool
@@ -99,18 +100,18 @@ func crashInWrite(w *world, m *machine) func() {
 	}
 }
 
-// hungWrite delays the next write of a randomly chosen kind, and may then fail it.
-func hungWrite(w *world, m *machine) func() {
+// hangNextWrite delays the next write of a randomly chosen kind, and may then fail it.
+func hangNextWrite(w *world, m *machine) func() {
 	err := error(nil)
 	if w.coinFlip() {
 		err = errIO
 	}
-	return w.faultNextWrite(m, time.Duration((0.2+0.8*w.randomFloat())*float64(diskHangTime)), err)
+	return w.injectNextWriteFault(m, time.Duration((0.2+0.8*w.randomFloat())*float64(diskHangTime)), err)
 }
 
-func badWrite(w *world, m *machine) func() { return w.faultNextWrite(m, 0, errIO) }
+func failNextWrite(w *world, m *machine) func() { return w.injectNextWriteFault(m, 0, errIO) }
 
-func (w *world) faultNextWrite(m *machine, duration time.Duration, err error) func() {
+func (w *world) injectNextWriteFault(m *machine, duration time.Duration, err error) func() {
 	kind := writeKinds[int(w.randomFloat()*float64(len(writeKinds)))]
 	w.tracef("the next write of a %s at %s takes %v, and returns: %v", kind, m.id, duration, err)
 	var done atomic.Bool

@@ -44,7 +44,7 @@ func TestElection_SingleMemberLeadsImmediately(t *testing.T) {
 	})
 }
 
-// Followers lose their leader at the same moment, and one term must be enough to replace it.
+// All followers lose their leader at the same moment. They must still elect the next leader in a single term.
 func TestElection_DoesNotSplitTheVote(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		runScript(t, nodes, func(t *testing.T, w *world) {

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
-// holdCheckInterval is the longest time between two checks of a grant by its holder.
+// holdCheckInterval is the longest time between two calls of Grant.Check by a holder.
 const holdCheckInterval = 20 * time.Millisecond
 
 // holdTracker observes a grant for as long as its holder may act on it.
@@ -23,15 +23,15 @@ type holdTracker struct {
 	done    chan struct{} // closed when tracking has finished
 }
 
-// ownerKey identifies an owner of a name. All holders that act as the same owner share one grant: when one of them
-// releases it, none may rely on it any more.
+// ownerKey identifies one owner of one lease name. All holders that act as the same owner share one grant. When one of
+// them releases the grant, none may rely on it any more.
 type ownerKey struct{ name, owner string }
 
 // trackerSet contains the hold trackers of all holders.
 type trackerSet struct {
-	mu       sync.Mutex
-	active   []*holdTracker      // the running trackers, in the order in which they started
-	released map[ownerKey]uint64 // the highest token for which a release was attempted
+	mu                   sync.Mutex
+	active               []*holdTracker      // the running trackers, in the order in which they started
+	highestReleasedToken map[ownerKey]uint64 // the highest token for which a release was attempted
 }
 
 // noteRelease ends the recorded hold of every holder that shares g, because one of them is releasing it.
@@ -39,7 +39,7 @@ func (w *world) noteRelease(g lease.Grant) {
 	w.trackers.mu.Lock()
 	defer w.trackers.mu.Unlock()
 	key := ownerKey{g.Name, g.Owner}
-	w.trackers.released[key] = max(w.trackers.released[key], g.Token)
+	w.trackers.highestReleasedToken[key] = max(w.trackers.highestReleasedToken[key], g.Token)
 	for _, tracker := range w.trackers.active {
 		if tracked := tracker.grant.Load(); tracked.Name == g.Name && tracked.Owner == g.Owner && tracked.Token <= g.Token {
 			tracker.end(w.now())
@@ -47,16 +47,16 @@ func (w *world) noteRelease(g lease.Grant) {
 	}
 }
 
-// mayBeReleased reports whether a release of g was attempted. The lease.Store contract forbids relying on such a
+// mayBeReleased reports whether any holder has tried to release g. The lease.Store contract forbids relying on such a
 // grant.
 func (w *world) mayBeReleased(g lease.Grant) bool {
 	w.trackers.mu.Lock()
 	defer w.trackers.mu.Unlock()
-	return g.Token <= w.trackers.released[ownerKey{g.Name, g.Owner}]
+	return g.Token <= w.trackers.highestReleasedToken[ownerKey{g.Name, g.Owner}]
 }
 
-// trackHold records the interval during which the holder relies on g. The interval is conservative: it starts after
-// the grant has arrived, and ends before the last successful check.
+// trackHold starts recording the interval during which the holder relies on g. The interval is conservative: it starts
+// after the grant has arrived, and ends just before the last successful Grant.Check.
 func (h *holder) trackHold(g lease.Grant) *holdTracker {
 	w := h.world
 	tracker := &holdTracker{lost: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{})}
@@ -68,7 +68,7 @@ func (h *holder) trackHold(g lease.Grant) *holdTracker {
 		return tracker // the grant expired before the response arrived
 	}
 	w.trackers.add(tracker)
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		defer close(tracker.done)
 		hold.To = h.checkUntilLost(tracker, hold.To)
 		w.trackers.remove(tracker)
@@ -117,7 +117,7 @@ func (h *holder) awaitNextCheck(tracker *holdTracker, d time.Duration) bool {
 	case <-time.After(d):
 	}
 	h.awaitResume()
-	return !h.process.dead.Load()
+	return !h.process.crashed.Load()
 }
 
 // noteRenewal replaces the tracked grant with g, and reports whether the hold was uninterrupted until now.
@@ -161,7 +161,7 @@ func (s *trackerSet) remove(tracker *holdTracker) {
 	}
 }
 
-// pick returns the tracker at a relative position in [0, 1), or nil if there is none.
+// pick returns the active tracker at a relative position in [0, 1) of the list, or nil if the list is empty.
 func (s *trackerSet) pick(position float64) *holdTracker {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,18 +18,18 @@ var discardLogger = slog.New(slog.DiscardHandler)
 
 // holder is one caller in a process. It performs its operations sequentially.
 type holder struct {
-	world   *world
-	process *process
-	rng     *rand.Rand
-	name    string // its owner name, which is usually unique
-	puts    int
+	world     *world
+	process   *process
+	rng       *rand.Rand
+	ownerName string // the holder's owner name, which is usually unique
+	putCount  int
 }
 
 func (w *world) newHolder(p *process, name string) *holder {
-	return &holder{world: w, process: p, rng: w.forkRand(), name: name}
+	return &holder{world: w, process: p, rng: w.forkRand(), ownerName: name}
 }
 
-// store returns a recorder for the process's current node or client.
+// store returns the process's current node or client, wrapped in a recorder.
 func (h *holder) store() recorder { return recorder{h.process.store(), h.world, h.process} }
 
 // jobStore is like store, but for a node it also implements lease.Drainer, which lease.Run uses.
@@ -42,7 +42,7 @@ func (h *holder) jobStore() lease.Store {
 
 func (h *holder) runWorkload() {
 	for h.sleep(h.randomDuration(0, time.Second)) {
-		name, ttl := h.world.names[h.rng.IntN(len(h.world.names))], ttls[h.rng.IntN(len(ttls))]
+		name, ttl := h.world.leaseNames[h.rng.IntN(len(h.world.leaseNames))], ttls[h.rng.IntN(len(ttls))]
 		switch h.rng.IntN(6) {
 		case 0, 1, 2:
 			h.holdManually(name, ttl)
@@ -58,7 +58,7 @@ func (h *holder) runWorkload() {
 
 // runJob holds the lease through lease.Run or lease.RunAll, as services do.
 func (h *holder) runJob(name string, ttl time.Duration) {
-	job := lease.Job{Name: name, Owner: h.name + "/job", TTL: ttl, MaxWait: h.randomDuration(time.Millisecond, 10*time.Second), Logger: discardLogger}
+	job := lease.Job{Name: name, Owner: h.ownerName + "/job", TTL: ttl, MaxWait: h.randomDuration(time.Millisecond, 10*time.Second), Logger: discardLogger}
 	length := h.randomDuration(0, 3*ttl)
 	// Errors are ignored here: only the recorded holds matter.
 	if h.rng.IntN(3) == 0 && h.process.client == nil {
@@ -75,7 +75,7 @@ func (h *holder) runJob(name string, ttl time.Duration) {
 		}
 		return nil
 	}
-	if other := h.world.names[h.rng.IntN(len(h.world.names))]; h.rng.IntN(5) == 0 && other != name {
+	if other := h.world.leaseNames[h.rng.IntN(len(h.world.leaseNames))]; h.rng.IntN(5) == 0 && other != name {
 		job.Name, job.Owner = "", ""
 		_ = lease.RunAll(h.process.ctx, h.jobStore(), job, []string{name, other}, func(ctx context.Context, all []lease.Grant) error { return work(ctx, all...) })
 		return
@@ -83,13 +83,13 @@ func (h *holder) runJob(name string, ttl time.Duration) {
 	_ = lease.Run(h.process.ctx, h.jobStore(), job, func(ctx context.Context, g lease.Grant) error { return work(ctx, g) })
 }
 
-// steadyTTL is the TTL of a service that wants to keep its lease through a failover.
+// steadyTTL is the TTL of steady holders, which try to keep their lease through every failover.
 const steadyTTL = 15 * time.Second
 
-// holdSteadily keeps the lease name for as long as the process runs, and counts each loss.
+// holdSteadily holds the lease name for as long as the process runs, and counts each time that the lease is lost.
 func (h *holder) holdSteadily(name string) {
-	job := lease.Job{Name: name, Owner: h.name, TTL: steadyTTL, Logger: discardLogger, Events: func(e lease.HoldEvent) {
-		if e.Kind == lease.HoldLost && !h.process.dead.Load() && h.process.ctx.Err() == nil {
+	job := lease.Job{Name: name, Owner: h.ownerName, TTL: steadyTTL, Logger: discardLogger, Events: func(e lease.HoldEvent) {
+		if e.Kind == lease.HoldLost && !h.process.crashed.Load() && h.process.ctx.Err() == nil {
 			h.world.recordLostLease(e.Err)
 		}
 	}}
@@ -158,7 +158,7 @@ func (h *holder) acquire(name string, ttl time.Duration) (g lease.Grant, ok bool
 			acquire = h.store().AcquireWait
 		}
 		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 8*time.Second))
-		next, err := acquire(ctx, name, h.name, ttl)
+		next, err := acquire(ctx, name, h.ownerName, ttl)
 		cancel()
 		switch {
 		case err == nil:
@@ -177,9 +177,9 @@ func (h *holder) acquire(name string, ttl time.Duration) (g lease.Grant, ok bool
 // the oracle can check that the last write won.
 func (h *holder) put(g lease.Grant) {
 	for range 1 + h.rng.IntN(3) {
-		h.puts++
+		h.putCount++
 		ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(10*time.Millisecond, 5*time.Second))
-		err := h.store().Put(ctx, g, fmt.Append(nil, h.name, " ", h.puts)) // the oracle checks the result
+		err := h.store().Put(ctx, g, fmt.Append(nil, h.ownerName, " ", h.putCount)) // the oracle checks the result
 		cancel()
 		if err != nil {
 			break
@@ -190,8 +190,8 @@ func (h *holder) put(g lease.Grant) {
 	_, _ = h.store().Get(ctx, g.Name)
 }
 
-// renewalDelay returns a random time until the next renewal. Usually that is well before g ends. Sometimes it is
-// too late, which the store must detect, or close to the moment at which the store expires the grant.
+// renewalDelay returns a random time until the next renewal. Usually the renewal comes well before g ends. Sometimes it
+// comes too late, which the store must detect, or close to the moment at which the store expires the grant.
 func (h *holder) renewalDelay(g lease.Grant) time.Duration {
 	switch h.rng.IntN(8) {
 	case 0:

@@ -6,20 +6,20 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// setLink sets the link from one machine to another. On every link, a message has some latency, and is held while
-// either machine is suspended. w.mu is held.
+// setLink configures the link from one machine to another. In addition to the faults in l, every message has some
+// latency, and is delayed while either machine is suspended. w.mu is held.
 func (w *world) setLink(from, to string, l memnet.Link) {
 	a, b := w.machines[from], w.machines[to]
 	w.hosts.setClock(b.host, b.clock)
 	path := w.pathBetween(a.host, b.host)
-	if path.configured == failed && !l.Cut {
-		path.reopened = time.Now()
+	if path.configuredCondition == failed && !l.Cut {
+		path.cutEndedAt = time.Now()
 	}
-	path.configured = linkCondition(l)
+	path.configuredCondition = linkCondition(l)
 	linkDelay := l.Delay
 	l.Delay = func() time.Duration {
 		asleep, slow := max(a.clock.remainingSuspend(), b.clock.remainingSuspend()), w.schedulingDelay(b)
-		far := time.Duration(max(a.distance.Load(), b.distance.Load()))
+		far := time.Duration(max(a.networkDelay.Load(), b.networkDelay.Load()))
 		base := time.Duration(0)
 		if linkDelay == nil {
 			base = w.baseLatency()
@@ -27,7 +27,7 @@ func (w *world) setLink(from, to string, l memnet.Link) {
 			slow += linkDelay()
 		}
 		if l.Lose != nil || l.Bandwidth > 0 {
-			path.slow.extend(backlogTime)
+			path.slow.extend(linkRecoveryTime)
 		}
 		path.slow.extend(asleep + 2*slow) // a dial incurs the delay twice
 		path.distant.extend(2 * far)
@@ -36,18 +36,18 @@ func (w *world) setLink(from, to string, l memnet.Link) {
 	w.network.SetLink(a.host, b.host, l)
 }
 
-// tick is the granularity of short delays. It makes events coincide in virtual time, so that the scheduler decides
-// their order and races are exercised.
-const tick = 100 * time.Microsecond
+// delayGranularity is the unit to which short delays are rounded down. Rounding makes events coincide in virtual time,
+// so that the scheduler decides their order and races are exercised.
+const delayGranularity = 100 * time.Microsecond
 
 // baseLatency returns a random duration for a message on a healthy link, or a write to a healthy disk.
 func (w *world) baseLatency() time.Duration {
-	return time.Duration(w.noise.float() * float64(time.Millisecond)).Truncate(tick)
+	return time.Duration(w.latencyRand.float() * float64(time.Millisecond)).Truncate(delayGranularity)
 }
 
 // setLinksLocked sets the links between m and all other machines, in one direction or both. w.mu is held.
 func (w *world) setLinksLocked(m *machine, to, from bool, l memnet.Link) {
-	for _, id := range w.ids {
+	for _, id := range w.machineIDs {
 		if id == m.id {
 			continue
 		}
@@ -67,7 +67,7 @@ func (w *world) setLinks(m *machine, l memnet.Link) {
 	w.setLinksLocked(m, true, true, l)
 }
 
-// drawDirections draws the directions in which a fault affects the links of a machine.
+// drawDirections chooses at random whether a fault affects the links to a machine, the links from it, or both.
 func (w *world) drawDirections() (to, from bool) {
 	switch {
 	case w.chance(0.25):
@@ -100,7 +100,7 @@ func cutLink(w *world, m *machine) func() {
 // partition splits the machines into two groups that cannot reach each other.
 func partition(w *world, _ *machine) func() {
 	var groups [2][]string
-	for _, id := range w.ids {
+	for _, id := range w.machineIDs {
 		side := 0
 		if w.coinFlip() {
 			side = 1
@@ -121,73 +121,73 @@ func partition(w *world, _ *machine) func() {
 
 // slowLinkDelay returns the delay of a message on a slow link: usually short, sometimes long.
 func (w *world) slowLinkDelay() time.Duration {
-	d := time.Duration(w.noise.float() * float64(60*time.Millisecond))
-	if w.noise.float() < 0.1 {
-		d += time.Duration(w.noise.float() * float64(1500*time.Millisecond))
+	d := time.Duration(w.latencyRand.float() * float64(60*time.Millisecond))
+	if w.latencyRand.float() < 0.1 {
+		d += time.Duration(w.latencyRand.float() * float64(1500*time.Millisecond))
 	}
 	return d
 }
 
-func slowLinks(w *world, m *machine) func() {
+func slowDownLinks(w *world, m *machine) func() {
 	to, from := w.chance(0.7), w.chance(0.7)
 	w.setLinksLocked(m, to, from, memnet.Link{Delay: w.slowLinkDelay})
 	return func() { w.setLinksLocked(m, to, from, memnet.Link{}) }
 }
 
-// minBandwidth is the lowest bandwidth that a node's deadlines allow for, in bytes per second.
+// minBandwidth is the lowest bandwidth at which a node's timeouts are still long enough, in bytes per second.
 const minBandwidth = 64 << 10
 
-// narrowLink returns a link with a bandwidth of 64 KiB/s to 1 MiB/s.
-func (w *world) narrowLink() memnet.Link {
+// lowBandwidthLink returns a link with a bandwidth of 64 KiB/s to 1 MiB/s.
+func (w *world) lowBandwidthLink() memnet.Link {
 	return memnet.Link{Bandwidth: minBandwidth << int(5*w.randomFloat())}
 }
 
-func narrowLinks(w *world, m *machine) func() {
-	w.setLinksLocked(m, true, true, w.narrowLink())
+func limitBandwidth(w *world, m *machine) func() {
+	w.setLinksLocked(m, true, true, w.lowBandwidthLink())
 	return func() { w.setLinksLocked(m, true, true, memnet.Link{}) }
 }
 
-func lossyLinks(w *world, m *machine) func() {
-	w.setLinksLocked(m, true, true, memnet.Link{Lose: func() bool { return w.noise.float() < 0.02 }})
+func makeLinksLossy(w *world, m *machine) func() {
+	w.setLinksLocked(m, true, true, memnet.Link{Lose: func() bool { return w.latencyRand.float() < 0.02 }})
 	return func() { w.setLinksLocked(m, true, true, memnet.Link{}) }
 }
 
-// maxDistance is the one-way delay up to which the availability guarantee holds.
+// maxDistance is the longest one-way network delay that the availability guarantee covers.
 const maxDistance = 300 * time.Millisecond
 
 // makeDistant adds latency between a machine and all others, usually for the rest of the run.
 func makeDistant(w *world, m *machine) func() {
-	m.distance.Store(int64(min(w.randomDuration(0, 2*maxDistance), maxDistance)))
+	m.networkDelay.Store(int64(min(w.randomDuration(0, 2*maxDistance), maxDistance)))
 	if w.chance(0.75) {
 		return noop
 	}
-	return func() { m.distance.Store(0) }
+	return func() { m.networkDelay.Store(0) }
 }
 
-// maxPacket is the size above which a path with a wrong MTU drops packets.
-const maxPacket = 1400
+// maxPacketSize is the size above which a path with a wrong MTU drops packets.
+const maxPacketSize = 1400
 
-// dropLargePackets gives the paths to a machine, from it, or both a wrong MTU.
+// dropLargePackets simulates a wrong MTU on the paths to a machine, the paths from it, or both.
 func dropLargePackets(w *world, m *machine) func() {
 	to, from := w.drawDirections()
-	w.setLinksLocked(m, to, from, memnet.Link{MaxMessage: maxPacket})
+	w.setLinksLocked(m, to, from, memnet.Link{MaxMessage: maxPacketSize})
 	return func() { w.setLinksLocked(m, to, from, memnet.Link{}) }
 }
 
-// reloadTime is how long a reloading proxy refuses connections.
-const reloadTime = 30 * time.Millisecond
+// proxyReloadTime is how long a reloading proxy refuses connections.
+const proxyReloadTime = 30 * time.Millisecond
 
 // resetConnections reloads the proxy in front of one machine, or all proxies.
 func resetConnections(w *world, m *machine) func() {
 	if w.coinFlip() {
-		w.reloadProxies(reloadTime, m)
+		w.reloadProxies(proxyReloadTime, m)
 	} else {
-		w.reloadProxies(reloadTime, w.allMachines()...)
+		w.reloadProxies(proxyReloadTime, w.allMachines()...)
 	}
 	return noop
 }
 
-// reloadProxies resets the connections of machines, and refuses new ones for length. w.mu is held.
+// reloadProxies resets the connections of machines, and refuses new connections for the duration length. w.mu is held.
 func (w *world) reloadProxies(length time.Duration, machines ...*machine) {
 	for _, m := range machines {
 		w.hosts.refuse(m.host, length)

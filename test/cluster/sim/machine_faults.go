@@ -21,13 +21,13 @@ func closeUnderLoad(w *world, m *machine) func() {
 	w.nameCounter++
 	batch, reopen := w.nameCounter, w.coinFlip()
 	n := 10 + int(w.randomFloat()*300)
-	wait := time.Duration(w.randomFloat() * float64(10*time.Millisecond)).Truncate(tick)
+	wait := time.Duration(w.randomFloat() * float64(10*time.Millisecond)).Truncate(delayGranularity)
 	w.tracef("%d callers of %s, which closes", n, p.name)
 	for i := range n {
 		h := w.newHolder(p, fmt.Sprintf("rush-%d.%d", batch, i))
-		w.work.Go(func() { h.holdBriefly(h.name) })
+		w.goroutines.Go(func() { h.holdBriefly(h.ownerName) })
 	}
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		time.Sleep(wait)
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -45,12 +45,12 @@ func closeUnderLoad(w *world, m *machine) func() {
 
 // holdBriefly acquires a lease, writes data under it and releases it.
 func (h *holder) holdBriefly(name string) {
-	if !h.sleep(h.randomDuration(0, 10*time.Millisecond).Truncate(tick)) {
+	if !h.sleep(h.randomDuration(0, 10*time.Millisecond).Truncate(delayGranularity)) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	g, err := h.store().Acquire(ctx, name, h.name, time.Second)
+	g, err := h.store().Acquire(ctx, name, h.ownerName, time.Second)
 	if err != nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (h *holder) holdBriefly(name string) {
 
 // connect sets healthy links between m and all other machines. w.mu is held.
 func (w *world) connect(m *machine) {
-	for _, id := range w.ids {
+	for _, id := range w.machineIDs {
 		if id != m.id {
 			w.setLink(id, m.id, memnet.Link{})
 			w.setLink(m.id, id, memnet.Link{})
@@ -73,8 +73,8 @@ func (w *world) connect(m *machine) {
 // changeAddresses gives one node or all nodes a new address, or swaps the addresses of two. It does nothing while a
 // node has an empty disk, because such a node can find the others only at its configured addresses.
 func changeAddresses(w *world, m *machine) func() {
-	starting := slices.ContainsFunc(w.ids, func(id string) bool { return w.machines[id].opening })
-	if w.wiped != nil || w.forming || starting || w.withOutdatedFounders() != nil {
+	starting := slices.ContainsFunc(w.machineIDs, func(id string) bool { return w.machines[id].opening })
+	if w.wipedMachine != nil || w.clusterForming || starting || w.machineWithOutdatedFounders() != nil {
 		return noop
 	}
 	moved := []*machine{m}
@@ -91,7 +91,7 @@ func changeAddresses(w *world, m *machine) func() {
 		}
 	default:
 		moved = nil
-		for _, id := range w.ids {
+		for _, id := range w.machineIDs {
 			moved = append(moved, w.machines[id])
 			w.assignNewAddress(w.machines[id])
 		}
@@ -122,16 +122,16 @@ func startForeignNode(w *world, m *machine) func() {
 	if m.opening || w.connectingClients > 0 {
 		return noop
 	}
-	w.foreignNodes++
+	w.foreignNodeCount++
 	w.stop(m, true)
 	w.nameCounter++
 	foreign := w.newMachine(fmt.Sprintf("stranger%d", w.nameCounter))
 	w.connect(foreign)
 	p := w.newProcess(foreign, foreign.id)
-	w.processes = slices.DeleteFunc(w.processes, func(other *process) bool { return other == p }) // it survives the loss of the simulated cluster
+	w.processes = slices.DeleteFunc(w.processes, func(other *process) bool { return other == p }) // p is not affected when the simulated cluster is lost
 	addr := m.addr
 	done := make(chan struct{})
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		defer p.cancel()
 		node, err := raftlease.OpenOn(raftlease.Config{ID: m.id, Dir: foreign.id, Listen: addr, Cluster: raftlease.Alone(), Logger: w.opts.Logger}, host.Host{
 			Network: p.net, Disk: processDisk{foreign.disk, p}, Holder: foreign.clock, Granter: foreign.clock.elapsed, SnapshotEvery: defaultSnapshotEvery,
@@ -144,29 +144,29 @@ func startForeignNode(w *world, m *machine) func() {
 		_ = w.closeNode(p, node)
 	})
 	return func() {
-		w.foreignNodes--
+		w.foreignNodeCount--
 		close(done)
 		w.restartAsync(m)
 	}
 }
 
-// wipeDisk crashes a node and replaces its disk with an empty one, which makes it a new server with the same node
-// ID. Only one disk is lost at a time, because two would be a majority. It also spares the two voters that remain
-// for a few seconds after a removal.
+// wipeDisk crashes a node and replaces its disk with an empty one. The node becomes a new server with the same node ID.
+// Only one disk is lost at a time, because two would be a majority. For a few seconds after a removal only two voters
+// remain, and wipeDisk does not wipe either of them.
 func wipeDisk(w *world, m *machine) func() {
-	if g := w.guest(); w.wiped != nil || w.opts.Nodes < 3 || w.neededForQuorum(m) || m.leaving || m.opening || w.withOutdatedFounders() != nil || g != nil && (g.leaving || g.process == nil) || !w.mayStartEmpty() {
+	if g := w.guest(); w.wipedMachine != nil || w.opts.Nodes < 3 || w.neededForQuorum(m) || m.leaving || m.opening || w.machineWithOutdatedFounders() != nil || g != nil && (g.leaving || g.process == nil) || !w.mayStartEmpty() {
 		return noop
 	}
 	w.stop(m, true)
-	w.wiped, m.disk = m, w.newDisk(m)
+	w.wipedMachine, m.disk = m, w.newDisk(m)
 	w.assignPlace(m)
-	w.work.Go(func() { w.awaitVoteRestored(m) })
+	w.goroutines.Go(func() { w.awaitVoteRestored(m) })
 	return func() { w.restartAsync(m) }
 }
 
-// awaitVoteRestored waits until m and all other nodes are voters again and m's former server is gone, and then
-// clears w.wiped. Only m can distinguish its two servers, once it has applied all committed entries; the other
-// nodes show both under one name.
+// awaitVoteRestored waits until m and all other nodes are voters again and m's former server is gone, and then clears
+// w.wipedMachine. It reads m's own status, once m has applied all committed entries. Only m can distinguish its old
+// server from its new one, because the other nodes list both under the same node ID.
 //
 // While a disk is lost, two of three voters remain, and one of them gives up its vote because two voters tolerate
 // no more failures than one. So no other disk may be lost until all nodes vote again.
@@ -176,11 +176,11 @@ func (w *world) awaitVoteRestored(m *machine) {
 		if lead := w.leader(); lead != nil && m.process != nil {
 			status := m.process.node().Status()
 			if w.membershipComplete(status) && status.AppliedIndex >= lead.process.node().Status().CommitIndex {
-				w.wiped = nil
+				w.wipedMachine = nil
 				w.tracef("%s and all other nodes are voters again", m.id)
 			}
 		}
-		done = w.wiped != m || w.ending
+		done = w.wipedMachine != m || w.runEnding
 		w.mu.Unlock()
 	}
 }
@@ -190,21 +190,21 @@ func (w *world) awaitVoteRestored(m *machine) {
 func (w *world) membershipComplete(status raftlease.Status) bool {
 	members, voters := 0, 0
 	for _, s := range status.Members {
-		if !slices.Contains(w.ids, s.ID) {
+		if !slices.Contains(w.machineIDs, s.ID) {
 			continue
 		}
 		if s.ID == status.ID && !ownerIsServer(status.Owner, s.Server) {
-			return false // the server of the node's former disk
+			return false // this member is the server of the node's former disk
 		}
 		members++
 		if s.Voter {
 			voters++
 		}
 	}
-	return members == len(w.ids) && voters >= w.opts.Nodes
+	return members == len(w.machineIDs) && voters >= w.opts.Nodes
 }
 
-// ownerIsServer reports whether the node with this owner name has this server ID.
+// ownerIsServer reports whether the owner name and the server ID belong to the same node.
 func ownerIsServer(owner, server string) bool {
 	return strings.HasPrefix(server, owner[strings.LastIndex(owner, "-")+1:])
 }

@@ -17,18 +17,18 @@ func (w *world) founderAddrs() []string {
 		return nil // nodes use the cluster record instead
 	}
 	var addrs []string
-	for _, id := range w.ids {
-		if m := w.machines[id]; m.founder {
+	for _, id := range w.machineIDs {
+		if m := w.machines[id]; m.isFounder {
 			addrs = append(addrs, m.addr)
 		}
 	}
 	return addrs
 }
 
-// withOutdatedFounders returns a machine whose node started with a different list of founders, or nil. w.mu is
+// machineWithOutdatedFounders returns a machine whose node started with a different list of founders, or nil. w.mu is
 // held.
-func (w *world) withOutdatedFounders() *machine {
-	for _, id := range w.ids {
+func (w *world) machineWithOutdatedFounders() *machine {
+	for _, id := range w.machineIDs {
 		if m := w.machines[id]; !slices.Equal(m.founders, w.founderAddrs()) {
 			return m
 		}
@@ -42,7 +42,7 @@ func (w *world) rollOutFounders() {
 	for {
 		time.Sleep(time.Second)
 		w.mu.Lock()
-		m, ending := w.withOutdatedFounders(), w.ending
+		m, ending := w.machineWithOutdatedFounders(), w.runEnding
 		if m == nil || m.opening || m.leaving || ending {
 			w.mu.Unlock()
 			if ending {
@@ -77,9 +77,9 @@ func (w *world) awaitNodeReady(m *machine) {
 	}
 }
 
-// joinGuest adds a guest to the cluster, and usually to the list of founders. There is at most one guest at a time.
-// At first the guest often reaches only the leader, which may be about to transfer leadership. The two then share
-// an outdated view, and one of them has no vote.
+// joinGuest adds a guest to the cluster, and usually to the list of founders. There is at most one guest at a time. At
+// first the guest often reaches only the leader, which may be about to transfer leadership. The guest and the former
+// leader then share an outdated view of the cluster, and one of them has no vote.
 func joinGuest(w *world, _ *machine) func() {
 	lead := w.leader()
 	if lead == nil || w.guest() != nil {
@@ -91,7 +91,7 @@ func joinGuest(w *world, _ *machine) func() {
 	}
 	w.setLinksLocked(lead, true, false, memnet.Link{Delay: slow})
 	p, transfers := lead.process, w.chance(0.8)
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		time.Sleep(wait)
 		if w.addGuest(lead) && transfers {
 			time.Sleep(time.Duration(w.randomFloat() * float64(600*time.Millisecond)))
@@ -109,25 +109,25 @@ func (w *world) addGuest(lead *machine) bool {
 	if w.guest() != nil || !w.mayStartEmpty() {
 		return false
 	}
-	if w.lastGuest == "" || w.coinFlip() { // otherwise the guest that was removed returns
+	if w.lastGuest == "" || w.coinFlip() { // otherwise reuse the name of the guest that was removed
 		w.nameCounter++
 		w.lastGuest = fmt.Sprintf("guest%d", w.nameCounter)
 	}
 	before := w.machines[w.lastGuest]
 	m := w.newMachine(w.lastGuest)
 	if before != nil {
-		m.host = before.host // not its original host, which has yet to crash; see startSuccessor
+		m.host = before.host // avoid the guest's original host, which will crash later; see startSuccessor
 	}
-	if slices.ContainsFunc(w.ids, func(id string) bool { return w.machines[id].addr == m.addr }) {
+	if slices.ContainsFunc(w.machineIDs, func(id string) bool { return w.machines[id].addr == m.addr }) {
 		w.assignNewAddress(m) // another machine has taken its address
 	}
-	m.founder = w.chance(0.8)
-	for _, id := range w.ids {
+	m.isFounder = w.chance(0.8)
+	for _, id := range w.machineIDs {
 		l := memnet.Link{Cut: id != lead.id && w.chance(0.85)}
 		w.setLink(id, m.id, l)
 		w.setLink(m.id, id, l)
 	}
-	w.ids = append(w.ids, m.id)
+	w.machineIDs = append(w.machineIDs, m.id)
 	w.restartAsync(m)
 	w.afterRandomDelay(maxRepairDelay, func() {
 		w.mu.Lock()
@@ -139,22 +139,22 @@ func (w *world) addGuest(lead *machine) bool {
 
 // guest returns the machine that joined after the start, or nil. w.mu is held.
 func (w *world) guest() *machine {
-	if len(w.ids) == w.opts.Nodes {
+	if len(w.machineIDs) == w.opts.Nodes {
 		return nil
 	}
-	return w.machines[w.ids[len(w.ids)-1]]
+	return w.machines[w.machineIDs[len(w.machineIDs)-1]]
 }
 
 // removeGuest takes the guest out of the list of founders, stops it and removes it from the cluster. It retries
 // until that succeeds, because a half-removed node belongs to no cluster.
 func removeGuest(w *world, _ *machine) func() {
 	m := w.guest()
-	if m == nil || m.leaving || w.wiped != nil {
+	if m == nil || m.leaving || w.wipedMachine != nil {
 		return func() {}
 	}
-	m.founder = false
-	founders := slices.Clone(w.ids[:w.opts.Nodes])
-	w.work.Go(func() {
+	m.isFounder = false
+	founders := slices.Clone(w.machineIDs[:w.opts.Nodes])
+	w.goroutines.Go(func() {
 		for !w.tryRetire(m) {
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -166,8 +166,8 @@ func removeGuest(w *world, _ *machine) func() {
 	return func() {}
 }
 
-// tryRetire stops m and marks it as leaving, once all nodes have the list of founders without it and it has lost
-// its vote. With a registry, m need not have lost its vote. It reports whether it stopped m.
+// tryRetire stops m and marks it as leaving, and reports whether it did so. It does nothing until all nodes have a list
+// of founders without m, and m has lost its vote. With a registry, m need not have lost its vote.
 func (w *world) tryRetire(m *machine) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -175,7 +175,7 @@ func (w *world) tryRetire(m *machine) bool {
 	mayVote := lead == nil || lead == m || slices.ContainsFunc(lead.process.node().Status().Members, func(s raftlease.Member) bool {
 		return s.ID == m.id && s.Voter
 	})
-	if (w.withOutdatedFounders() != nil || m.opening || mayVote && w.registry == nil) && !w.ending {
+	if (w.machineWithOutdatedFounders() != nil || m.opening || mayVote && w.registry == nil) && !w.runEnding {
 		return false
 	}
 	m.leaving = true
@@ -186,9 +186,8 @@ func (w *world) tryRetire(m *machine) bool {
 	return true
 }
 
-// restartToPassVote starts the retired m once more if the other nodes have no majority without it, and closes it
-// gracefully so that it passes on its vote. A cluster cannot remove a stopped voter if that is its only voter, or
-// one of two.
+// restartToPassVote starts the retired m once more if the other nodes have no majority without it. It then closes m
+// gracefully, so that m passes on its vote. A cluster with only one or two voters cannot remove a stopped voter.
 func (w *world) restartToPassVote(m *machine) {
 	w.mu.Lock()
 	if m.opening || !w.neededForQuorum(m) {
@@ -223,11 +222,11 @@ func (w *world) neededForQuorum(m *machine) bool {
 	})
 }
 
-// tryRemoveMember requests the removal of m through the node via. It returns true if m was removed or the run is
-// over.
+// tryRemoveMember requests the removal of m from the node whose ID is via. It returns true if m was removed or the run
+// is over.
 func (w *world) tryRemoveMember(m *machine, via string) bool {
 	w.mu.Lock()
-	p, ending := w.machines[via].process, w.ending
+	p, ending := w.machines[via].process, w.runEnding
 	w.mu.Unlock()
 	if ending || p == nil {
 		return ending
@@ -243,14 +242,14 @@ func (w *world) tryRemoveMember(m *machine, via string) bool {
 	if m.place != nil {
 		m.place.End()
 	}
-	w.ids = slices.DeleteFunc(w.ids, func(id string) bool { return id == m.id })
+	w.machineIDs = slices.DeleteFunc(w.machineIDs, func(id string) bool { return id == m.id })
 	return true
 }
 
 // allMachines returns the machines of the cluster. w.mu is held.
 func (w *world) allMachines() []*machine {
-	all := make([]*machine, len(w.ids))
-	for i, id := range w.ids {
+	all := make([]*machine, len(w.machineIDs))
+	for i, id := range w.machineIDs {
 		all[i] = w.machines[id]
 	}
 	return all
@@ -260,5 +259,5 @@ func (w *world) allMachines() []*machine {
 func (w *world) memberIDs() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.ids)
+	return slices.Clone(w.machineIDs)
 }

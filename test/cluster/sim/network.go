@@ -16,7 +16,7 @@ import (
 type hostTable struct {
 	mu          sync.Mutex
 	byAddr      map[string]string
-	refuseUntil map[string]time.Time // until when a host's proxy refuses connections in both directions
+	refuseUntil map[string]time.Time // by host, the time until which its proxy refuses all connections
 	clocks      map[string]*machineClock
 }
 
@@ -68,14 +68,14 @@ func (h *hostTable) lookup(addr string) (host string, ok bool) {
 // processNetwork is the network as one process sees it.
 type processNetwork struct {
 	transport.Network
-	host  string
-	hosts *hostTable
-	dead  *atomic.Bool
+	host    string
+	hosts   *hostTable
+	crashed *atomic.Bool
 }
 
 // Listen implements transport.Network. From now on, addr is routed to this host.
 func (n *processNetwork) Listen(addr string) (net.Listener, error) {
-	if n.dead.Load() {
+	if n.crashed.Load() {
 		return nil, net.ErrClosed
 	}
 	l, err := n.Network.Listen(n.host + port)
@@ -89,7 +89,7 @@ func (n *processNetwork) Listen(addr string) (net.Listener, error) {
 // Dial implements transport.Network.
 func (n *processNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, ok := n.hosts.lookup(addr)
-	if n.dead.Load() || !ok {
+	if n.crashed.Load() || !ok {
 		return nil, net.ErrClosed
 	}
 	for wait := n.hosts.remainingSuspend(n.host, host); wait > 0; wait = n.hosts.remainingSuspend(n.host, host) { // wait once, not for each message of the dial
@@ -103,7 +103,7 @@ func (n *processNetwork) Dial(ctx context.Context, addr string) (net.Conn, error
 		return nil, syscall.ECONNREFUSED
 	}
 	c, err := n.Network.Dial(ctx, host+port)
-	if err == nil && n.dead.Load() {
+	if err == nil && n.crashed.Load() {
 		c.Close()
 		return nil, net.ErrClosed
 	}

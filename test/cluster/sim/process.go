@@ -11,21 +11,21 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// process is one run of a program: its holders, and the node or client that they call. A node may be closed and
-// reopened within one process, whose holders keep relying on their grants.
+// process is one run of a program: its holders, and the node or client that they call. The node may be closed and
+// reopened within one process. The holders keep relying on their grants meanwhile.
 type process struct {
-	name   string // unique
-	host   string
-	clock  *machineClock
-	dead   atomic.Bool // it has crashed, so its results are ignored
-	net    *processNetwork
-	ctx    context.Context // the context of its holders
-	cancel context.CancelFunc
-	opened atomic.Pointer[raftlease.Node] // the most recently opened node; nil in a client process
-	client *client.Client
+	name        string // unique within a run
+	host        string
+	clock       *machineClock
+	crashed     atomic.Bool // the process has crashed, so its results are ignored
+	net         *processNetwork
+	ctx         context.Context // the context of its holders
+	cancel      context.CancelFunc
+	currentNode atomic.Pointer[raftlease.Node] // the most recently opened node; nil in a client process
+	client      *client.Client
 
-	era       int           // see tokenChecker
-	dateError time.Duration // the error of the date that its node reads
+	era       int           // the era in which the process started; see tokenChecker
+	dateError time.Duration // how far off the date is that its node reads
 }
 
 // store is the part of a node or client that holders use.
@@ -42,7 +42,7 @@ func (w *world) newProcess(m *machine, name string) *process {
 	p := &process{name: name, host: m.host, clock: m.clock, era: w.tokens.currentEra(), dateError: m.dateError}
 	w.processes = append(w.processes, p)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.net = &processNetwork{Network: w.network.Host(m.host), host: m.host, hosts: &w.hosts, dead: &p.dead}
+	p.net = &processNetwork{Network: w.network.Host(m.host), host: m.host, hosts: &w.hosts, crashed: &p.crashed}
 	return p
 }
 
@@ -55,13 +55,13 @@ func (p *process) store() store {
 }
 
 // node returns the node that was opened last.
-func (p *process) node() *raftlease.Node { return p.opened.Load() }
+func (p *process) node() *raftlease.Node { return p.currentNode.Load() }
 
 const (
-	// closeLimit is longer than a node needs to close, which includes waiting for jobs, the disk, Raft and calls.
+	// closeLimit is the longest time that Node.Close may take, including its waits for jobs, the disk, Raft and calls.
 	closeLimit = 30 * time.Second
-	// hangLimit is the time after which a call is assumed never to return.
-	hangLimit = 5 * time.Minute
+	// hangTimeout is the time after which a call is assumed never to return.
+	hangTimeout = 5 * time.Minute
 )
 
 // closeNode closes node, and reports a violation if that takes longer than closeLimit.
@@ -73,11 +73,11 @@ func (w *world) closeNode(p *process, node *raftlease.Node) error {
 	return err
 }
 
-// timeCall calls f and returns how long it took. A call that hangs cannot be stopped and would keep the run from
-// ending, so if f exceeds limit by hangLimit, timeCall panics with all stacks.
+// timeCall calls f and returns how long it took. If f runs for longer than limit plus hangTimeout, timeCall panics with
+// all stacks, because a hung call cannot be stopped and would keep the run from ending.
 func (w *world) timeCall(limit time.Duration, what string, f func()) time.Duration {
 	began := time.Now()
-	watchdog := time.AfterFunc(limit+hangLimit, func() { w.panicOnHang(what) })
+	watchdog := time.AfterFunc(limit+hangTimeout, func() { w.panicOnHang(what) })
 	defer watchdog.Stop()
 	f()
 	return time.Since(began)

@@ -15,13 +15,13 @@ import (
 // checkProgress checks that the repaired cluster grants every name, and that all nodes reach the same state. It
 // returns the number of elections after the first.
 func (w *world) checkProgress() (elections int) {
-	ctx, cancel := context.WithTimeout(context.Background(), recoveryLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), recoveryTimeout)
 	defer cancel()
 	if err := w.awaitAllReady(ctx); err != nil {
 		w.reportViolation(fmt.Errorf("no progress after all faults were repaired: %w", err))
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		for _, id := range w.ids {
+		for _, id := range w.machineIDs {
 			if p := w.machines[id].process; p != nil {
 				w.tracef("%s: %+v", p.name, p.node().Status())
 			}
@@ -29,13 +29,13 @@ func (w *world) checkProgress() (elections int) {
 		return 0
 	}
 	w.mu.Lock()
-	p := w.machines[w.ids[0]].process
-	for _, id := range w.ids {
+	p := w.machines[w.machineIDs[0]].process
+	for _, id := range w.machineIDs {
 		w.machines[id].process.cancel() // stops only the holders, not the node
 	}
 	w.mu.Unlock()
-	for _, name := range w.names {
-		ctx, cancel := context.WithTimeout(context.Background(), acquireLimit)
+	for _, name := range w.leaseNames {
+		ctx, cancel := context.WithTimeout(context.Background(), finalAcquireTimeout)
 		g, err := recorder{p.node(), w, p}.AcquireWait(ctx, name, "last", time.Second)
 		cancel()
 		if err != nil {
@@ -44,7 +44,7 @@ func (w *world) checkProgress() (elections int) {
 		}
 		w.recordHold(oracle.Hold{Name: p.nameInEra(g.Name), Owner: g.Owner, Token: g.Token, From: w.now(), To: w.now()})
 	}
-	ctx, cancel = context.WithTimeout(context.Background(), recoveryLimit)
+	ctx, cancel = context.WithTimeout(context.Background(), recoveryTimeout)
 	defer cancel()
 	w.traceViolation(w.compareStates(ctx))
 	w.traceViolation(w.awaitRecordCovers(ctx, p.node()))
@@ -62,7 +62,7 @@ func (w *world) highestTerm() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	term := uint64(0)
-	for _, id := range w.ids {
+	for _, id := range w.machineIDs {
 		if p := w.machines[id].process; p != nil {
 			term = max(term, p.node().Status().Term)
 		}
@@ -142,10 +142,12 @@ func (w *world) awaitAllReady(ctx context.Context) error {
 func (w *world) awaitMembershipSettled(ctx context.Context) error {
 	for {
 		w.mu.Lock()
-		at := slices.IndexFunc(w.ids, func(id string) bool { return w.machines[id].leaving || w.machines[id] == w.withOutdatedFounders() })
+		at := slices.IndexFunc(w.machineIDs, func(id string) bool {
+			return w.machines[id].leaving || w.machines[id] == w.machineWithOutdatedFounders()
+		})
 		id := ""
 		if at >= 0 {
-			id = w.ids[at]
+			id = w.machineIDs[at]
 		}
 		w.mu.Unlock()
 		if id == "" {

@@ -39,17 +39,17 @@ func (r recorder) Guarantee() lease.Guarantee { return r.inner.Guarantee() }
 
 // Acquire implements lease.Store.
 func (r recorder) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	o := r.begin(ctx, oracle.Acquire, name, owner)
+	o := r.beginCall(ctx, oracle.Acquire, name, owner)
 	g, err := r.inner.Acquire(ctx, name, owner, ttl)
 	r.endWithGrant(&o, g, err)
 	return g, err
 }
 
-// AcquireAll implements lease.MultiStore. For the oracle it is an acquire of each name.
+// AcquireAll implements lease.MultiStore. It records a separate acquire for each name.
 func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	calls := make([]call, len(names))
 	for i, name := range names {
-		calls[i] = r.begin(ctx, oracle.Acquire, name, owner)
+		calls[i] = r.beginCall(ctx, oracle.Acquire, name, owner)
 	}
 	grants, err := r.inner.AcquireAll(ctx, names, owner, ttl)
 	held, refused := errors.AsType[*lease.HeldError](err)
@@ -58,9 +58,9 @@ func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, 
 		case err == nil:
 			r.endWithGrant(&calls[i], grants[i], nil)
 		case refused && held.Name != names[i]:
-			r.end(&calls[i], lease.ErrUnavailable) // the error implies nothing about this name
+			r.endCall(&calls[i], lease.ErrUnavailable) // the error implies nothing about this name
 		default:
-			r.end(&calls[i], err)
+			r.endCall(&calls[i], err)
 		}
 	}
 	return grants, err
@@ -68,7 +68,7 @@ func (r recorder) AcquireAll(ctx context.Context, names []string, owner string, 
 
 // AcquireWait implements lease.Waiter.
 func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	o := r.begin(ctx, oracle.Wait, name, owner)
+	o := r.beginCall(ctx, oracle.Wait, name, owner)
 	g, err := r.inner.AcquireWait(ctx, name, owner, ttl)
 	r.endWithGrant(&o, g, err)
 	return g, err
@@ -76,7 +76,7 @@ func (r recorder) AcquireWait(ctx context.Context, name, owner string, ttl time.
 
 // Renew implements lease.Store.
 func (r recorder) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	o := r.begin(ctx, oracle.Renew, g.Name, g.Owner)
+	o := r.beginCall(ctx, oracle.Renew, g.Name, g.Owner)
 	o.Token, o.ValidFor = g.Token, ttl
 	next, err := r.inner.Renew(ctx, g, ttl)
 	r.endWithGrant(&o, next, err)
@@ -85,46 +85,47 @@ func (r recorder) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (
 
 // Release implements lease.Store.
 func (r recorder) Release(ctx context.Context, g lease.Grant) error {
-	o := r.begin(ctx, oracle.Release, g.Name, g.Owner)
+	o := r.beginCall(ctx, oracle.Release, g.Name, g.Owner)
 	o.Token = g.Token
 	r.world.noteRelease(g)
 	err := r.inner.Release(ctx, g)
-	r.end(&o, err)
+	r.endCall(&o, err)
 	return err
 }
 
 // Get implements lease.Inspector.
 func (r recorder) Get(ctx context.Context, name string) (lease.Record, error) {
-	o := r.begin(ctx, oracle.Get, name, "")
+	o := r.beginCall(ctx, oracle.Get, name, "")
 	got, err := r.inner.Get(ctx, name)
 	if errors.Is(err, lease.ErrNotFound) {
-		r.end(&o, nil)
+		r.endCall(&o, nil)
 		return got, err
 	}
 	o.Owner, o.Token, o.Data = got.Owner, got.Token, string(got.Data)
-	r.end(&o, err)
+	r.endCall(&o, err)
 	return got, err
 }
 
 // Put implements lease.DataStore.
 func (r recorder) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	o := r.begin(ctx, oracle.Put, g.Name, g.Owner)
+	o := r.beginCall(ctx, oracle.Put, g.Name, g.Owner)
 	o.Token, o.Data = g.Token, string(data)
 	err := r.inner.Put(ctx, g, data)
-	r.end(&o, err)
+	r.endCall(&o, err)
 	return err
 }
 
-func (r recorder) begin(ctx context.Context, kind oracle.Kind, name, owner string) call {
+func (r recorder) beginCall(ctx context.Context, kind oracle.Kind, name, owner string) call {
 	c := call{Operation: oracle.Operation{Name: r.process.nameInEra(name), Kind: kind, Owner: owner, Call: r.world.now()}, ctxEndedAt: new(atomic.Int64)}
 	c.stopWatchingCtx = context.AfterFunc(ctx, func() { c.ctxEndedAt.Store(int64(r.world.now())) })
 	return c
 }
 
-// endWithGrant is like end, and also records the token and how long the holder may rely on the grant.
+// endWithGrant records the result of a call that returns a grant, including the token and how long the holder may rely
+// on the grant.
 func (r recorder) endWithGrant(o *call, g lease.Grant, err error) {
 	if err == nil {
-		if !r.process.dead.Load() {
+		if !r.process.crashed.Load() {
 			r.world.tokens.noteGrant(r.process.era, g.Token)
 		}
 		o.Token, o.ValidFor = g.Token, 0 // a grant that has already expired promises nothing
@@ -133,18 +134,18 @@ func (r recorder) endWithGrant(o *call, g lease.Grant, err error) {
 			o.ValidFor = r.world.now() - o.Call + lease.Shorter(left)
 		}
 	}
-	r.end(o, err)
+	r.endCall(o, err)
 }
 
-func (r recorder) end(o *call, err error) {
+func (r recorder) endCall(o *call, err error) {
 	o.Return = r.world.now()
 	o.stopWatchingCtx()
-	if ctxEnded := time.Duration(o.ctxEndedAt.Load()); ctxEnded > 0 && o.Return > ctxEnded+maxReturnDelay && !r.process.dead.Load() {
+	if ctxEnded := time.Duration(o.ctxEndedAt.Load()); ctxEnded > 0 && o.Return > ctxEnded+maxReturnDelay && !r.process.crashed.Load() {
 		r.world.reportViolation(fmt.Errorf("%v: returned %v after its context had ended", o.Operation, o.Return-ctxEnded))
 	}
 	var held *lease.HeldError
 	switch {
-	case r.process.dead.Load(), errors.Is(err, lease.ErrUnknownOutcome):
+	case r.process.crashed.Load(), errors.Is(err, lease.ErrUnknownOutcome):
 		o.Result, o.Return = oracle.Unknown, oracle.Never
 	case err == nil:
 		o.Result = oracle.Succeeded
@@ -162,7 +163,7 @@ func (r recorder) end(o *call, err error) {
 		return
 	}
 	if o.Result == oracle.Unknown && o.Kind == oracle.Get {
-		return // a read without a result constrains nothing
+		return // a read without a result gives the oracle nothing to check
 	}
 	r.world.recordOperation(o.Operation)
 }

@@ -12,7 +12,7 @@ func (w *world) startRenewalProbe(p *process) (end func()) {
 	w.nameCounter++
 	ctx, cancel := context.WithCancel(p.ctx)
 	h := w.newHolder(p, fmt.Sprintf("beside-%d", w.nameCounter))
-	w.work.Go(func() { h.probeRenewals(ctx, h.name) })
+	w.goroutines.Go(func() { h.probeRenewals(ctx, h.ownerName) })
 	return cancel
 }
 
@@ -20,12 +20,12 @@ func (w *world) startRenewalProbe(p *process) (end func()) {
 // renewal needs no disk.
 const maxRenewalLatency = 1500 * time.Millisecond
 
-// probeRenewals renews a lease with a constant TTL until ctx ends. While there is a leader, no other caller may
-// delay the renewals.
+// probeRenewals renews a lease with a constant TTL until ctx ends. In a run with a stable leader, it reports a
+// violation if a renewal is slow, because other callers must not delay renewals.
 func (h *holder) probeRenewals(ctx context.Context, name string) {
 	w, ttl := h.world, 15*time.Second
 	mustBePrompt := w.harmlessOnly && !slices.ContainsFunc(w.opts.Faults, func(k string) bool { return leaderChangingFaults[k] })
-	g, err := h.store().AcquireWait(ctx, name, h.name, ttl)
+	g, err := h.store().AcquireWait(ctx, name, h.ownerName, ttl)
 	if err != nil {
 		return
 	}

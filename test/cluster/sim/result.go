@@ -10,7 +10,7 @@ import (
 
 // Result describes what a run did, and the violations that it found.
 type Result struct {
-	Options                // including defaults and randomly drawn values
+	Options                // the options used, including defaults and randomly drawn values
 	FaultsInjected     int // the number of injected faults
 	Elections          int // the number of elections after the first
 	AvailabilityChecks int // how often the availability guarantee applied and was checked
@@ -41,7 +41,7 @@ func (r Result) Fingerprint() string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// CheckOracles checks the run's holds and history, and adds any violations to r. Call it outside the bubble,
+// CheckOracles checks the run's holds and history, and adds any violations to r. Call it outside the synctest bubble,
 // because its time limit needs real time.
 func (r *Result) CheckOracles() {
 	r.Violations = append(r.Violations, oracle.CheckHolds(r.holds)...)

@@ -8,12 +8,13 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// longTTL is the TTL of a caller that does not know how short the other callers' TTLs are.
+// longTTL is the longest TTL in a run. A holder that shares its owner name may request it while the others request
+// short TTLs.
 const longTTL = 30 * time.Second
 
-// shareOwner makes several processes act as one owner, like services with identical configurations. The store gives
-// all of them the same grant. They request either a free name or one that a holder already has, and a rival waits
-// for it. Often leadership moves meanwhile, to a node that knows only what the log contains.
+// shareOwner makes several processes act as one owner, like services with identical configurations. The store gives all
+// of them the same grant. They request either a free name or a name that is already held, and another owner waits for
+// that name. Often leadership moves meanwhile, to a node that knows only what the log contains.
 func shareOwner(w *world, _ *machine) func() {
 	w.nameCounter++
 	g := lease.Grant{Name: fmt.Sprintf("twins-%d", w.nameCounter), Owner: fmt.Sprintf("twin-%d", w.nameCounter)}
@@ -24,7 +25,7 @@ func shareOwner(w *world, _ *machine) func() {
 	for range 2 + int(2*w.randomFloat()) {
 		if p := w.randomProcess(); p != nil {
 			h := w.newHolder(p, g.Owner)
-			w.work.Go(func() { h.shareGrant(g) })
+			w.goroutines.Go(func() { h.shareGrant(g) })
 		}
 	}
 	p, transfers := w.randomProcess(), w.coinFlip()
@@ -35,7 +36,7 @@ func shareOwner(w *world, _ *machine) func() {
 	if transfers {
 		w.requestedTransfers++
 	}
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		h.sleep(h.randomDuration(0, 5*time.Second))
 		if transfers {
 			ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
@@ -44,7 +45,7 @@ func shareOwner(w *world, _ *machine) func() {
 		}
 		ctx, cancel := context.WithTimeout(p.ctx, longTTL)
 		defer cancel()
-		if g, err := h.store().AcquireWait(ctx, g.Name, h.name, time.Second); err == nil {
+		if g, err := h.store().AcquireWait(ctx, g.Name, h.ownerName, time.Second); err == nil {
 			defer h.endHold(h.trackHold(g))
 			h.sleep(time.Second)
 		}
@@ -52,10 +53,10 @@ func shareOwner(w *world, _ *machine) func() {
 	return noop
 }
 
-// shareGrant acts as the owner of g, with a TTL that the other holders do not know, and relies on each grant that
-// it receives. It never releases the grant, which others may be using.
+// shareGrant acquires or renews the lease as the owner of g, and relies on each grant that it receives. The other
+// holders of g do not know which TTL it requests. It never releases the grant, because they may be using it.
 func (h *holder) shareGrant(g lease.Grant) {
-	if !h.sleep(h.randomDuration(0, 5*time.Millisecond).Truncate(tick)) {
+	if !h.sleep(h.randomDuration(0, 5*time.Millisecond).Truncate(delayGranularity)) {
 		return
 	}
 	ttl := append(ttls, longTTL)[h.rng.IntN(len(ttls)+1)]

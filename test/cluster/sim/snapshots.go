@@ -10,16 +10,16 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// divergeLog partitions the leader while it has as many entries in flight as it can send. It
-// reconnects after the next leader has written a few, so that the end of its log lies near the
-// index of that leader's snapshot.
+// divergeLog partitions the leader while it has as many uncommitted entries in flight as it can send. The old leader
+// reconnects after the next leader has written a few entries, so that its log ends near the index of the next leader's
+// snapshot.
 func divergeLog(w *world, _ *machine) func() {
 	lead := w.leader()
-	if lead == nil || len(w.ids) == 1 {
+	if lead == nil || len(w.machineIDs) == 1 {
 		return noop
 	}
 	p, partitionTime := lead.process, w.randomDuration(600*time.Millisecond, 2600*time.Millisecond)
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(p.ctx, time.Second)
 		defer cancel()
 		g, err := p.node().Acquire(ctx, "uncommitted", p.name, time.Second)
@@ -43,32 +43,32 @@ func divergeLog(w *world, _ *machine) func() {
 }
 
 const (
-	ballastNames = 20 // with lease.MaxDataLen each: 1.3 MB
+	ballastLeaseCount = 20 // with lease.MaxDataLen bytes each, these leases total 1.3 MB
 
 	// maxLargeSnapshots bounds the cost of a run, since the whole state is hashed at every entry.
 	maxLargeSnapshots = 2
 
-	snapshotTime = 2100 * time.Millisecond // within which raft takes a snapshot that is due
+	maxSnapshotDelay = 2100 * time.Millisecond // Raft takes a snapshot within this time after one is due
 )
 
-// largeSnapshot makes a follower miss more than a megabyte, which it then receives as a snapshot
-// over a narrow link. Often the leader crashes during the transfer.
-func largeSnapshot(w *world, m *machine) func() {
+// forceLargeSnapshot cuts a follower off while more than a megabyte is written. The follower then receives that data as
+// a snapshot over a low-bandwidth link. Often the leader crashes during the transfer.
+func forceLargeSnapshot(w *world, m *machine) func() {
 	lead := w.leader()
 	if lead != nil && m == lead {
 		m = w.randomOther(lead)
 	}
-	if lead == nil || m == nil || w.inLargeSnapshot || w.largeSnapshots == maxLargeSnapshots {
+	if lead == nil || m == nil || w.inLargeSnapshot || w.largeSnapshotCount == maxLargeSnapshots {
 		return noop
 	}
 	w.inLargeSnapshot = true
-	w.largeSnapshots++
-	p, narrow, crashes := lead.process, w.narrowLink(), w.coinFlip()
+	w.largeSnapshotCount++
+	p, narrow, crashes := lead.process, w.lowBandwidthLink(), w.coinFlip()
 	transfer := w.randomDuration(0, 3*time.Second)
 	w.setLinksLocked(m, true, true, memnet.Link{Cut: true})
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		w.tracef("%s misses a large snapshot: %v", m.id, putBallast(p, lease.MaxDataLen))
-		time.Sleep(snapshotTime)
+		time.Sleep(maxSnapshotDelay)
 		w.setLinks(m, narrow)
 		time.Sleep(transfer)
 		w.mu.Lock()
@@ -83,7 +83,7 @@ func largeSnapshot(w *world, m *machine) func() {
 		p = w.randomProcess()
 		w.mu.Unlock()
 		if p != nil {
-			_ = putBallast(p, 0) // only to save processor time
+			_ = putBallast(p, 0) // shrink the state again, to save processor time
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -92,11 +92,12 @@ func largeSnapshot(w *world, m *machine) func() {
 	return noop
 }
 
-// putBallast stores size bytes with each of ballastNames names. That takes enough log entries for a snapshot.
+// putBallast writes size bytes of filler data to each of ballastLeaseCount leases. That appends enough log entries to
+// trigger a snapshot.
 func putBallast(p *process, size int) error {
 	ctx, cancel := context.WithTimeout(p.ctx, 3*time.Second)
 	defer cancel()
-	for i := range ballastNames {
+	for i := range ballastLeaseCount {
 		g, err := p.node().Acquire(ctx, fmt.Sprint("ballast-", i), p.name, 5*time.Second)
 		if err == nil {
 			err = p.node().Put(ctx, g, make([]byte, size))

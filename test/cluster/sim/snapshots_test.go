@@ -9,8 +9,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// fallBehind lets a follower miss 1.3 MB, and then reconnects it at the lowest supported bandwidth.
-func fallBehind(t *testing.T, w *world) (lead, follower *machine) {
+// makeFollowerLag cuts a follower off while 1.3 MB is written, and then reconnects it at the lowest supported
+// bandwidth.
+func makeFollowerLag(t *testing.T, w *world) (lead, follower *machine) {
 	w.step(noop)
 	w.mu.Lock()
 	lead = w.leader()
@@ -32,18 +33,18 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 	}{"from the log": {1000, 0}, "from a snapshot": {defaultSnapshotEvery, 1}} {
 		t.Run(name, func(t *testing.T) {
 			runScriptWith(t, Options{Nodes: 3, SnapshotEvery: c.snapshotEvery}, func(t *testing.T, w *world) {
-				lead, follower := fallBehind(t, w)
+				lead, follower := makeFollowerLag(t, w)
 				began, want := time.Now(), w.processOf(lead).node().Status().CommitIndex
 				for w.processOf(follower).node().Status().AppliedIndex < want && time.Since(began) < time.Minute {
 					time.Sleep(time.Second)
 				}
-				const transfer = ballastNames * lease.MaxDataLen / minBandwidth * time.Second
+				const transfer = ballastLeaseCount * lease.MaxDataLen / minBandwidth * time.Second
 				if took := time.Since(began); took < transfer-5*time.Second || took > 2*transfer {
 					t.Errorf("the follower took %v or more to catch up, and the transfer alone takes %v", took, transfer)
 				}
 				w.replicas.mu.Lock()
 				defer w.replicas.mu.Unlock()
-				if got := w.replicas.installs.All; got != c.installs {
+				if got := w.replicas.snapshotInstalls.All; got != c.installs {
 					t.Errorf("%d snapshots installed, want %d", got, c.installs)
 				}
 			})
@@ -54,7 +55,7 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 // The receiver of a snapshot votes for the next leader without waiting for the rest of the transfer.
 func TestLargeSnapshot_TheLeaderDiesDuringTheTransfer(t *testing.T) {
 	runScript(t, 3, func(t *testing.T, w *world) {
-		lead, follower := fallBehind(t, w)
+		lead, follower := makeFollowerLag(t, w)
 		time.Sleep(10 * time.Second)
 		w.mu.Lock()
 		w.connect(follower)

@@ -2,11 +2,12 @@ package sim
 
 import "time"
 
-// maxSchedulingDelay is the delay that about 60 compute-bound goroutines per core cause.
+// maxSchedulingDelay is the longest sustained scheduling delay in a run. About 60 compute-bound goroutines per core
+// cause such a delay.
 const maxSchedulingDelay = 600 * time.Millisecond
 
-// starveCPU gives one machine a scheduling delay, or all of them, as when every replica runs the same job. The
-// delay usually outlasts the fault, because a lease survives a short one in any case.
+// starveCPU gives a scheduling delay to one machine, or to all of them as when every replica runs the same job. The
+// delay usually stays for the rest of the run, because a lease would survive a short period of delays anyway.
 func starveCPU(w *world, m *machine) func() {
 	starved := []*machine{m}
 	if w.coinFlip() {
@@ -31,9 +32,9 @@ const (
 	stallTime  = 4 * time.Second
 )
 
-func stall(w *world, m *machine) func() {
+func injectStall(w *world, m *machine) func() {
 	m.maxSchedulingDelay.Store(int64(stallDelay))
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		time.Sleep(stallTime)
 		m.maxSchedulingDelay.Store(0)
 	})
@@ -47,7 +48,7 @@ func (w *world) schedulingDelay(m *machine) time.Duration {
 	if maxDelay == 0 {
 		return 0
 	}
-	delay := time.Duration((0.5 + w.noise.float()/2) * float64(maxDelay))
-	m.delayed.extend(delay)
+	delay := time.Duration((0.5 + w.latencyRand.float()/2) * float64(maxDelay))
+	m.starvedPeriod.extend(delay)
 	return delay
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The longest delay begins suddenly on all hosts, and lasts for many TTLs.
+// Holders keep their leases when the maximum scheduling delay begins suddenly on all hosts and lasts for many TTLs.
 func TestSchedulingDelay_SteadyHoldersKeepTheirLeases(t *testing.T) {
 	const steady = 2
 	runScriptWith(t, Options{Nodes: 3, Steady: steady}, func(t *testing.T, w *world) {

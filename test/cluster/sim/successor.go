@@ -4,8 +4,8 @@ import (
 	"fmt"
 )
 
-// startSuccessor moves a node's disk and address to another host and starts a new process there, while the old
-// process still runs and considers them its own. This happens when a platform wrongly declares a host dead.
+// startSuccessor moves a node's disk and address to another host and starts a new process there, called the successor.
+// The old process keeps running, unaware of the move. This happens when a platform wrongly declares a host dead.
 func startSuccessor(w *world, m *machine) func() {
 	return w.moveToNewHost(m, filesVanish+moveSymptom(w.randomFloat()*float64(writesHang)))
 }
@@ -22,9 +22,9 @@ func (w *world) moveToNewHost(m *machine, symptom moveSymptom) func() {
 	w.tracef("the disk of %s moves to %s", p.name, m.host)
 	w.restartAsync(m)
 	return func() {
-		p.dead.Store(true)
+		p.crashed.Store(true)
 		w.network.Crash(p.host)
-		w.closing.Go(func() {
+		w.closingNodes.Go(func() {
 			_ = w.closeNode(p, p.node())
 			p.cancel()
 		})

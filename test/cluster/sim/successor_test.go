@@ -43,7 +43,7 @@ func TestSuccessor_BeginsWhenTheOldProcessHasEnded(t *testing.T) {
 				}
 				w.mu.Lock()
 				var far *machine
-				for _, id := range w.ids {
+				for _, id := range w.machineIDs {
 					if id != moved.id && id != near.id {
 						far = w.machines[id]
 					}
@@ -93,8 +93,8 @@ func TestSuccessor_ReportsWhyItWaits(t *testing.T) {
 	})
 }
 
-// A waiting successor responds to discovery probes but stores no entries, so the voters must not come to depend on
-// it.
+// A successor that is waiting for the old process to end responds to discovery probes, but stores no entries. The
+// voters must not rely on it for their quorum.
 func TestSuccessor_DoesNotCountForQuorumWhileWaiting(t *testing.T) {
 	runScript(t, 3, func(t *testing.T, w *world) {
 		w.step(noop)
@@ -121,7 +121,8 @@ func TestSuccessor_DoesNotCountForQuorumWhileWaiting(t *testing.T) {
 	})
 }
 
-// The host that a guest has moved from crashes later. That must not affect the next guest with the same name.
+// A guest moves to another host, and its old host crashes later. That crash must not affect the next guest with the
+// same name.
 func TestSuccessor_OldHostCrashSparesReturningGuest(t *testing.T) {
 	runScript(t, 3, func(t *testing.T, w *world) {
 		w.addGuest(w.machines["a"])

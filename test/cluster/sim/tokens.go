@@ -7,22 +7,24 @@ import (
 	"time"
 )
 
-// startDate is the true date at the start of a run. Virtual time begins before the token epoch.
+// startDate is the true date at the start of a run. The date of virtual time cannot be used, because it lies before the
+// epoch from which first tokens are computed.
 var startDate = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const (
 	day  = 24 * time.Hour
 	year = 365 * day
 
-	// maxTokenGap exceeds the number of grants in a run. The clock-based first token advances that much in about 10
-	// s.
+	// maxTokenGap is the largest gap between two tokens of one cluster. It exceeds the number of grants in a run. A new
+	// cluster's first token, which is computed from the clock, advances by that much in about 10 s.
 	maxTokenGap = 1 << 20
 )
 
-// wrongClock restarts one node or all of them with a wrong date, which each keeps until its next start.
-func wrongClock(w *world, m *machine) func() {
+// restartWithWrongDate restarts one node or all nodes with a wrong date. Each node keeps the wrong date until its next
+// start.
+func restartWithWrongDate(w *world, m *machine) func() {
 	restarted := []*machine{m}
-	if w.coinFlip() { // then a node leads before it has applied its log
+	if w.coinFlip() { // after a restart of all nodes, one leads before it has applied its log
 		restarted = w.allMachines()
 	}
 	for _, m := range restarted {
@@ -48,8 +50,8 @@ func (w *world) drawDateError(m *machine) {
 	w.tracef("the clock of %s is off by %d days", m.id, m.dateError/day)
 }
 
-// drawFounderDateErrors sometimes starts a new cluster with wrong dates, in runs that have that fault. w.mu is
-// held.
+// drawFounderDateErrors sometimes gives all nodes of a new cluster wrong dates, if the run includes the fault "wrong
+// clock". w.mu is held.
 func (w *world) drawFounderDateErrors() {
 	if slices.Contains(w.opts.Faults, "wrong clock") && w.chance(0.3) {
 		for _, m := range w.allMachines() {
@@ -63,15 +65,15 @@ func (w *world) drawFounderDateErrors() {
 // An era ends when all disks are lost and no cluster record remains. The next cluster then knows nothing of the
 // previous one, so each era has its own history. Only the clock connects them.
 type tokenChecker struct {
-	mu       sync.Mutex
-	eras     []era
-	clusters int  // the number of clusters that have chosen their first token
-	began    bool // the current cluster has chosen its first token
+	mu               sync.Mutex
+	eras             []era
+	clusterCount     int  // the number of clusters that have chosen their first token
+	firstTokenChosen bool // the current cluster has chosen its first token
 }
 
 type era struct {
-	granted       []uint64
-	ahead, behind bool // a node with such a clock may have chosen a cluster's first token
+	grantedTokens           []uint64
+	clockAhead, clockBehind bool // a node whose clock was ahead, or behind, may have chosen a first token
 }
 
 // currentEra returns the number of the current era.
@@ -81,52 +83,53 @@ func (t *tokenChecker) currentEra() int {
 	return len(t.eras) - 1
 }
 
-// clusterLost notes that a new cluster has to form, and whether it begins a new era.
-func (t *tokenChecker) clusterLost(newEra bool) {
+// noteClusterLost notes that a new cluster has to form, and whether it begins a new era.
+func (t *tokenChecker) noteClusterLost(newEra bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.began = false
+	t.firstTokenChosen = false
 	if newEra {
 		t.eras = append(t.eras, era{})
 	}
 }
 
-func (t *tokenChecker) clusterBegan() {
+func (t *tokenChecker) noteClusterBegan() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.began = true
-	t.clusters++
+	t.firstTokenChosen = true
+	t.clusterCount++
 }
 
-// nodeStarts notes the error of a node's clock, which matters only until the cluster has begun.
-func (t *tokenChecker) nodeStarts(dateError time.Duration) {
+// noteNodeStart records whether a starting node's clock is ahead or behind. That matters only until the cluster has
+// chosen its first token.
+func (t *tokenChecker) noteNodeStart(dateError time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := &t.eras[len(t.eras)-1]; !t.began {
-		e.ahead, e.behind = e.ahead || dateError > 0, e.behind || dateError < 0
+	if e := &t.eras[len(t.eras)-1]; !t.firstTokenChosen {
+		e.clockAhead, e.clockBehind = e.clockAhead || dateError > 0, e.clockBehind || dateError < 0
 	}
 }
 
 func (t *tokenChecker) noteGrant(era int, token uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.eras[era].granted = append(t.eras[era].granted, token)
+	t.eras[era].grantedTokens = append(t.eras[era].grantedTokens, token)
 }
 
-// check returns an error if the token counter jumped within a cluster, or if tokens decreased between two eras
-// although the clocks that chose the first tokens allowed them to increase.
+// check returns an error if the token counter jumped within a cluster. It also returns an error if tokens did not
+// increase from one era to the next, unless a wrong clock explains that.
 func (t *tokenChecker) check() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []uint64
 	ahead := false
 	for _, e := range t.eras {
-		if len(all) > 0 && len(e.granted) > 0 && !ahead && !e.behind {
-			if last, first := slices.Max(all), slices.Min(e.granted); first <= last {
+		if len(all) > 0 && len(e.grantedTokens) > 0 && !ahead && !e.clockBehind {
+			if last, first := slices.Max(all), slices.Min(e.grantedTokens); first <= last {
 				return fmt.Errorf("G2: token %d after %d, when all disks were lost and the clocks were right", first, last)
 			}
 		}
-		all, ahead = append(all, e.granted...), ahead || e.ahead
+		all, ahead = append(all, e.grantedTokens...), ahead || e.clockAhead
 	}
 	slices.Sort(all)
 	var starts []uint64
@@ -135,13 +138,13 @@ func (t *tokenChecker) check() error {
 			starts = append(starts, token)
 		}
 	}
-	if len(starts) > t.clusters {
-		return fmt.Errorf("the token counter jumped: ranges of tokens start at %d, and %d clusters have granted", starts, t.clusters)
+	if len(starts) > t.clusterCount {
+		return fmt.Errorf("the token counter jumped: ranges of tokens start at %d, and %d clusters have granted", starts, t.clusterCount)
 	}
 	return nil
 }
 
-// nameInEra returns the name under which the oracle sees p's operations on a lease.
+// nameInEra returns the lease name qualified with p's era, so that the oracle checks each era's history separately.
 func (p *process) nameInEra(name string) string {
 	if p.era == 0 {
 		return name

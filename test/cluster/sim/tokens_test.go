@@ -9,7 +9,7 @@ func TestTokenChecker_Check(t *testing.T) {
 	const low, high = 1 << 30, 1 << 40
 	type cluster struct {
 		newEra    bool
-		dateError time.Duration // of a node that starts before the cluster has begun
+		dateError time.Duration // the clock error of a node that starts before the first token is chosen
 		granted   []uint64
 	}
 	for name, c := range map[string]struct {
@@ -29,11 +29,11 @@ func TestTokenChecker_Check(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var all tokenChecker
 			for _, cluster := range c.clusters {
-				all.clusterLost(cluster.newEra)
-				all.nodeStarts(cluster.dateError)
-				all.clusterBegan()
-				all.nodeStarts(year) // a restart excuses nothing
-				all.nodeStarts(-year)
+				all.noteClusterLost(cluster.newEra)
+				all.noteNodeStart(cluster.dateError)
+				all.noteClusterBegan()
+				all.noteNodeStart(year) // a wrong clock at a later restart must not excuse a violation
+				all.noteNodeStart(-year)
 				for _, token := range cluster.granted {
 					all.noteGrant(all.currentEra(), token)
 				}

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// transferOverSlowLinks transfers leadership while the links to the leader are slow, so that it learns late that it
-// has been replaced. Meanwhile it keeps receiving reads.
+// transferOverSlowLinks transfers leadership while the links to the leader are slow, so that the old leader learns late
+// that it has been replaced. Meanwhile the old leader keeps receiving reads.
 func transferOverSlowLinks(w *world, _ *machine) func() {
 	lead := w.leader()
 	if lead == nil {
@@ -21,7 +21,7 @@ func transferOverSlowLinks(w *world, _ *machine) func() {
 	}
 	w.setLinksLocked(lead, true, false, memnet.Link{Delay: slow})
 	p := lead.process
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		time.Sleep(wait)
 		w.transferWhileReading(p)
 	})
@@ -33,7 +33,7 @@ func transferOverSlowLinks(w *world, _ *machine) func() {
 func (w *world) transferWhileReading(p *process) {
 	ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 	defer cancel()
-	w.work.Go(func() { w.pollLeases(ctx, p) })
+	w.goroutines.Go(func() { w.pollLeases(ctx, p) })
 	if _, err := w.requestTransfer(ctx, p, ""); err != nil || w.coinFlip() { // the transfer may fail, like any call here
 		return
 	}
@@ -51,13 +51,13 @@ func (w *world) requestTransfer(ctx context.Context, p *process, to string) (lea
 	defer w.transfersInFlight.Add(-1)
 	leader, err = p.node().Transfer(ctx, to)
 	if err != nil {
-		w.failedTransfer.extend(failedTransferTime)
+		w.failedTransferPause.extend(failedTransferTime)
 	}
 	return leader, err
 }
 
-// growingDelay returns a delay function that grows to at most a second, and the time that it needs to get there. A
-// sudden delay would look like an outage, and the leader would step down.
+// growingDelay returns a function whose delay grows gradually to a random maximum of up to a second, and the time until
+// it reaches that maximum. A sudden delay would look like an outage, and the leader would step down.
 func (w *world) growingDelay() (delay func() time.Duration, rampTime time.Duration) {
 	began, maxDelay := time.Now(), time.Duration(w.randomFloat()*float64(time.Second))
 	return func() time.Duration { return min(maxDelay, time.Since(began)/2) }, 2 * maxDelay
@@ -71,8 +71,8 @@ func (w *world) pollLeases(ctx context.Context, p *process) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	for i := 0; ctx.Err() == nil; i++ {
-		name := w.names[i%len(w.names)]
-		w.work.Go(func() {
+		name := w.leaseNames[i%len(w.leaseNames)]
+		w.goroutines.Go(func() {
 			ctx, cancel := context.WithTimeout(p.ctx, 2*time.Second)
 			defer cancel()
 			_, _ = recorder{p.node(), w, p}.Get(ctx, name)
@@ -92,7 +92,7 @@ func transferToAny(w *world, _ *machine) func() {
 	}
 	short := time.Duration(w.randomFloat() * float64(300*time.Millisecond))
 	w.requestedTransfers += 2
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		_, _ = w.transferWithin(p, "", short)
 		if _, err := w.transferWithin(p, "", 10*time.Second); err != nil && w.expectsStableLeader() {
 			w.reportViolation(fmt.Errorf("transfer through %s, with nothing broken: %w", p.name, err))
@@ -103,13 +103,13 @@ func transferToAny(w *world, _ *machine) func() {
 
 // transferRepeatedly makes several callers repeatedly request a transfer to one node, which may be down.
 func transferRepeatedly(w *world, _ *machine) func() {
-	to := w.ids[int(w.randomFloat()*float64(len(w.ids)))]
+	to := w.machineIDs[int(w.randomFloat()*float64(len(w.machineIDs)))]
 	for range 2 + int(3*w.randomFloat()) {
 		p, times := w.randomProcess(), 1+int(4*w.randomFloat())
 		if p == nil {
 			continue
 		}
-		w.work.Go(func() {
+		w.goroutines.Go(func() {
 			for range times {
 				_, _ = w.transferWithin(p, to, 3*time.Second)
 			}

@@ -11,9 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// handover queues three waiters for a name, and requests a handover to the last of them twice, through two nodes.
-// The first caller gives up early.
-func handover(w *world, _ *machine) func() {
+// handOverToLastWaiter queues three waiters for a name, and requests a handover to the last waiter. It sends the
+// request twice, through two nodes. The first request times out early.
+func handOverToLastWaiter(w *world, _ *machine) func() {
 	holder, first, second := w.randomProcess(), w.randomProcess(), w.randomProcess()
 	if holder == nil || first == nil || second == nil {
 		return noop
@@ -23,10 +23,10 @@ func handover(w *world, _ *machine) func() {
 	h := w.newHolder(holder, name+".holder")
 	// A new leader does not know the handover's target until the request is repeated there.
 	stable := w.expectsStableLeader() && !slices.ContainsFunc(w.opts.Faults, func(k string) bool { return leaderChangingFaults[k] })
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(holder.ctx, 20*time.Second)
 		defer cancel()
-		g, err := h.store().Acquire(ctx, name, h.name, 15*time.Second)
+		g, err := h.store().Acquire(ctx, name, h.ownerName, 15*time.Second)
 		if err != nil {
 			return
 		}
@@ -36,7 +36,7 @@ func handover(w *world, _ *machine) func() {
 		var queued [3]atomic.Bool
 		for i := range 3 {
 			owner := fmt.Sprintf("%s.%d", name, i)
-			w.work.Go(func() { w.waitInQueue(ctx, first, name, owner, &queued[i], served) })
+			w.goroutines.Go(func() { w.waitInQueue(ctx, first, name, owner, &queued[i], served) })
 			h.sleep(50 * time.Millisecond)
 		}
 		to := name + ".2"
@@ -52,9 +52,9 @@ func handover(w *world, _ *machine) func() {
 			results <- err
 		}
 		firstTimeout := h.randomDuration(50*time.Millisecond, 400*time.Millisecond)
-		w.work.Go(func() { requestHandover(first, firstTimeout) })
+		w.goroutines.Go(func() { requestHandover(first, firstTimeout) })
 		h.sleep(h.randomDuration(0, 40*time.Millisecond))
-		w.work.Go(func() { requestHandover(second, 10*time.Second) })
+		w.goroutines.Go(func() { requestHandover(second, 10*time.Second) })
 		<-results // the first caller has given up
 		h.sleep(h.randomDuration(0, 200*time.Millisecond))
 		undecided := len(results) == 0
@@ -86,9 +86,9 @@ func (w *world) waitInQueue(ctx context.Context, p *process, name, owner string,
 	h.release(g)
 }
 
-// manyWaiters queues many waiters for one name through one node, and in a few runs thousands. A holder on the same
-// node must be able to keep renewing.
-func manyWaiters(w *world, m *machine) func() {
+// queueManyWaiters queues dozens of waiters, or occasionally thousands, for one name through one node. A holder on the
+// same node must be able to keep renewing.
+func queueManyWaiters(w *world, m *machine) func() {
 	p := m.process
 	if p == nil {
 		return noop
@@ -103,7 +103,7 @@ func manyWaiters(w *world, m *machine) func() {
 	ctx, cancel := context.WithCancel(p.ctx)
 	stopProbe := w.startRenewalProbe(p)
 	for i := range n {
-		w.work.Go(func() {
+		w.goroutines.Go(func() {
 			g, err := p.node().AcquireWait(ctx, name, fmt.Sprint(name, ".", i), 15*time.Second)
 			if err == nil {
 				_ = p.node().Release(ctx, g)

@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G6: a wait times out while its grant is being written, queued behind the expiry of the previous grant. The member
-// still sees the previous holder, and the waiter is granted the name afterwards.
+// G6: a blocking acquire times out while its grant is still waiting to be written, behind the expiry of the previous
+// grant. The node still sees the previous holder, but grants the name to the waiter afterwards. So the error must be
+// "outcome unknown".
 func TestAcquireWait_TimesOutWhileGrantIsWritten(t *testing.T) {
 	runScript(t, 1, func(t *testing.T, w *world) {
 		a := w.machines["a"]

@@ -9,19 +9,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// manyWatchers starts many watchers of all leases on one node. After an error, each resumes on another node.
-func manyWatchers(w *world, m *machine) func() {
+// startManyWatchers starts many watchers of all leases on one node. After an error, each resumes on another node.
+func startManyWatchers(w *world, m *machine) func() {
 	if m.process == nil {
 		return noop
 	}
-	first := m.process // a crash may replace it before the watchers run
+	first := m.process // read it now, because a crash may replace m.process before the watchers run
 	ctx, cancel := context.WithCancel(context.Background())
 	for range 20 {
 		at := w.randomProcess()
 		if at == nil {
 			continue
 		}
-		w.work.Go(func() {
+		w.goroutines.Go(func() {
 			seen := uint64(0)
 			for _, p := range []*process{first, at} {
 				seen = w.checkWatch(ctx, p.node(), seen)

@@ -40,7 +40,7 @@ func runScriptWith(t *testing.T, o Options, script func(*testing.T, *world)) {
 }
 
 // processOf returns the running process of m, or nil. It takes w.mu, because a restart replaces the process in the
-// background. Scripts use it everywhere except in step, or where they hold w.mu themselves.
+// background. Do not call it inside step, or anywhere else while w.mu is held.
 func (w *world) processOf(m *machine) *process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -73,7 +73,8 @@ func TestRemoveGuest_WhenItIsTheOnlyVoter(t *testing.T) {
 	})
 }
 
-// A node with an empty disk may have all committed entries before it is a member itself.
+// A node that restarted with an empty disk may have all committed entries before its new server is a member. Its former
+// server must not count in its place.
 func TestMembershipComplete_IgnoresServerOfLostDisk(t *testing.T) {
 	w := newWorld(Options{Nodes: 3})
 	for _, c := range []struct {
@@ -91,7 +92,8 @@ func TestMembershipComplete_IgnoresServerOfLostDisk(t *testing.T) {
 	}
 }
 
-// After a voter has left, there are fewer voters than machines for a while.
+// After a voter has left, there are fewer voters than machines for a while. wipeDisk must not wipe one of the remaining
+// voters.
 func TestWipeDisk_SparesVoterNeededForQuorum(t *testing.T) {
 	runScript(t, 3, func(t *testing.T, w *world) {
 		c := w.machines["c"]
@@ -101,8 +103,8 @@ func TestWipeDisk_SparesVoterNeededForQuorum(t *testing.T) {
 		c.place.SetLeaving(false)
 		w.step(func() {
 			wipeDisk(w, w.leader())
-			if w.wiped != nil {
-				t.Errorf("the disk of %s is lost, with the voters %v", w.wiped.id, w.registry.Record().Voters)
+			if w.wipedMachine != nil {
+				t.Errorf("the disk of %s is lost, with the voters %v", w.wipedMachine.id, w.registry.Record().Voters)
 			}
 		})
 	})

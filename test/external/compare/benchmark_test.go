@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// BenchmarkStore measures latency and throughput, with one owner and with many concurrent ones. Here PostgreSQL
-// syncs to disk, as the nodes do.
+// BenchmarkStore measures latency and throughput, with one owner and with many concurrent owners. Unlike in the
+// scenarios, PostgreSQL syncs its writes to disk, as the nodes do.
 func BenchmarkStore(b *testing.B) {
 	b.Run("SQL", func(b *testing.B) {
 		server, err := servers.Postgres()
@@ -59,7 +59,7 @@ func benchmarkStore(b *testing.B, p childSpec) {
 	}
 }
 
-// benchmarkOwners runs the function that prepare returns for each owner, concurrently, and reports throughput and
+// benchmarkOwners calls prepare once per owner, and runs the returned functions concurrently. It reports throughput and
 // latency.
 func benchmarkOwners(b *testing.B, owners int, prepare func(owner string) func() error) {
 	b.Helper()

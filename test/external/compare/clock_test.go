@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// wallClock is the machine's holder clock with a wrong time of day.
+// wallClock is the system's holder clock with an adjustable offset in its time of day.
 type wallClock struct {
 	mu     sync.Mutex
 	offset time.Duration
@@ -24,7 +24,7 @@ func (c *wallClock) Now() clock.Reading {
 	return r
 }
 
-func (c *wallClock) step(by time.Duration) {
+func (c *wallClock) shift(by time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.offset += by
@@ -41,17 +41,17 @@ type clockedStore struct {
 func (s clockedStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	sent := lease.AnchorOn(s.clock)
 	g, err := s.Store.Acquire(ctx, name, owner, ttl)
-	return reanchor(sent, g, err)
+	return recomputeDeadline(sent, g, err)
 }
 
 // Renew implements lease.Store.
 func (s clockedStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	sent := lease.AnchorOn(s.clock)
 	g, err := s.Store.Renew(ctx, g, ttl)
-	return reanchor(sent, g, err)
+	return recomputeDeadline(sent, g, err)
 }
 
-func reanchor(sent lease.Anchor, g lease.Grant, err error) (lease.Grant, error) {
+func recomputeDeadline(sent lease.Anchor, g lease.Grant, err error) (lease.Grant, error) {
 	if err != nil {
 		return lease.Grant{}, err
 	}

@@ -136,7 +136,7 @@ func (s *testbed) loseAllDisks() {
 	s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
 	s.eventually("another cluster has formed", func() bool {
 		for _, v := range slices.Concat(lost.Voters...) {
-			_ = registry.(cluster.Declarer).DeclareGone(testContext(s.t), v.Place) // refused during the first seconds
+			_ = registry.(cluster.Declarer).DeclareGone(testContext(s.t), v.Place) // the registry refuses this during the first seconds
 		}
 		now, err := registry.Load(testContext(s.t))
 		return err == nil && now.Cluster != lost.Cluster

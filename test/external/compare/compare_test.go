@@ -11,9 +11,9 @@ import (
 
 var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/COMPARISON.md")
 
-// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/COMPARISON.md states, and
-// prints the measurements as that document's table. The SQL store shows each overlap that it documents, and the
-// Raft store none (G1, G3, G4).
+// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/COMPARISON.md states, and prints
+// the measurements as that document's table. Holders must overlap on the SQL store exactly where the document says so,
+// and never on the Raft store (G1, G3, G4).
 func TestCompare(t *testing.T) {
 	var mu sync.Mutex
 	rows := make([][][]string, len(scenarios))
@@ -67,19 +67,19 @@ func (x script) runOn(s *testbed) outcome {
 // check compares the outcome of a script with its expectations.
 func (x script) check(t testing.TB, o outcome) {
 	t.Helper()
-	if got := o.overlap > 0; got != x.overlap {
-		t.Errorf("two holders for %v, want an overlap: %v", o.overlap, x.overlap)
+	if got := o.overlap > 0; got != x.wantOverlap {
+		t.Errorf("two holders for %v, want an overlap: %v", o.overlap, x.wantOverlap)
 	}
 	if o.overlap > ttl {
 		t.Errorf("two holders for %v, want at most the ttl, %v", o.overlap, ttl)
 	}
-	if got := o.staleWrites(); got != x.stale {
-		t.Errorf("%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.stale)
+	if got := o.staleWrites(); got != x.wantStale {
+		t.Errorf("%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.wantStale)
 	}
 	switch {
-	case x.overlap && len(o.violations) == 0:
+	case x.wantOverlap && len(o.violations) == 0:
 		t.Error("the oracle finds no overlap")
-	case !x.overlap:
+	case !x.wantOverlap:
 		for _, violation := range o.violations {
 			t.Error(violation)
 		}

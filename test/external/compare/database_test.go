@@ -68,7 +68,8 @@ func newPostgresTestbed(t testing.TB, server *servers.Server) *testbed {
 	return s
 }
 
-// routeWorker points a worker's DSN at server, and returns that DSN, which never changes.
+// routeWorker redirects a worker's connections to server, through a symbolic link. It returns the worker's DSN, which
+// is the same for every server.
 func (d *database) routeWorker(worker string, server *servers.Server) string {
 	d.t.Helper()
 	link := filepath.Join(d.Dir, worker)

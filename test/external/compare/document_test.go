@@ -68,7 +68,7 @@ func TestDocument_TableMatchesScenarios(t *testing.T) {
 			row := lines[0]
 			lines = lines[1:]
 			cells := strings.Split(strings.Trim(row, "| "), " | ")
-			want := []string{sc.name, script.store, map[bool]string{true: "**yes**", false: "no"}[script.overlap], string(script.stale)}
+			want := []string{sc.name, script.store, map[bool]string{true: "**yes**", false: "no"}[script.wantOverlap], string(script.wantStale)}
 			if k > 0 { // only a scenario's first row names it
 				cells, want[0] = append([]string{""}, cells...), ""
 			}

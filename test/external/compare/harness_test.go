@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestOutcome checks the measurements on synthetic writes. Each has a worker, a token and a time in milliseconds.
+// TestOutcome checks the measurements on synthetic writes. Each write has a worker, a token and a time in milliseconds.
 func TestOutcome(t *testing.T) {
 	type at struct {
 		by    string
@@ -43,7 +43,7 @@ func TestOutcome(t *testing.T) {
 				s.handleReport("b", report{What: "granted", At: s.began.Add(time.Duration(ms) * time.Millisecond).UnixNano()})
 			}
 			o := s.outcome()
-			got := []int{int(o.overlap.Milliseconds()), int(o.noHolder.Milliseconds()), o.rejected, o.accepted, len(o.violations), int(o.noGrants.Milliseconds())}
+			got := []int{int(o.overlap.Milliseconds()), int(o.longestWithoutHolder.Milliseconds()), o.rejected, o.accepted, len(o.violations), int(o.longestWithoutGrants.Milliseconds())}
 			if want := []int{c.overlap, c.idle, c.refused, c.done, c.faults, 280}; !slices.Equal(got, want) {
 				t.Errorf("two holders, no holder, rejected, accepted, faults, no grants: %v, want %v", got, want)
 			}

@@ -25,7 +25,7 @@ type childSpec struct {
 	TTL         time.Duration
 	DSN         string
 	Addrs       []string
-	ClockOffset time.Duration // the error of its wall clock
+	ClockOffset time.Duration // how far off the child's wall clock is
 
 	Dir, Listen string
 	Peers       map[string]string
@@ -65,15 +65,15 @@ type child struct {
 	network *faultyNetwork
 	clock   *wallClock
 
-	mu      sync.Mutex
-	out     *json.Encoder
-	contend chan struct{} // closed when a worker should start competing for the lease
+	mu              sync.Mutex
+	out             *json.Encoder
+	startContending chan struct{} // closed when a worker should start competing for the lease
 }
 
 // runChild is the main function of a child process. It executes each line of standard input as a command, and shuts
 // down gracefully when standard input is closed.
 func runChild(spec string) error {
-	c := &child{network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), contend: make(chan struct{})}
+	c := &child{network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), startContending: make(chan struct{})}
 	if err := json.Unmarshal([]byte(spec), &c.childSpec); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func runChild(spec string) error {
 func (c *child) execute(words []string) {
 	switch words[0] {
 	case "contend":
-		close(c.contend)
+		close(c.startContending)
 	case "cut":
 		c.network.cut(words[1:]...)
 	case "heal":
@@ -105,7 +105,7 @@ func (c *child) execute(words []string) {
 		if err != nil {
 			panic(err)
 		}
-		c.clock.step(d)
+		c.clock.shift(d)
 	default:
 		panic("unknown command " + words[0])
 	}

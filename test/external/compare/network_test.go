@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// allAddrs is the address that stands for all addresses in a cut.
+// allAddrs is a wildcard: passing it to cut cuts all addresses.
 const allAddrs = "*"
 
 // faultyNetwork is the network of a child process. It is a transport.Network whose outgoing connections can be cut,
@@ -39,7 +39,7 @@ func (w *faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error)
 	return w.connect(ctx, addr, func() (net.Conn, error) { return w.Network.Dial(ctx, addr) })
 }
 
-// dialAny is like Dial, for the database driver.
+// dialAny is like Dial, but takes the network type, as the database driver requires.
 func (w *faultyNetwork) dialAny(ctx context.Context, network, addr string) (net.Conn, error) {
 	return w.connect(ctx, addr, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, addr) })
 }

@@ -10,11 +10,12 @@ import (
 
 // outcome is the result of a scenario on one store.
 type outcome struct {
-	overlap  time.Duration // how long both workers considered their grants valid
-	noHolder time.Duration // the longest time since the fault in which neither did
-	noGrants time.Duration // the longest time since the fault in which the store granted nothing
+	overlap              time.Duration // how long both workers considered their grants valid
+	longestWithoutHolder time.Duration // the longest time since the fault in which no worker had a valid grant
+	longestWithoutGrants time.Duration // the longest time since the fault in which the store granted nothing
 
-	// The numbers of stale writes: those that reached the resource after a write under a newer grant.
+	// rejected and accepted count the stale writes. A write is stale if it reached the resource after a write under a
+	// newer grant.
 	rejected, accepted int
 
 	holds      []oracle.Hold
@@ -27,12 +28,12 @@ type grant struct {
 	token  uint64
 }
 
-// outcome evaluates the workers' reports.
+// outcome computes the scenario's outcome from the workers' reports.
 func (s *testbed) outcome() outcome {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var o outcome
-	holdIndex := map[grant]int{} // index in holds
+	holdIndex := map[grant]int{} // the index of each grant in o.holds
 	for _, x := range s.writes {
 		g, at := grant{x.worker, x.token}, x.checkedAt.Sub(s.began)
 		i, known := holdIndex[g]
@@ -49,11 +50,11 @@ func (s *testbed) outcome() outcome {
 		}
 	}
 	o.violations = oracle.CheckHolds(o.holds)
-	o.overlap, o.noHolder = totalOverlap(o.holds), longestGap(o.holds, s.faultAt.Sub(s.began))
-	slices.SortFunc(s.probeGrants, time.Time.Compare)
-	for i, at := range s.probeGrants[1:] {
+	o.overlap, o.longestWithoutHolder = totalOverlap(o.holds), longestGap(o.holds, s.faultAt.Sub(s.began))
+	slices.SortFunc(s.probeGrantTimes, time.Time.Compare)
+	for i, at := range s.probeGrantTimes[1:] {
 		if at.After(s.faultAt) {
-			o.noGrants = max(o.noGrants, at.Sub(s.probeGrants[i]))
+			o.longestWithoutGrants = max(o.longestWithoutGrants, at.Sub(s.probeGrantTimes[i]))
 		}
 	}
 	return o
@@ -71,7 +72,8 @@ func totalOverlap(holds []oracle.Hold) (sum time.Duration) {
 	return sum
 }
 
-// longestGap returns the longest interval without a hold, among those that end after from.
+// longestGap returns the length of the longest interval without a hold. It ignores intervals that end before the time
+// from.
 func longestGap(holds []oracle.Hold, from time.Duration) (longest time.Duration) {
 	holds = slices.SortedFunc(slices.Values(holds), func(a, b oracle.Hold) int { return int(a.From - b.From) })
 	until := holds[0].From
@@ -107,7 +109,7 @@ func (o outcome) row() []string {
 	case staleRejected:
 		stale += fmt.Sprintf(" (%d)", o.rejected)
 	}
-	return []string{overlap, stale, formatSeconds(o.noHolder), formatSeconds(o.noGrants)}
+	return []string{overlap, stale, formatSeconds(o.longestWithoutHolder), formatSeconds(o.longestWithoutGrants)}
 }
 
 // formatSeconds formats d, or a dash if d is too short to measure with a probe every 25 ms.

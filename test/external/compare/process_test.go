@@ -12,17 +12,17 @@ import (
 	"testing"
 )
 
-// process is a child of the test.
+// process is a child process of the test: a worker or a node.
 type process struct {
 	childSpec
 	t       testing.TB
 	testbed *testbed
 	cmd     *exec.Cmd
 	stdin   io.WriteCloser
-	done    chan struct{} // closed when it has ended and its output is read
+	done    chan struct{} // closed when the process has exited and its output is read
 
-	mu    sync.Mutex
-	count map[string]int // the number of reports, by What
+	mu           sync.Mutex
+	reportCounts map[string]int // the number of reports, by What
 }
 
 // startChild starts a child process. Its writes reach the testbed's resource.
@@ -32,7 +32,7 @@ func (s *testbed) startChild(p childSpec) *process {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	c := &process{childSpec: p, t: s.t, testbed: s, done: make(chan struct{}), count: map[string]int{}}
+	c := &process{childSpec: p, t: s.t, testbed: s, done: make(chan struct{}), reportCounts: map[string]int{}}
 	c.cmd = exec.Command(os.Args[0], "-test.run=^$")
 	c.cmd.Env = append(os.Environ(), childEnv+"="+string(spec))
 	c.cmd.Stderr = os.Stderr
@@ -64,25 +64,26 @@ func (p *process) readReports(r io.Reader) {
 		}
 		p.testbed.handleReport(p.ID, r)
 		p.mu.Lock()
-		p.count[r.What]++
+		p.reportCounts[r.What]++
 		p.mu.Unlock()
 	}
 }
 
-// reportCount returns how often the process has reported what.
+// reportCount returns how many reports of the kind what the process has sent.
 func (p *process) reportCount(what string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.count[what]
+	return p.reportCounts[what]
 }
 
-// awaitNext waits until the process reports what once more.
+// awaitNext waits for the process's next report of the kind what.
 func (p *process) awaitNext(what string) {
 	p.t.Helper()
 	p.expectNext(what)()
 }
 
-// expectNext returns a function that waits for the first report of what after this call.
+// expectNext returns a function that waits until the process has sent a report of the kind what. Only reports after the
+// call of expectNext count.
 func (p *process) expectNext(what string) func() {
 	before := p.reportCount(what)
 	return func() {

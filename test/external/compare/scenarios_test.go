@@ -12,12 +12,13 @@ type scenario struct {
 
 // script runs a scenario on a testbed, and states the expected outcome.
 type script struct {
-	run     func(s *testbed)
-	overlap bool // both workers consider their grants valid at once
-	stale   staleWrites
+	run         func(s *testbed)
+	wantOverlap bool // both workers consider their grants valid at once
+	wantStale   staleWrites
 }
 
-// staleWrites is the table's entry for writes that reach the resource after a write under a newer grant.
+// staleWrites says what the resource did with stale writes, in the words of the document's table. A write is stale if
+// it reaches the resource after a write under a newer grant.
 type staleWrites string
 
 const (
@@ -29,16 +30,16 @@ const (
 var scenarios = []scenario{
 	{
 		name: "holder paused past its TTL",
-		sql:  script{run: freezeHolder, stale: staleRejected},
-		raft: script{run: freezeHolder, stale: staleRejected},
+		sql:  script{run: freezeHolder, wantStale: staleRejected},
+		raft: script{run: freezeHolder, wantStale: staleRejected},
 	},
 	{
 		name: "store's clock set forward",
-		sql: script{overlap: true, stale: staleRejected, run: func(s *testbed) {
+		sql: script{wantOverlap: true, wantStale: staleRejected, run: func(s *testbed) {
 			s.establishHolder()
 			s.exec("UPDATE clock.step SET by = '1 hour'")
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			for _, n := range []*process{s.n1, s.n2, s.n3} {
 				n.send("step", "1h")
@@ -47,17 +48,17 @@ var scenarios = []scenario{
 	},
 	{
 		name: "workers' clocks wrong",
-		sql:  script{stale: noStaleWrites, run: wrongClocks},
-		raft: script{stale: noStaleWrites, run: wrongClocks},
+		sql:  script{wantStale: noStaleWrites, run: skewWorkerClocks},
+		raft: script{wantStale: noStaleWrites, run: skewWorkerClocks},
 	},
 	{
 		name: "store restarted",
-		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+		sql: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			must(s.t, s.Stop())
 			must(s.t, s.Start())
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			s.closeAll()
 			s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
@@ -65,8 +66,8 @@ var scenarios = []scenario{
 	},
 	{
 		name: "old backup restored",
-		sql:  script{overlap: true, stale: staleRejected, run: restoreOldBackup},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		sql:  script{wantOverlap: true, wantStale: staleRejected, run: restoreOldBackup},
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.n3.kill()
 			s.backUpDir("n3")
 			s.n3 = s.startNode("n3")
@@ -82,16 +83,16 @@ var scenarios = []scenario{
 	},
 	{
 		name:          "all disks lost",
-		sql:           script{overlap: true, stale: staleRejected, run: restoreOldBackup},
+		sql:           script{wantOverlap: true, wantStale: staleRejected, run: restoreOldBackup},
 		needsRegistry: true,
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			s.loseAllDisks()
 		}},
 	},
 	{
 		name: "failover with a lagging replica",
-		sql: script{overlap: true, stale: staleRejected, run: func(s *testbed) {
+		sql: script{wantOverlap: true, wantStale: staleRejected, run: func(s *testbed) {
 			standby := s.backup("standby", true)
 			must(s.t, standby.Start())
 			must(s.t, s.AwaitStandby(testContext(s.t)))
@@ -99,7 +100,7 @@ var scenarios = []scenario{
 			s.establishHolder()
 			s.replaceDatabase(standby, func() { must(s.t, standby.Promote(testContext(s.t))) })
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.n3.freeze() // so that it misses the latest grants
 			s.establishHolder()
 			s.n1.kill()
@@ -108,26 +109,26 @@ var scenarios = []scenario{
 	},
 	{
 		name: "primary or leader killed",
-		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+		sql: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			must(s.t, s.Crash())
 			must(s.t, s.Start())
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			s.n1.kill()
 		}},
 	},
 	{
 		name: "holder partitioned",
-		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+		sql: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			taken := s.b.expectNext("act")
 			s.a.send("cut", allAddrs)
 			taken()
 			s.a.send("heal")
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			taken := s.b.expectNext("act")
 			s.a.send("cut", s.peers["n2"], s.peers["n3"])
@@ -142,14 +143,14 @@ var scenarios = []scenario{
 	},
 	{
 		name: "primary or majority down",
-		sql: script{stale: noStaleWrites, run: func(s *testbed) {
+		sql: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			lost := s.a.expectNext("lost")
 			must(s.t, s.Crash())
 			lost()
 			must(s.t, s.Start())
 		}},
-		raft: script{stale: noStaleWrites, run: func(s *testbed) {
+		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			lost := s.a.expectNext("lost")
 			s.n1.kill()
@@ -178,9 +179,9 @@ func restoreOldBackup(s *testbed) {
 	s.replaceDatabase(backup, func() { must(s.t, backup.Start()) })
 }
 
-// wrongClocks sets the workers' wall clocks two hours apart, and then sets the holder's clock back by another hour
+// skewWorkerClocks sets the workers' wall clocks two hours apart, and then sets the holder's clock back by another hour
 // while it holds the lease.
-func wrongClocks(s *testbed) {
+func skewWorkerClocks(s *testbed) {
 	s.a.send("step", "-1h")
 	s.b.send("step", "1h")
 	s.establishHolder()

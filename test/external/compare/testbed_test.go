@@ -15,8 +15,8 @@ const (
 	// waitLimit bounds the wait for a condition that must become true. It is long enough for a slow machine.
 	waitLimit = time.Minute
 
-	// settledWrites is how many consecutive writes must come from one worker before a scenario ends.
-	settledWrites = 20
+	// minSettledWrites is how many consecutive writes must come from one worker before a scenario ends.
+	minSettledWrites = 20
 )
 
 // testbed is the environment of a scenario: two workers, the store that they use, and the resource that they write
@@ -31,9 +31,9 @@ type testbed struct {
 	began   time.Time
 	faultAt time.Time // when the fault was injected
 
-	mu          sync.Mutex
-	writes      []resourceWrite
-	probeGrants []time.Time // the times of successful probes
+	mu              sync.Mutex
+	writes          []resourceWrite
+	probeGrantTimes []time.Time // the times of successful probes
 }
 
 // resourceWrite is a write that reached the resource.
@@ -64,8 +64,8 @@ func (s *testbed) awaitReady(all ...*process) {
 	}
 }
 
-// establishHolder makes worker a hold the lease and worker b compete for it. It returns right after a renewal by a,
-// which is when the caller injects its fault.
+// establishHolder makes worker a hold the lease and worker b compete for it. It returns right after worker a has
+// renewed, and the caller then injects its fault.
 func (s *testbed) establishHolder() {
 	s.t.Helper()
 	s.a.send("contend")
@@ -85,7 +85,7 @@ func (s *testbed) handleReport(by string, r report) {
 		err := s.gate.Check(context.Background(), jobName, r.Token)
 		s.writes = append(s.writes, resourceWrite{worker: by, token: r.Token, checkedAt: at, accepted: err == nil})
 	case "granted":
-		s.probeGrants = append(s.probeGrants, at)
+		s.probeGrantTimes = append(s.probeGrantTimes, at)
 	}
 }
 
@@ -100,10 +100,10 @@ func (s *testbed) awaitSettled() {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.writes) < settledWrites || len(s.probeGrants) == 0 || s.probeGrants[len(s.probeGrants)-1].Before(from) {
+		if len(s.writes) < minSettledWrites || len(s.probeGrantTimes) == 0 || s.probeGrantTimes[len(s.probeGrantTimes)-1].Before(from) {
 			return false
 		}
-		last := s.writes[len(s.writes)-settledWrites:]
+		last := s.writes[len(s.writes)-minSettledWrites:]
 		for _, x := range last {
 			if x.worker != last[0].worker || !x.accepted || x.checkedAt.Before(from) {
 				return false

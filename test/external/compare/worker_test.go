@@ -42,7 +42,7 @@ func (c *child) runWorker(ctx context.Context) error {
 	defer all.Wait()
 	all.Go(func() { c.probe(ctx, probes) })
 	select {
-	case <-c.contend:
+	case <-c.startContending:
 	case <-ctx.Done():
 	}
 	retry := time.NewTicker(retryInterval)
@@ -92,8 +92,8 @@ func (c *child) openDatabase() (*sql.DB, sqlstore.Dialect, error) {
 	return db, sqlstore.Postgres, nil
 }
 
-// runJob is the job. It waits between the check of its grant and the write, so that a freeze always falls between
-// the two.
+// runJob repeatedly checks the grant and writes to the resource. It waits between the check and the write, so that a
+// freeze always falls between the two.
 func (c *child) runJob(ctx context.Context, g lease.Grant) error {
 	work := time.NewTicker(writeInterval)
 	defer work.Stop()
