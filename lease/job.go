@@ -91,9 +91,9 @@ type Job struct {
 	// field.
 	UntilSuccess bool
 
-	// Latest, if not nil, lets Once skip a slot that became outdated while Once waited for the lease.
-	// Once calls Latest under the lease, with a slot that has not run. If Latest returns a later slot,
-	// Once runs the later slot instead. RunSchedule sets this field itself.
+	// Latest, if not nil, keeps Once from running a slot that became stale while it waited. Once calls
+	// it under the lease, with a slot that has not run. If it returns a later slot, Once skips the given
+	// slot and continues with that one. RunSchedule sets this field itself.
 	Latest func(slot time.Time) time.Time
 
 	// RecordFailuresOnly omits OutcomeSucceeded and OutcomeInterrupted from the history. Set it if the
