@@ -41,9 +41,9 @@ func (r *registry) adviseOnPod(ctx context.Context, namespace, name string) stri
 	return fmt.Sprintf("pod %[1]s is not ready: see `kubectl describe pod %[1]s -n %[2]s`", name, namespace)
 }
 
-// unreachable reports whether the control plane has lost contact with the pod's machine. It then marks the pod
-// as not ready, while ContainersReady keeps the kubelet's last report. A readiness gate looks the same, so
-// with one only the eviction from the machine counts.
+// unreachable reports whether the control plane has lost contact with the pod's machine. The control plane then sets
+// the condition Ready to False, while ContainersReady keeps the kubelet's last report. An unmet readiness gate has the
+// same effect, so a pod with readiness gates counts as unreachable only once it is being evicted.
 func (p *pod) unreachable() bool {
 	evicted := slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Reason == "DeletionByTaintManager" })
 	return p.hasCondition("Ready", "False") && (evicted || p.hasCondition("ContainersReady", "True") && len(p.Spec.ReadinessGates) == 0)
@@ -74,7 +74,7 @@ func (r *registry) adviseOnClaim(ctx context.Context, namespace, claim string) s
 	case ordinal < start+*set.Spec.Replicas:
 		return r.adviseOnPod(ctx, namespace, fmt.Sprint(owner, "-", ordinal))
 	}
-	// The advice for each voter names the same size, so that one command brings back all of them.
+	// Suggest enough replicas to cover the claims of all voters, so that one command brings all of them back.
 	if record, err := r.Load(ctx); err == nil {
 		for _, v := range slices.Concat(record.Voters...) {
 			_, name, _ := parsePlace(v.Place)

@@ -35,7 +35,7 @@ func TestAdvise_OnAPod(t *testing.T) {
 	} {
 		s := apitest.New(t)
 		s.Put("pods", c.pod)
-		got := newRegistry(t, s, "").Advise(bg, "pod/a/uid/leases")
+		got := newRegistry(t, s, "").Advise(backgroundCtx, "pod/a/uid/leases")
 		if !strings.Contains(got, c.want) || strings.Contains(got, "taint") != (c.want == taintAdvice) {
 			t.Errorf("%s: advice %q, want %q", name, got, c.want)
 		}
@@ -48,9 +48,9 @@ func TestAdvise_OnAClaim(t *testing.T) {
 	s.Put("pods", runningPod("orders-2", onClaim, withConditions("False", "True")))
 	s.Put("statefulsets", object{"kind": "StatefulSet", "metadata": object{"name": "orders"}, "spec": object{"replicas": 2, "ordinals": object{"start": 1}}})
 	r := newRegistry(t, s, "orders-1")
-	record := recordOf("a")
+	record := newClusterRecord("a")
 	record.Voters = [][]cluster.Voter{{{Place: "persistentvolumeclaim/leases-orders-7/uid"}}}
-	if err := r.Swap(bg, cluster.Record{}, record); err != nil {
+	if err := r.Swap(backgroundCtx, cluster.Record{}, record); err != nil {
 		t.Fatal(err)
 	}
 	for claim, want := range map[string]string{
@@ -61,7 +61,7 @@ func TestAdvise_OnAClaim(t *testing.T) {
 		"5":               "start a replica with claim 5",
 		"leases-other-3":  "`kubectl delete pvc leases-other-3 -n shop`",
 	} {
-		if got := r.Advise(bg, "persistentvolumeclaim/"+claim+"/uid"); !strings.Contains(got, want) {
+		if got := r.Advise(backgroundCtx, "persistentvolumeclaim/"+claim+"/uid"); !strings.Contains(got, want) {
 			t.Errorf("%s: advice %q, want %q", claim, got, want)
 		}
 	}

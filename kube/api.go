@@ -18,7 +18,7 @@ import (
 // serviceAccountDir is the directory in which Kubernetes mounts a pod's credentials.
 const serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
 
-// resource is a kind of object in the API, with the verbs that this package needs.
+// resource is a Kubernetes resource type, with the RBAC verbs that this package needs for it.
 type resource struct {
 	group, plural, kind string
 	verbs               []string
@@ -31,9 +31,9 @@ var (
 	statefulSets = resource{"apps", "statefulsets", "StatefulSet", []string{"get"}}
 )
 
-// rules returns the lines of a Role that allow the use of r. record is the name of the cluster's
+// roleRules returns the lines of a Role that allow the use of r. record is the name of the cluster's
 // ConfigMap. RBAC cannot limit "create" to a name, so that verb has its own rule.
-func (r resource) rules(record string) []string {
+func (r resource) roleRules(record string) []string {
 	start := fmt.Sprintf("- {apiGroups: [%s], resources: [%s], ", cmp.Or(r.group, `""`), r.plural)
 	if r.plural == configMaps.plural {
 		return []string{start + "resourceNames: [" + record + "], verbs: [get, update]}", start + "verbs: [create]}"}
@@ -153,7 +153,7 @@ func (r resource) addAdvice(err error, record string) error {
 	case strings.Contains(failure.Message, "exceeded quota"):
 		return fmt.Errorf("%w; raise the namespace's ResourceQuota for %s by one", err, r.plural)
 	case deniedByRBAC.MatchString(failure.Message):
-		return fmt.Errorf("%w; the Role of the pod's service account needs %s", err, strings.Join(r.rules(record), " and "))
+		return fmt.Errorf("%w; the Role of the pod's service account needs %s", err, strings.Join(r.roleRules(record), " and "))
 	}
 	return err
 }

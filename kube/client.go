@@ -20,7 +20,7 @@ import (
 
 const (
 	maxAttempts   = 3           // for a request that the server throttles
-	maxRetryAfter = time.Minute // caps Retry-After, so that one response cannot freeze the membership
+	maxRetryAfter = time.Minute // caps Retry-After, so that one response cannot block membership changes
 )
 
 // apiClient is an HTTP client for the API server that authenticates as the pod's service account. It reads the
@@ -35,7 +35,7 @@ type apiClient struct {
 	mu        sync.Mutex
 	client    *http.Client
 	ca        []byte    // the CA that client trusts
-	notBefore time.Time // from the latest Retry-After header
+	notBefore time.Time // no request is sent before this time; set from Retry-After
 }
 
 // do sends a request and returns the body of a successful response. Any other response is a *statusError. After a
@@ -62,7 +62,8 @@ func (a *apiClient) do(ctx context.Context, method, path string, in any) ([]byte
 	}
 }
 
-// backOff waits until the server accepts requests again. It returns at once if ctx would end earlier.
+// backOff waits until the time given by the latest Retry-After header. It returns an error at once if the deadline of
+// ctx is earlier.
 func (a *apiClient) backOff(ctx context.Context) error {
 	a.mu.Lock()
 	until := a.notBefore

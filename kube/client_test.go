@@ -21,7 +21,7 @@ func TestClient_ReusesItsConnection(t *testing.T) {
 	s := apitest.New(t)
 	r := newRegistry(t, s, "")
 	for range 20 {
-		if _, err := r.Load(bg); err != nil {
+		if _, err := r.Load(backgroundCtx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,14 +33,14 @@ func TestClient_ReusesItsConnection(t *testing.T) {
 func TestClient_DropsASilentConnection(t *testing.T) {
 	s := apitest.New(t)
 	r := newRegistry(t, s, "")
-	ctx, cancel := context.WithCancel(bg)
+	ctx, cancel := context.WithCancel(backgroundCtx)
 	defer cancel()
 	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true, Done: cancel} })
 	if _, err := r.Load(ctx); err == nil {
 		t.Fatal("Load succeeded although the server was silent")
 	}
 	s.InjectFaults(nil)
-	if _, err := r.Load(bg); err != nil || s.Connections() != 2 {
+	if _, err := r.Load(backgroundCtx); err != nil || s.Connections() != 2 {
 		t.Errorf("error %v after %d connections, want success on a second one", err, s.Connections())
 	}
 }
@@ -48,14 +48,14 @@ func TestClient_DropsASilentConnection(t *testing.T) {
 func TestClient_FollowsAChangedCA(t *testing.T) {
 	s := apitest.New(t)
 	r := newRegistry(t, s, "")
-	if _, err := r.Load(bg); err != nil {
+	if _, err := r.Load(backgroundCtx); err != nil {
 		t.Fatal(err)
 	}
 	other := apitest.New(t).WriteCredentials(t, "")
 	if err := os.Rename(filepath.Join(other, "ca.crt"), filepath.Join(r.api.credentialsDir, "ca.crt")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Load(bg); err == nil {
+	if _, err := r.Load(backgroundCtx); err == nil {
 		t.Error("the client still trusts the replaced CA")
 	}
 }
@@ -83,12 +83,12 @@ func TestClient_HonoursRetryAfter(t *testing.T) {
 			})
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				short, cancel := context.WithTimeout(bg, time.Second)
+				short, cancel := context.WithTimeout(backgroundCtx, time.Second)
 				defer cancel()
 				if _, err := r.Load(short); err == nil || s.Connections() != 1 {
 					t.Errorf("error %v after %d requests, want an error after one", err, s.Connections())
 				}
-				if _, err := r.Load(bg); err != nil || time.Since(began) != c.wait {
+				if _, err := r.Load(backgroundCtx); err != nil || time.Since(began) != c.wait {
 					t.Errorf("error %v after %v, want success after %v", err, time.Since(began), c.wait)
 				}
 			})
@@ -104,7 +104,7 @@ func TestClient_RetriesAThrottledRequestALimitedNumberOfTimes(t *testing.T) {
 		return apitest.Fault{Status: http.StatusTooManyRequests, RetryAfter: "1"}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		if _, err := r.Load(bg); !hasStatus(err, http.StatusTooManyRequests) || s.Connections() != maxAttempts {
+		if _, err := r.Load(backgroundCtx); !hasStatus(err, http.StatusTooManyRequests) || s.Connections() != maxAttempts {
 			t.Errorf("error %v after %d requests, want status 429 after %d", err, s.Connections(), maxAttempts)
 		}
 	})
@@ -129,7 +129,7 @@ func TestClient_ExplainsARefusal(t *testing.T) {
 			}
 			return apitest.Fault{Status: c.status, Body: fmt.Sprintf(`{"kind":"Status","message":%q}`, c.message)}
 		})
-		text := fmt.Sprint(newRegistry(t, s, "").Swap(bg, cluster.Record{}, recordOf("a")))
+		text := fmt.Sprint(newRegistry(t, s, "").Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")))
 		wrong := func(a string) bool { return strings.Contains(text, a) != (a == c.want) }
 		if !strings.Contains(text, c.message) || slices.ContainsFunc(advice, wrong) {
 			t.Errorf("error %s, want the server's message and only the advice %q", text, c.want)

@@ -27,13 +27,13 @@ import (
 // cluster, the nodes listen on a wildcard address, the API has a pod's address only after its container has
 // started, and the address of a dead pod does not respond.
 type deployment struct {
-	t       *testing.T
-	api     *apitest.Server
-	network *memnet.Network
-	created int
-	nodes   []*raftlease.Node // the oldest first; the ID is the pod's name and address
-	dead    []string
-	faults  apiFaults
+	t           *testing.T
+	api         *apitest.Server
+	network     *memnet.Network
+	podsCreated int
+	nodes       []*raftlease.Node // the oldest first; the ID is the pod's name and address
+	deadPods    []string
+	faults      apiFaults
 }
 
 // withDeployment calls f in virtual time, with three pods that vote. The API server runs outside the synctest
@@ -42,7 +42,7 @@ func withDeployment(t *testing.T, f func(t *testing.T, d *deployment)) {
 	api := apitest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		d := &deployment{t: t, api: api, network: memnet.New()}
-		d.add(3)
+		d.addPods(3)
 		d.awaitVoters(3)
 		f(t, d)
 	})
@@ -61,10 +61,10 @@ func (d *deployment) putPod(name string, changes ...func(metadata, spec, status 
 	d.api.Put("pods", runningPod(name, slices.Insert(changes, 0, identify)...))
 }
 
-// add starts this number of pods, and waits for their startup probes.
-func (d *deployment) add(pods int) {
+// addPods starts the given number of pods, and waits for their startup probes.
+func (d *deployment) addPods(pods int) {
 	d.t.Helper()
-	d.start(pods)
+	d.startPods(pods)
 	for _, n := range d.nodes {
 		d.await(n.Started)
 	}
@@ -85,10 +85,10 @@ type wildcardListener struct{ net.Listener }
 
 func (wildcardListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 7400} }
 
-// isolateDead drops all packets between each dead pod and every pod that was created so far.
-func (d *deployment) isolateDead() {
-	for _, dead := range d.dead {
-		for i := range d.created {
+// isolateDeadPods drops all packets between each dead pod and every pod that was created so far.
+func (d *deployment) isolateDeadPods() {
+	for _, dead := range d.deadPods {
+		for i := range d.podsCreated {
 			other := fmt.Sprint("10.0.0.", i+1)
 			d.network.SetLink(dead, other, memnet.Link{Cut: true})
 			d.network.SetLink(other, dead, memnet.Link{Cut: true})
@@ -96,22 +96,22 @@ func (d *deployment) isolateDead() {
 	}
 }
 
-// start starts this number of pods, and publishes their addresses 1.5 s later.
-func (d *deployment) start(pods int) {
+// startPods starts the given number of pods, and publishes their addresses 1.5 s later.
+func (d *deployment) startPods(pods int) {
 	d.t.Helper()
 	names := make([]string, pods)
 	for i := range names {
-		d.created++
-		names[i] = fmt.Sprint("10.0.0.", d.created)
+		d.podsCreated++
+		names[i] = fmt.Sprint("10.0.0.", d.podsCreated)
 		d.putPod(names[i], inPhase("Pending"), func(_, _, status object) { status["podIP"] = "" })
 	}
-	d.isolateDead()
+	d.isolateDeadPods()
 	for _, name := range names {
 		on := host.Machine(d.t.TempDir())
 		on.Network, on.Holder = podNetwork{d.network.Host(name), name}, virtualClock{}
 		registry := newRegistry(d.t, d.api, name)
 		registry.api.keepAlive = 0 // a goroutine that reads from an idle socket would stop virtual time
-		registry.api.getenv = d.faults.delay(registry.api.getenv)
+		registry.api.getenv = d.faults.withLatency(registry.api.getenv)
 		n, err := raftlease.OpenOn(raftlease.Config{
 			ID: name, Dir: dataDir, Listen: ":7400", Cluster: cluster.Recorded(faultyRegistry{registry, &d.faults}), Logger: hclog.NewNullLogger(),
 		}, on)
@@ -127,11 +127,12 @@ func (d *deployment) start(pods int) {
 	}
 }
 
-// remove deletes the oldest pods at once: each is Terminating until its node has closed.
-func (d *deployment) remove(pods int) {
+// removeOldestPods deletes the given number of oldest pods concurrently. Each pod is Terminating until its node has
+// closed.
+func (d *deployment) removeOldestPods(pods int) {
 	var ending sync.WaitGroup
 	for _, n := range d.nodes[:pods] {
-		d.dead = append(d.dead, n.ID())
+		d.deadPods = append(d.deadPods, n.ID())
 		ending.Go(func() {
 			d.putPod(n.ID(), terminating)
 			if err := n.Close(); err != nil {
@@ -141,22 +142,22 @@ func (d *deployment) remove(pods int) {
 		})
 	}
 	ending.Wait()
-	d.isolateDead()
+	d.isolateDeadPods()
 	d.nodes = d.nodes[pods:]
 }
 
 // loseMachine crashes the machine of the oldest pod, which stays Terminating.
 func (d *deployment) loseMachine() (pod string) {
 	n := d.nodes[0]
-	d.nodes, d.dead = d.nodes[1:], append(d.dead, n.ID())
-	d.isolateDead()
+	d.nodes, d.deadPods = d.nodes[1:], append(d.deadPods, n.ID())
+	d.isolateDeadPods()
 	d.network.Crash(n.ID())
 	n.Close()
 	d.putPod(n.ID(), terminating)
 	return n.ID()
 }
 
-// awaitVoters waits until every node knows want voters, all of them running, and their addresses.
+// awaitVoters waits until every node reports exactly want voters, all of them running and with the correct address.
 func (d *deployment) awaitVoters(want int) {
 	d.t.Helper()
 	for _, n := range d.nodes {
@@ -188,7 +189,7 @@ func (d *deployment) await(ok func() error) {
 // acquire acquires the lease "job" through the newest pod.
 func (d *deployment) acquire(owner string, ttl time.Duration) lease.Grant {
 	d.t.Helper()
-	ctx, cancel := context.WithTimeout(bg, time.Minute)
+	ctx, cancel := context.WithTimeout(backgroundCtx, time.Minute)
 	defer cancel()
 	g, err := d.nodes[len(d.nodes)-1].Acquire(ctx, "job", owner, ttl)
 	if err != nil {
@@ -200,7 +201,7 @@ func (d *deployment) acquire(owner string, ttl time.Duration) lease.Grant {
 // checkRenews checks that g can be renewed through every pod.
 func (d *deployment) checkRenews(g lease.Grant) {
 	d.t.Helper()
-	ctx, cancel := context.WithTimeout(bg, 5*time.Second)
+	ctx, cancel := context.WithTimeout(backgroundCtx, 5*time.Second)
 	defer cancel()
 	for _, n := range d.nodes {
 		if _, err := n.Renew(ctx, g, g.TTL); err != nil {
@@ -209,7 +210,7 @@ func (d *deployment) checkRenews(g lease.Grant) {
 	}
 }
 
-// G3, G5: while a pod is replaced, and for a ttl after that, 100 jobs in the other pods keep their leases.
+// G3, G5: 100 jobs in the remaining pods keep their leases while a pod is replaced, and for one TTL afterwards.
 func TestDeployment_RollingUpdate(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -236,8 +237,8 @@ func TestDeployment_RollingUpdate(t *testing.T) {
 				})
 			}
 			begun.Wait()
-			d.add(1)
-			d.remove(1)
+			d.addPods(1)
+			d.removeOldestPods(1)
 			time.Sleep(ttl)
 			finish()
 			jobs.Wait()
@@ -252,8 +253,8 @@ func TestDeployment_Scale(t *testing.T) {
 	withDeployment(t, func(_ *testing.T, d *deployment) {
 		kept := d.acquire("owner", time.Hour)
 		for _, pods := range []int{5, 3, 1, 3} {
-			d.add(max(0, pods-len(d.nodes)))
-			d.remove(len(d.nodes) - pods)
+			d.addPods(max(0, pods-len(d.nodes)))
+			d.removeOldestPods(len(d.nodes) - pods)
 			d.checkRenews(kept)
 			d.awaitVoters(min(pods, 3))
 		}
@@ -267,7 +268,7 @@ func TestDeployment_LostMachine(t *testing.T) {
 		kept := d.acquire("owner", time.Hour)
 		lost := d.loseMachine()
 		d.checkRenews(kept)
-		d.add(1)
+		d.addPods(1)
 		d.awaitVoters(3)
 		d.api.Delete("pods", lost)
 		d.await(func() error {
@@ -288,12 +289,12 @@ func TestDeployment_AllPodsDeleted(t *testing.T) {
 	}
 	for name, replace := range map[string]func(t *testing.T, d *deployment){
 		"gracefully": func(_ *testing.T, d *deployment) {
-			d.remove(3)
-			d.add(3)
+			d.removeOldestPods(3)
+			d.addPods(3)
 		},
 		"after their machines were lost": func(t *testing.T, d *deployment) {
 			lost := []string{d.loseMachine(), d.loseMachine(), d.loseMachine()}
-			d.start(3)
+			d.startPods(3)
 			time.Sleep(12 * time.Second)
 			for _, n := range d.nodes {
 				if n.Status().Cluster != "" || n.Started() == nil {

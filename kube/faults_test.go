@@ -43,19 +43,19 @@ func TestRegistry_DrawsNoConclusionFromFailedRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
 			s.Put("pods", runningPod("a", onClaim, terminating))
-			s.Put("persistentvolumeclaims", claimOf("a"))
+			s.Put("persistentvolumeclaims", newClaimForPod("a"))
 			s.Put("statefulsets", object{"kind": "StatefulSet", "metadata": object{"name": "orders"}, "spec": object{"replicas": 1}})
 			r := newRegistry(t, s, "a")
-			place, err := r.Place(bg, replicaIn(dataDir))
+			place, err := r.Place(backgroundCtx, replicaIn(dataDir))
 			if err == nil {
-				err = r.Swap(bg, cluster.Record{}, recordOf("a"))
+				err = r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a"))
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, c := range faultyCalls(t, s, r, place) {
-				for _, n := range c.requests {
-					ctx, cancel := context.WithCancel(bg)
+				for _, n := range c.faultAtRequests {
+					ctx, cancel := context.WithCancel(backgroundCtx)
 					var seen atomic.Int64
 					s.InjectFaults(func(*http.Request) apitest.Fault {
 						if seen.Add(1) != n {
@@ -76,22 +76,22 @@ func TestRegistry_DrawsNoConclusionFromFailedRequests(t *testing.T) {
 	}
 }
 
-// faultyCall is a call of a registry method, with the numbers of the requests that get the fault. do returns a
-// description of a wrong result, or "".
+// faultyCall is a call of a registry method during which a fault is injected. faultAtRequests lists the API requests,
+// counted from 1, that get the fault in turn. do makes the call, and returns a description of a wrong result, or "".
 type faultyCall struct {
-	name     string
-	requests []int64
-	do       func(ctx context.Context) string
+	name            string
+	faultAtRequests []int64
+	do              func(ctx context.Context) string
 }
 
 func faultyCalls(t *testing.T, s *apitest.Server, r *registry, place string) []faultyCall {
-	record := recordOf("a")
+	record := newClusterRecord("a")
 	swap := func(ctx context.Context) string {
 		next := record
 		next.Term++
 		err := r.Swap(ctx, record, next)
 		s.InjectFaults(nil)
-		latest, loaded := r.Load(bg)
+		latest, loaded := r.Load(backgroundCtx)
 		if loaded != nil {
 			t.Fatal(loaded)
 		}
@@ -117,7 +117,7 @@ func faultyCalls(t *testing.T, s *apitest.Server, r *registry, place string) []f
 		}},
 		{"Swap", []int64{1}, swap},
 		{"Swap that has to read first", []int64{1, 2}, func(ctx context.Context) string {
-			r.latest.Store(nil)
+			r.cachedConfigMap.Store(nil)
 			return swap(ctx)
 		}},
 		{"Place", []int64{1, 2, 9}, func(ctx context.Context) string {
@@ -160,7 +160,7 @@ func TestRegistry_TimesOutOnSilentServer(t *testing.T) {
 	r := newRegistry(t, s, "a")
 	r.api.timeout = 10 * time.Millisecond
 	s.InjectFaults(func(*http.Request) apitest.Fault { return apitest.Fault{Silent: true} })
-	if got, err := r.Load(bg); err == nil {
+	if got, err := r.Load(backgroundCtx); err == nil {
 		t.Errorf("got %+v from a silent server", got)
 	}
 }
@@ -170,11 +170,11 @@ func TestRegistry_RereadsToken(t *testing.T) {
 	s.Put("pods", runningPod("a"))
 	r := newRegistry(t, s, "a")
 	for range 3 {
-		if _, err := r.Load(bg); err != nil {
+		if _, err := r.Load(backgroundCtx); err != nil {
 			t.Errorf("with the latest token: %v", err)
 		}
 		s.RotateTokens()
-		if _, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "Unauthorized") {
+		if _, err := r.Load(backgroundCtx); err == nil || !strings.Contains(err.Error(), "Unauthorized") {
 			t.Errorf("with an invalidated token: error %v, want Unauthorized", err)
 		}
 		s.WriteToken(t, r.api.credentialsDir, "a")
@@ -189,13 +189,13 @@ func TestRegistry_WithoutCredentials(t *testing.T) {
 		if err := os.Remove(filepath.Join(r.api.credentialsDir, file)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
+		if _, err := r.Place(backgroundCtx, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "automountServiceAccountToken") {
 			t.Errorf("without %s: error %v, want one that says how to get it", file, err)
 		}
 	}
 	r := newRegistry(t, s, "a")
 	r.api.getenv = func(string) string { return "" }
-	if _, err := r.Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
+	if _, err := r.Place(backgroundCtx, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "cluster.Alone") {
 		t.Errorf("outside Kubernetes: error %v, want one that says what to use there", err)
 	}
 }
@@ -205,7 +205,7 @@ func TestRegistry_TrustsOnlyClusterCA(t *testing.T) {
 	s.Put("pods", runningPod("a"))
 	r := newRegistry(t, s, "a")
 	r.api.getenv = other.Getenv
-	if got, err := r.Load(bg); err == nil {
+	if got, err := r.Load(backgroundCtx); err == nil {
 		t.Errorf("another server was trusted: %+v", got)
 	}
 	if used := other.UsedPermissions(); len(used) > 0 {
@@ -218,20 +218,20 @@ func TestRegistry_WithoutPermissions(t *testing.T) {
 	s.Put("pods", runningPod("a"))
 	r := newRegistry(t, s, "a")
 	s.Allow()
-	_, load := r.Load(bg)
-	_, find := r.Find(bg, replicaIn(dataDir))
-	_, place := r.Place(bg, replicaIn(dataDir))
-	gone, err := r.Gone(bg, "pod/a/"+r.podUID(t))
+	_, load := r.Load(backgroundCtx)
+	_, find := r.Find(backgroundCtx, replicaIn(dataDir))
+	_, place := r.Place(backgroundCtx, replicaIn(dataDir))
+	gone, err := r.Gone(backgroundCtx, "pod/a/"+r.podUID(t))
 	if gone {
 		t.Errorf("a pod that may not be read counts as gone")
 	}
 	for on, err := range map[*resource]error{&configMaps: load, &pods: find} {
-		if err == nil || !strings.Contains(err.Error(), on.rules(r.configMapName())[0]) {
-			t.Errorf("error %v, want one with the rules %s", err, on.rules(r.configMapName()))
+		if err == nil || !strings.Contains(err.Error(), on.roleRules(r.configMapName())[0]) {
+			t.Errorf("error %v, want one with the rules %s", err, on.roleRules(r.configMapName()))
 		}
 	}
 	for _, err := range []error{place, err} {
-		if err == nil || !strings.Contains(err.Error(), pods.rules("")[0]) || !strings.Contains(err.Error(), `system:serviceaccount:shop:orders`) {
+		if err == nil || !strings.Contains(err.Error(), pods.roleRules("")[0]) || !strings.Contains(err.Error(), `system:serviceaccount:shop:orders`) {
 			t.Errorf("error %v, want one with the rule and the service account", err)
 		}
 	}

@@ -30,7 +30,7 @@ func (r *registry) Leaving(ctx context.Context, self cluster.Replica) (bool, err
 	p, d, err := r.ownPodAndVolume(ctx, self.Dir)
 	switch {
 	case err != nil || p.Metadata.DeletionTimestamp == "":
-		return false, err // only the container stops, and it will restart
+		return false, err // unless the pod is being deleted, its container will restart
 	case d.deletedWithPod():
 		return true, nil
 	}

@@ -17,7 +17,7 @@ func inPhase(phase string, states ...string) func(_, _, status object) {
 	}
 }
 
-func withInit(_, spec, status object) {
+func withRunningSidecar(_, spec, status object) {
 	spec["initContainers"] = []object{{"name": "sidecar", "restartPolicy": "Always"}}
 	status["initContainerStatuses"] = []object{{"name": "sidecar", "state": object{"running": object{}}}}
 }
@@ -33,7 +33,7 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 		"its container starts again":  {updatePod("a", inPhase("Running", "waiting")), false},
 		"its node was deleted":        {updatePod("a", terminating, inPhase("Failed", "running")), false},
 		"it has failed, no statuses":  {updatePod("a", inPhase("Failed")), false},
-		"its sidecar still runs":      {updatePod("a", withInit, inPhase("Failed", "terminated")), false},
+		"its sidecar still runs":      {updatePod("a", withRunningSidecar, inPhase("Failed", "terminated")), false},
 		"its phase is unknown":        {updatePod("a", inPhase("Unknown", "terminated")), false},
 		"its containers will restart": {updatePod("a", inPhase("Running", "terminated")), false},
 		"it was evicted":              {updatePod("a", inPhase("Failed", "terminated")), true},
@@ -47,13 +47,13 @@ func TestGone_APodAndItsEmptyDir(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
 			all := threeRegistries(t, s)
-			place, err := all[0].Place(bg, replicaIn(dataDir))
+			place, err := all[0].Place(backgroundCtx, replicaIn(dataDir))
 			if err != nil {
 				t.Fatal(err)
 			}
 			s.FreezeCache() // a cached response would be wrong
 			c.then(s)
-			if gone, err := all[1].Gone(bg, place); gone != c.gone || err != nil {
+			if gone, err := all[1].Gone(backgroundCtx, place); gone != c.gone || err != nil {
 				t.Errorf("place %s: gone %v, error %v, want %v", place, gone, err, c.gone)
 			}
 		})
@@ -72,28 +72,28 @@ func TestGone_AClaimOutlivesItsPods(t *testing.T) {
 	s := apitest.New(t)
 	all := threeRegistries(t, s)
 	s.Put("pods", runningPod("orders-0", onClaim))
-	s.Put("persistentvolumeclaims", claimOf("orders-0"))
-	place, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir))
+	s.Put("persistentvolumeclaims", newClaimForPod("orders-0"))
+	place, err := newRegistry(t, s, "orders-0").Place(backgroundCtx, replicaIn(dataDir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	gone := func(when string, want bool) {
 		t.Helper()
-		if gone, err := all[0].Gone(bg, place); gone != want || err != nil {
+		if gone, err := all[0].Gone(backgroundCtx, place); gone != want || err != nil {
 			t.Errorf("%s: place %s gone %v, error %v, want %v", when, place, gone, err, want)
 		}
 	}
 	s.Delete("pods", "orders-0")
 	gone("the pod was deleted", false)
 	s.Put("pods", runningPod("orders-0", onClaim))
-	if again, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir)); again != place || err != nil {
+	if again, err := newRegistry(t, s, "orders-0").Place(backgroundCtx, replicaIn(dataDir)); again != place || err != nil {
 		t.Errorf("a new pod with the old claim is at %s, error %v, want %s", again, err, place)
 	}
 	s.Delete("persistentvolumeclaims", "leases-orders-0")
 	gone("the claim was deleted", true)
-	s.Put("persistentvolumeclaims", claimOf("orders-0"))
+	s.Put("persistentvolumeclaims", newClaimForPod("orders-0"))
 	gone("another claim has its name", true)
-	if other, err := newRegistry(t, s, "orders-0").Place(bg, replicaIn(dataDir)); other == place || err != nil {
+	if other, err := newRegistry(t, s, "orders-0").Place(backgroundCtx, replicaIn(dataDir)); other == place || err != nil {
 		t.Errorf("a new claim is at the place of the old one, %s, error %v", other, err)
 	}
 }
@@ -102,7 +102,7 @@ func TestGone_RejectsInvalidPlace(t *testing.T) {
 	s := apitest.New(t)
 	r := threeRegistries(t, s)[0]
 	for _, place := range []string{"", "a", "pod", "pod/a", "pod//uid", "pod/a/", "node/a/uid", "persistentvolumeclaim//uid/x"} {
-		if gone, err := r.Gone(bg, place); gone || err == nil {
+		if gone, err := r.Gone(backgroundCtx, place); gone || err == nil {
 			t.Errorf("%q: gone %v, error %v, want an error", place, gone, err)
 		}
 	}
@@ -137,7 +137,7 @@ func TestLeaving(t *testing.T) {
 			if c.set != nil {
 				s.Put("statefulsets", set(c.set))
 			}
-			if leaving, err := newRegistry(t, s, "orders-2").Leaving(bg, replicaIn(dataDir)); leaving != c.leaving || err != nil {
+			if leaving, err := newRegistry(t, s, "orders-2").Leaving(backgroundCtx, replicaIn(dataDir)); leaving != c.leaving || err != nil {
 				t.Errorf("leaving %v, error %v, want %v", leaving, err, c.leaving)
 			}
 		})

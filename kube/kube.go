@@ -59,10 +59,10 @@ func Cluster(name string) cluster.Cluster {
 
 // registry is the cluster.Registry of a pod.
 type registry struct {
-	name       string
-	api        apiClient
-	rejections rejections
-	latest     atomic.Pointer[configMap] // as last read or written; never modified
+	name            string
+	api             apiClient
+	rejections      rejectionTracker
+	cachedConfigMap atomic.Pointer[configMap] // the version last read or written; the value is never modified
 }
 
 var (
@@ -146,8 +146,8 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	}
 }
 
-// Locate implements cluster.Locator. Reading a Node would need a ClusterRole, so the zone is the label
-// that Kubernetes copies from the Node to the pod, where it does.
+// Locate implements cluster.Locator. Reading a Node would need a ClusterRole, so Locate takes the zone from the pod's
+// label. Not every Kubernetes cluster copies that label from the Node to the pod.
 func (r *registry) Locate(ctx context.Context, _ cluster.Replica) (cluster.Location, error) {
 	p, err := r.ownPod(ctx)
 	if err != nil {

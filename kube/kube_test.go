@@ -19,7 +19,7 @@ type object = apitest.Object
 
 const dataDir = "/var/lib/raftlease"
 
-var bg = context.Background()
+var backgroundCtx = context.Background()
 
 // replicaIn returns a replica with this data directory.
 func replicaIn(dir string) cluster.Replica {
@@ -48,7 +48,7 @@ func runningPod(name string, changes ...func(metadata, spec, status object)) obj
 	return object{"kind": "Pod", "apiVersion": "v1", "metadata": metadata, "spec": spec, "status": status}
 }
 
-// onClaim gives a pod of the StatefulSet orders the claim leases-NAME.
+// onClaim makes a pod part of the StatefulSet "orders", with the PersistentVolumeClaim leases-NAME as its volume.
 func onClaim(metadata, spec, _ object) {
 	spec["volumes"] = []object{{"name": "leases", "persistentVolumeClaim": object{"claimName": "leases-" + metadata["name"].(string)}}}
 	metadata["ownerReferences"] = []object{{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "orders", "controller": true}}
@@ -57,7 +57,7 @@ func onClaim(metadata, spec, _ object) {
 // terminating marks a pod for deletion. The timestamp must not matter, because clocks differ.
 func terminating(metadata, _, _ object) { metadata["deletionTimestamp"] = "2999-01-01T00:00:00Z" }
 
-func claimOf(pod string) object {
+func newClaimForPod(pod string) object {
 	return object{"kind": "PersistentVolumeClaim", "apiVersion": "v1", "metadata": object{"name": "leases-" + pod}}
 }
 
@@ -126,10 +126,10 @@ func TestCluster_RejectsInvalidName(t *testing.T) {
 	for _, name := range []string{"", "Orders", "a b", "-a", "a-", "a/b", "a.b", "ü", strings.Repeat("a", 64)} {
 		r := newRegistry(t, s, "a")
 		r.name = name
-		_, err := r.Place(bg, replicaIn(dataDir))
-		_, loaded := r.Load(bg)
-		_, found := r.Find(bg, replicaIn(dataDir))
-		for _, err := range []error{err, loaded, found, r.Swap(bg, cluster.Record{}, cluster.Record{})} {
+		_, err := r.Place(backgroundCtx, replicaIn(dataDir))
+		_, loaded := r.Load(backgroundCtx)
+		_, found := r.Find(backgroundCtx, replicaIn(dataDir))
+		for _, err := range []error{err, loaded, found, r.Swap(backgroundCtx, cluster.Record{}, cluster.Record{})} {
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("kube.Cluster(%q)", name)) {
 				t.Errorf("%q: error %v, want one that names the call", name, err)
 			}
@@ -137,7 +137,7 @@ func TestCluster_RejectsInvalidName(t *testing.T) {
 	}
 	r := newRegistry(t, s, "a")
 	r.name = strings.Repeat("a", 63)
-	if _, err := r.Load(bg); err != nil {
+	if _, err := r.Load(backgroundCtx); err != nil {
 		t.Errorf("a name of 63 letters: %v", err)
 	}
 }
@@ -153,7 +153,7 @@ func TestFind(t *testing.T) {
 	s.Put("pods", runningPod("was evicted", phase("Failed")))
 	s.Put("pods", runningPod("has no address yet", address(""), phase("Pending")))
 	s.Put("pods", runningPod("of another cluster", func(metadata, _, _ object) { metadata["labels"] = object{"raftlease": "orders-2"} }))
-	got, err := newRegistry(t, s, "a").Find(bg, replicaIn(dataDir))
+	got, err := newRegistry(t, s, "a").Find(backgroundCtx, replicaIn(dataDir))
 	if want := []string{"10.0.0.1:7400", "[fd00::2]:7400", "10.0.0.3:7400"}; !slices.Equal(got, want) || err != nil {
 		t.Errorf("got %q, error %v, want %q", got, err, want)
 	}
@@ -176,7 +176,7 @@ func TestFind_FiveThousandPods(t *testing.T) {
 			}
 			return apitest.Fault{}
 		})
-		found, err := r.Find(bg, replicaIn(dataDir))
+		found, err := r.Find(backgroundCtx, replicaIn(dataDir))
 		slices.Sort(found)
 		if len(slices.Compact(found)) != n || err != nil {
 			t.Errorf("%s: %d pods found, error %v, want %d", server, len(found), err, n)
@@ -191,7 +191,7 @@ func TestFind_AFollowerSendsNoRequest(t *testing.T) {
 	s := apitest.New(t)
 	follower := replicaIn(dataDir)
 	follower.Following = true
-	got, err := threeRegistries(t, s)[0].Find(bg, follower)
+	got, err := threeRegistries(t, s)[0].Find(backgroundCtx, follower)
 	if !slices.Equal(got, []string{follower.Address}) || err != nil || s.Connections() != 0 {
 		t.Errorf("got %q and error %v with %d connections, want only the replica itself", got, err, s.Connections())
 	}
@@ -206,7 +206,7 @@ func TestLocate(t *testing.T) {
 				metadata["labels"].(object)["topology.kubernetes.io/zone"] = want.Zone
 			}
 		}))
-		if got, err := newRegistry(t, s, "a").Locate(bg, replicaIn(dataDir)); got != want || err != nil {
+		if got, err := newRegistry(t, s, "a").Locate(backgroundCtx, replicaIn(dataDir)); got != want || err != nil {
 			t.Errorf("got %+v, error %v, want %+v", got, err, want)
 		}
 	}

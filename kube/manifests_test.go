@@ -43,7 +43,7 @@ func loadManifests(t testing.TB, dir string) map[string][]object {
 				t.Fatalf("%s: %v", path, err)
 			}
 			objects[o["kind"].(string)] = append(objects[o["kind"].(string)], o)
-			for _, resource := range convert[[]string](t, o["resources"]) {
+			for _, resource := range convertViaJSON[[]string](t, o["resources"]) {
 				read(filepath.Join(filepath.Dir(path), resource))
 			}
 		}
@@ -52,8 +52,8 @@ func loadManifests(t testing.TB, dir string) map[string][]object {
 	return objects
 }
 
-// convert converts a part of an object to the type T through JSON.
-func convert[T any](t testing.TB, o any) (v T) {
+// convertViaJSON converts a part of an object to the type T through JSON.
+func convertViaJSON[T any](t testing.TB, o any) (v T) {
 	t.Helper()
 	b, err := json.Marshal(o)
 	if err == nil {
@@ -70,7 +70,7 @@ func grantRoles(t testing.TB, s *apitest.Server, roles []object) {
 	t.Helper()
 	var permissions []apitest.Permission
 	for _, role := range roles {
-		for _, rule := range convert[[]struct{ APIGroups, Resources, ResourceNames, Verbs []string }](t, role["rules"]) {
+		for _, rule := range convertViaJSON[[]struct{ APIGroups, Resources, ResourceNames, Verbs []string }](t, role["rules"]) {
 			name := strings.Join(rule.ResourceNames, ",")
 			for _, verb := range rule.Verbs {
 				permissions = append(permissions, apitest.Permission{Group: rule.APIGroups[0], Resource: rule.Resources[0], Verb: verb, Name: name})
@@ -84,14 +84,14 @@ func grantRoles(t testing.TB, s *apitest.Server, roles []object) {
 // their volume "leases".
 func createPods(t testing.TB, s *apitest.Server, set object, names ...string) (dir string) {
 	t.Helper()
-	spec := convert[struct {
+	spec := convertViaJSON[struct {
 		Template             struct{ Metadata, Spec object }
 		VolumeClaimTemplates []struct{ Metadata metadata }
 	}](t, set["spec"])
 	for _, name := range names {
-		o := convert[object](t, runningPod(name))
+		o := convertViaJSON[object](t, runningPod(name))
 		o["metadata"].(object)["labels"] = spec.Template.Metadata["labels"]
-		o["spec"] = convert[object](t, spec.Template.Spec)
+		o["spec"] = convertViaJSON[object](t, spec.Template.Spec)
 		volumes, _ := o["spec"].(object)["volumes"].([]any)
 		for _, template := range spec.VolumeClaimTemplates {
 			claimed := template.Metadata.Name + "-" + name
@@ -103,7 +103,7 @@ func createPods(t testing.TB, s *apitest.Server, set object, names ...string) (d
 			{"apiVersion": set["apiVersion"], "kind": set["kind"], "name": set["metadata"].(object)["name"], "controller": true},
 		}
 		s.Put("pods", o)
-		for _, m := range convert[pod](t, o).Spec.Containers[0].VolumeMounts {
+		for _, m := range convertViaJSON[pod](t, o).Spec.Containers[0].VolumeMounts {
 			dir = m.MountPath
 		}
 	}
@@ -116,30 +116,30 @@ func TestManifests_SupportEveryRegistryCall(t *testing.T) {
 			s := apitest.New(t)
 			grantRoles(t, s, loadManifests(t, file)["Role"])
 			set := loadManifests(t, file)[kind][0]
-			s.Put("statefulsets", convert[object](t, set)) // read for a StatefulSet only
+			s.Put("statefulsets", convertViaJSON[object](t, set)) // read for a StatefulSet only
 			dir := createPods(t, s, set, "orders-0", "orders-1", "orders-2")
 			r := newRegistry(t, s, "orders-2")
 
-			place, err := r.Place(bg, replicaIn(dir))
+			place, err := r.Place(backgroundCtx, replicaIn(dir))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if found, err := r.Find(bg, replicaIn(dir)); len(found) != 3 || err != nil {
+			if found, err := r.Find(backgroundCtx, replicaIn(dir)); len(found) != 3 || err != nil {
 				t.Errorf("found %q, error %v, want three", found, err)
 			}
-			if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+			if err := r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err != nil {
 				t.Errorf("form the cluster: %v", err)
 			}
-			if err := r.Swap(bg, recordOf("a"), recordOf("b")); err != nil {
+			if err := r.Swap(backgroundCtx, newClusterRecord("a"), newClusterRecord("b")); err != nil {
 				t.Errorf("change the record: %v", err)
 			}
-			if gone, err := r.Gone(bg, place); gone || err != nil {
+			if gone, err := r.Gone(backgroundCtx, place); gone || err != nil {
 				t.Errorf("gone %v, error %v", gone, err)
 			}
-			pod := convert[object](t, s.Get("pods", "orders-2"))
+			pod := convertViaJSON[object](t, s.Get("pods", "orders-2"))
 			terminating(pod["metadata"].(object), nil, nil)
 			s.Put("pods", pod)
-			if leaving, err := r.Leaving(bg, replicaIn(dir)); leaving != (kind == "Deployment") || err != nil {
+			if leaving, err := r.Leaving(backgroundCtx, replicaIn(dir)); leaving != (kind == "Deployment") || err != nil {
 				t.Errorf("leaving %v, error %v; want leaving only with an emptyDir", leaving, err)
 			}
 		})
@@ -149,25 +149,25 @@ func TestManifests_SupportEveryRegistryCall(t *testing.T) {
 func TestManifests_ReferencesAreConsistent(t *testing.T) {
 	for file, kind := range workloads {
 		objects := loadManifests(t, file)
-		account := convert[objectHeader](t, objects["ServiceAccount"][0]).Metadata.Name
+		account := convertViaJSON[objectHeader](t, objects["ServiceAccount"][0]).Metadata.Name
 		for i, role := range objects["Role"] {
-			binding := convert[struct {
+			binding := convertViaJSON[struct {
 				RoleRef  struct{ Kind, Name string }
 				Subjects []struct{ Kind, Name string }
 			}](t, objects["RoleBinding"][i])
-			if binding.RoleRef.Name != convert[objectHeader](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
+			if binding.RoleRef.Name != convertViaJSON[objectHeader](t, role).Metadata.Name || len(binding.Subjects) != 1 || binding.Subjects[0].Name != account {
 				t.Errorf("%s: the binding %+v does not bind its Role to service account %s", file, binding, account)
 			}
 		}
 		type labels = map[string]string
-		set := convert[struct {
+		set := convertViaJSON[struct {
 			Selector struct{ MatchLabels labels }
 			Template struct {
 				Metadata metadata
 				Spec     struct{ ServiceAccountName string }
 			}
 		}](t, objects[kind][0]["spec"])
-		budget := convert[struct{ Selector struct{ MatchLabels labels } }](t, objects["PodDisruptionBudget"][0]["spec"])
+		budget := convertViaJSON[struct{ Selector struct{ MatchLabels labels } }](t, objects["PodDisruptionBudget"][0]["spec"])
 		if set.Template.Spec.ServiceAccountName != account {
 			t.Errorf("%s: service account %q, want %q", file, set.Template.Spec.ServiceAccountName, account)
 		}
@@ -193,7 +193,7 @@ func TestManifests_HaveTheRulesThatErrorsAskFor(t *testing.T) {
 		}
 		var want []string
 		for _, r := range resources {
-			want = append(want, r.rules("raftlease-orders")...)
+			want = append(want, r.roleRules("raftlease-orders")...)
 		}
 		if got := regexp.MustCompile(`(?m)^- \{apiGroups:.*$`).FindAllString(string(b), -1); !slices.Equal(got, want) {
 			t.Errorf("%s/rbac.yaml has the rules %q, want %q", dir, got, want)

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// checkPermissions returns an error that lists the permissions that the pod's service account lacks. A replica
-// checks all of them at start-up. A rollout to a service account that cannot write the cluster record then stops at
-// its first pod, instead of replacing every voter.
+// checkPermissions returns an error that lists the permissions that the pod's service account lacks. A replica checks
+// all permissions at start-up. If a rollout switches to a service account that cannot write the cluster record, the
+// rollout then stops at its first pod instead of replacing every voter.
 func (r *registry) checkPermissions(ctx context.Context, p *pod, d dataVolume) error {
 	needed := []resource{pods, configMaps}
 	if !d.deletedWithPod() {
@@ -27,7 +27,7 @@ func (r *registry) checkPermissions(ctx context.Context, p *pod, d dataVolume) e
 				return err
 			}
 			if !allowed {
-				rules = append(rules, resource.rules(r.configMapName())...)
+				rules = append(rules, resource.roleRules(r.configMapName())...)
 				break
 			}
 		}

@@ -11,18 +11,18 @@ import (
 func TestPermissions_MatchRequests(t *testing.T) {
 	s := apitest.New(t)
 	s.Put("pods", runningPod("orders-0", onClaim, terminating))
-	s.Put("persistentvolumeclaims", claimOf("orders-0"))
+	s.Put("persistentvolumeclaims", newClaimForPod("orders-0"))
 	r := newRegistry(t, s, "orders-0")
-	place, err := r.Place(bg, replicaIn(dataDir))
+	place, err := r.Place(backgroundCtx, replicaIn(dataDir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Find(bg, replicaIn(dataDir))
-	r.Leaving(bg, replicaIn(dataDir))
-	r.Gone(bg, place)
-	record, _ := r.Load(bg)
-	r.Swap(bg, record, recordOf("a"))
-	r.Swap(bg, recordOf("a"), recordOf("b"))
+	r.Find(backgroundCtx, replicaIn(dataDir))
+	r.Leaving(backgroundCtx, replicaIn(dataDir))
+	r.Gone(backgroundCtx, place)
+	record, _ := r.Load(backgroundCtx)
+	r.Swap(backgroundCtx, record, newClusterRecord("a"))
+	r.Swap(backgroundCtx, newClusterRecord("a"), newClusterRecord("b"))
 	var need []apitest.Permission
 	for _, on := range []resource{pods, configMaps, claims, statefulSets} {
 		for _, verb := range on.verbs {

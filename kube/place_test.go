@@ -30,7 +30,7 @@ func TestPlace_OfADirectory(t *testing.T) {
 	both := []object{empty, shared}
 	for name, c := range map[string]struct {
 		pod  func(_, spec, _ object)
-		want string // the place, with UID for the uid; or part of the error
+		want string // the expected place, with its UID replaced by "UID", or a part of the error
 	}{
 		"a volume at the directory":              {mounts(both, []object{at("v", dataDir)}), "pod/a/UID/v"},
 		"a volume above it":                      {mounts(both, []object{at("v", "/var/")}), "pod/a/UID/v/lib/raftlease"},
@@ -54,8 +54,8 @@ func TestPlace_OfADirectory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := apitest.New(t)
 			s.Put("pods", runningPod("a", c.pod))
-			s.Put("persistentvolumeclaims", claimOf("a"))
-			place, err := newRegistry(t, s, "a").Place(bg, replicaIn(dataDir))
+			s.Put("persistentvolumeclaims", newClaimForPod("a"))
+			place, err := newRegistry(t, s, "a").Place(backgroundCtx, replicaIn(dataDir))
 			uid := strings.Split(place+"//", "/")[2]
 			if got := strings.Replace(place, uid, "UID", 1) + fmt.Sprint(err); !strings.Contains(got, c.want) || err == nil && got != c.want+"<nil>" {
 				t.Errorf("got %s, want %s", got, c.want)
@@ -71,7 +71,7 @@ func TestPlace_ReportsAllPodProblems(t *testing.T) {
 		spec["terminationGracePeriodSeconds"] = 0
 	}))
 	s.Allow(apitest.Permission{Resource: "pods", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "get"}, apitest.Permission{Resource: "configmaps", Verb: "create"})
-	_, err := newRegistry(t, s, "a").Place(bg, replicaIn(dataDir))
+	_, err := newRegistry(t, s, "a").Place(backgroundCtx, replicaIn(dataDir))
 	for _, want := range []string{
 		"label raftlease: orders", "metadata.labels of the pod template",
 		"terminationGracePeriodSeconds: 0", "killed before it can hand over its vote",
@@ -112,11 +112,11 @@ func TestPlace_FindsItsPod(t *testing.T) {
 		"by-variable": env(newRegistry(t, s, ""), "by-variable"),
 		host:          env(newRegistry(t, s, ""), ""),
 	} {
-		if place, err := r.Place(bg, replicaIn(dataDir)); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
+		if place, err := r.Place(backgroundCtx, replicaIn(dataDir)); !strings.HasPrefix(place, "pod/"+want+"/") || err != nil {
 			t.Errorf("got %s, error %v, want pod %s", place, err, want)
 		}
 	}
-	if _, err := env(newRegistry(t, s, ""), "elsewhere").Place(bg, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "set the environment variable POD_NAME") {
+	if _, err := env(newRegistry(t, s, ""), "elsewhere").Place(backgroundCtx, replicaIn(dataDir)); err == nil || !strings.Contains(err.Error(), "set the environment variable POD_NAME") {
 		t.Errorf("error %v, want one that says how to name the pod", err)
 	}
 }
@@ -128,7 +128,7 @@ func TestPlace_OfAPodThatWasReplaced(t *testing.T) {
 	r := newRegistry(t, s, "orders-0")
 	s.Delete("pods", "orders-0")
 	s.Put("pods", runningPod("orders-0"))
-	if place, err := r.Place(bg, replicaIn(dataDir)); err == nil {
+	if place, err := r.Place(backgroundCtx, replicaIn(dataDir)); err == nil {
 		t.Errorf("got place %s, which belongs to the replacement pod", place)
 	}
 }

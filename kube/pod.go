@@ -71,8 +71,8 @@ type containerStatus struct {
 	} `json:"state"`
 }
 
-// terminated reports whether no container of the pod runs or will run again. The phase alone does not prove that:
-// for a lost Node, the control plane sets it to Failed without evidence from the machine.
+// terminated reports whether all containers of the pod have stopped permanently. The pod's phase alone does not prove
+// that: for a lost Node, the control plane sets the phase to Failed without evidence from the machine.
 func (p *pod) terminated() bool {
 	phase := p.Status.Phase == "Failed" || p.Status.Phase == "Succeeded"
 	statuses := slices.Concat(p.Status.ContainerStatuses, p.Status.InitContainerStatuses)
@@ -86,8 +86,8 @@ type dataVolume struct {
 	subPath string // path of the directory within the volume; empty for its root
 }
 
-// findDataVolume returns the volume that contains dir. The API does not say which container this process runs in,
-// so all containers that mount a volume there must mount the same one.
+// findDataVolume returns the volume that contains dir. The API does not say which container this process runs in, so
+// all containers that have a volume at dir must have the same volume there.
 func (p *pod) findDataVolume(dir string) (dataVolume, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

@@ -41,7 +41,7 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	}
 	const attempts = 5 // a conflict may be a change of the labels, not of the record
 	for attempt := range attempts {
-		m, latest := r.cached()
+		m, latest := r.cachedRecord()
 		fromCache := attempt == 0 && m != nil && latest.Equal(from)
 		if !fromCache {
 			m, latest, err = r.read(ctx)
@@ -50,7 +50,7 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 			}
 		}
 		if attempt > 0 && latest.Equal(to) {
-			return nil // a proxy sent the request twice, and the second was refused
+			return nil // a proxy sent the write twice: the first succeeded, and the duplicate was refused
 		}
 		if !latest.Equal(from) {
 			return cluster.ErrChanged
@@ -73,24 +73,24 @@ func (m configMap) withRecord(record string) *configMap {
 	return &m
 }
 
-// cached returns the ConfigMap that this process saw last and the record in it, or nil.
-func (r *registry) cached() (*configMap, cluster.Record) {
+// cachedRecord returns the ConfigMap that this process saw last and the record in it, or nil.
+func (r *registry) cachedRecord() (*configMap, cluster.Record) {
 	var record cluster.Record
-	m := r.latest.Load()
+	m := r.cachedConfigMap.Load()
 	if m == nil || json.Unmarshal([]byte(m.Data[recordKey]), &record) != nil {
 		return nil, cluster.Record{}
 	}
 	return m, record
 }
 
-// read returns the ConfigMap and the cluster record in it. If the ConfigMap does not exist, read returns a new one
-// for write to create.
+// read returns the ConfigMap and the cluster record in it. If the ConfigMap does not exist, read returns an empty
+// ConfigMap, which the method write can then create.
 func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error) {
 	var record cluster.Record
 	if err := r.checkConfig(); err != nil {
 		return nil, record, err
 	}
-	r.latest.Store(nil)
+	r.cachedConfigMap.Store(nil)
 	m := &configMap{}
 	found, err := r.api.get(ctx, configMaps, r.configMapName(), m)
 	switch {
@@ -108,11 +108,11 @@ func (r *registry) read(ctx context.Context) (*configMap, cluster.Record, error)
 		return nil, cluster.Record{}, fmt.Errorf("ConfigMap %s: data.%s is corrupt: %w; restore it, or delete the ConfigMap while the cluster "+
 			"still has a running leader, which will recreate it", r.configMapName(), recordKey, err)
 	}
-	r.latest.Store(m)
+	r.cachedConfigMap.Store(m)
 	return m, record, nil
 }
 
-// write creates m, or updates it if it has a version.
+// write creates the ConfigMap m, or updates it if m was read from the API server.
 func (r *registry) write(ctx context.Context, m *configMap) error {
 	namespace, err := r.api.namespace()
 	if err != nil {
@@ -125,7 +125,7 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 			return errors.New("ConfigMap " + r.configMapName() + " has no resourceVersion")
 		}
 	}
-	r.latest.Store(nil)
+	r.cachedConfigMap.Store(nil)
 	var written configMap
 	body, err := r.api.do(ctx, method, path, m)
 	if err == nil {
@@ -137,6 +137,6 @@ func (r *registry) write(ctx context.Context, m *configMap) error {
 	if err != nil {
 		return fmt.Errorf("write ConfigMap %s/%s: %w", namespace, r.configMapName(), configMaps.addAdvice(err, r.configMapName()))
 	}
-	r.latest.Store(&written)
+	r.cachedConfigMap.Store(&written)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
-func recordOf(by string) cluster.Record {
+func newClusterRecord(by string) cluster.Record {
 	return cluster.Record{Cluster: by, Generation: 1, Voters: [][]cluster.Voter{{{Server: by, Place: by}}}}
 }
 
@@ -31,7 +31,7 @@ func TestSwap_KeepsTheRestOfTheConfigMap(t *testing.T) {
 		o["binaryData"] = object{"b": "AA=="}
 	}))
 	r := newRegistry(t, s, "a")
-	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+	if err := r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err != nil {
 		t.Fatal(err)
 	}
 	m := s.Get("configmaps", "raftlease-orders")
@@ -39,7 +39,7 @@ func TestSwap_KeepsTheRestOfTheConfigMap(t *testing.T) {
 	if m["data"].(object)["note"] != "do not delete" || m["binaryData"].(object)["b"] != "AA==" || len(annotations) != 1 {
 		t.Errorf("the ConfigMap is now %v", m)
 	}
-	if got, err := r.Load(bg); !got.Equal(recordOf("a")) || err != nil {
+	if got, err := r.Load(backgroundCtx); !got.Equal(newClusterRecord("a")) || err != nil {
 		t.Errorf("got %+v, error %v", got, err)
 	}
 }
@@ -51,10 +51,10 @@ func TestLoad_DamagedRecordIsAnError(t *testing.T) {
 		s.Put("pods", runningPod("a"))
 		s.Put("configmaps", configMapWith(func(o object) { o["data"] = object{"record": text} }))
 		r := newRegistry(t, s, "a")
-		if got, err := r.Load(bg); err == nil || !strings.Contains(err.Error(), "data.record") {
+		if got, err := r.Load(backgroundCtx); err == nil || !strings.Contains(err.Error(), "data.record") {
 			t.Errorf("%q: got %+v, error %v, want one that names data.record", text, got, err)
 		}
-		if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err == nil {
+		if err := r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err == nil {
 			t.Errorf("%q: replaced", text)
 		}
 	}
@@ -65,10 +65,10 @@ func TestLoad_NeverFromACache(t *testing.T) {
 	s.Put("pods", runningPod("a"))
 	s.FreezeCache()
 	r := newRegistry(t, s, "a")
-	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+	if err := r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.Load(bg); !got.Equal(recordOf("a")) || err != nil {
+	if got, err := r.Load(backgroundCtx); !got.Equal(newClusterRecord("a")) || err != nil {
 		t.Errorf("got %+v, error %v, want the record that was just written", got, err)
 	}
 }
@@ -88,11 +88,11 @@ func TestSwap_RetriesAfterLabelChange(t *testing.T) {
 		})
 	}
 	relabel(3)
-	if err := r.Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+	if err := r.Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err != nil {
 		t.Errorf("three changes of labels: %v", err)
 	}
 	relabel(-1)
-	if err := r.Swap(bg, recordOf("a"), recordOf("b")); err == nil || errors.Is(err, cluster.ErrChanged) {
+	if err := r.Swap(backgroundCtx, newClusterRecord("a"), newClusterRecord("b")); err == nil || errors.Is(err, cluster.ErrChanged) {
 		t.Errorf("labels that change forever: error %v, want one that is not ErrChanged", err)
 	}
 }
@@ -103,8 +103,8 @@ func TestSwap_SentTwiceByAProxy(t *testing.T) {
 	s.Put("pods", runningPod("a"))
 	r := newRegistry(t, s, "a")
 	s.InjectFaults(func(req *http.Request) apitest.Fault { return apitest.Fault{Twice: req.Method != http.MethodGet} })
-	for i, step := range [][2]cluster.Record{{{}, recordOf("a")}, {recordOf("a"), recordOf("b")}} {
-		if err := r.Swap(bg, step[0], step[1]); err != nil {
+	for i, step := range [][2]cluster.Record{{{}, newClusterRecord("a")}, {newClusterRecord("a"), newClusterRecord("b")}} {
+		if err := r.Swap(backgroundCtx, step[0], step[1]); err != nil {
 			t.Errorf("swap %d: error %v, although the swap was executed", i, err)
 		}
 	}
@@ -122,17 +122,17 @@ func TestSwap_ConcurrentWithLostResponses(t *testing.T) {
 		errs := make([]error, 2)
 		both := func() {
 			for i, name := range []string{"a", "b"} {
-				wg.Go(func() { errs[i] = all[i].Swap(bg, cluster.Record{}, recordOf(name)) })
+				wg.Go(func() { errs[i] = all[i].Swap(backgroundCtx, cluster.Record{}, newClusterRecord(name)) })
 			}
 			wg.Wait()
 		}
 		both()
-		winner, err := all[2].Load(bg)
+		winner, err := all[2].Load(backgroundCtx)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, name := range []string{"a", "b"} {
-			if won := winner.Equal(recordOf(name)); won && (errs[i] == nil || errors.Is(errs[i], cluster.ErrChanged)) {
+			if won := winner.Equal(newClusterRecord(name)); won && (errs[i] == nil || errors.Is(errs[i], cluster.ErrChanged)) {
 				t.Errorf("%s: error %v although its response was lost", name, errs[i])
 			}
 		}
@@ -141,7 +141,7 @@ func TestSwap_ConcurrentWithLostResponses(t *testing.T) {
 		if !errors.Is(errs[0], cluster.ErrChanged) || !errors.Is(errs[1], cluster.ErrChanged) {
 			t.Errorf("repeated: errors %v, want ErrChanged for both", errs)
 		}
-		if got, _ := all[2].Load(bg); !got.Equal(winner) {
+		if got, _ := all[2].Load(backgroundCtx); !got.Equal(winner) {
 			t.Errorf("repeated: the record changed from %+v to %+v", winner, got)
 		}
 	}
@@ -157,13 +157,13 @@ func TestSwap_ReusesCachedVersion(t *testing.T) {
 			requests.Add(1)
 			return apitest.Fault{}
 		})
-		err := r.Swap(bg, recordOf(from), recordOf(to))
+		err := r.Swap(backgroundCtx, newClusterRecord(from), newClusterRecord(to))
 		if !errors.Is(err, want) || requests.Load() != wantRequests {
 			t.Errorf("from %s to %s: error %v after %d requests, want %v after %d", from, to, err, requests.Load(), want, wantRequests)
 		}
 	}
 	s.Put("configmaps", configMapWith(func(object) {}))
-	if err := all[0].Swap(bg, cluster.Record{}, recordOf("a")); err != nil {
+	if err := all[0].Swap(backgroundCtx, cluster.Record{}, newClusterRecord("a")); err != nil {
 		t.Fatal(err)
 	}
 	swap(all[0], "a", "b", nil, 1)

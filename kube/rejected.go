@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// rejectionGrace is how long a rejected pod still counts as a voter. After a reboot its containers are
-// already gone. But a kubelet that merely restarts can reject a running pod, and reports that a few
-// seconds before its housekeeping kills the containers.
+// rejectionGrace is how long a pod that the kubelet has rejected still counts as a voter. After a reboot, the pod's
+// containers are already gone. But a kubelet that merely restarts can reject a running pod, and it reports the
+// rejection a few seconds before it kills the containers.
 const rejectionGrace = 15 * time.Second
 
 // rejected reports whether the kubelet has refused to admit the pod. Such a pod has no container
@@ -19,15 +19,16 @@ func (p *pod) rejected() bool {
 	return p.Status.Phase == "Failed" && strings.HasPrefix(p.Status.Message, "Pod was rejected")
 }
 
-// rejections remembers when this process first saw each rejected pod. The pod's status has no
-// such time, and the clock of another machine could not be trusted for it.
-type rejections struct {
+// rejectionTracker remembers when this process first saw each rejected pod. The pod's status has no rejection time, and
+// a timestamp from another machine's clock could not be trusted.
+type rejectionTracker struct {
 	mu        sync.Mutex
 	firstSeen map[string]time.Time // by pod UID
 }
 
-// graceExpired records that a pod is rejected, and reports whether it has been so for rejectionGrace.
-func (r *rejections) graceExpired(uid string) bool {
+// graceExpired reports whether this process first saw the pod as rejected at least rejectionGrace ago. The first call
+// for a pod records the time.
+func (r *rejectionTracker) graceExpired(uid string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if first, ok := r.firstSeen[uid]; ok {

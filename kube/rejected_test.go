@@ -36,12 +36,12 @@ func TestGone_APodWithoutContainerStatuses(t *testing.T) {
 			r.api.keepAlive = 0
 			synctest.Test(t, func(t *testing.T) {
 				for _, wait := range []time.Duration{rejectionGrace - time.Second, time.Second} {
-					if gone, err := r.Gone(bg, place); gone || err != nil {
+					if gone, err := r.Gone(backgroundCtx, place); gone || err != nil {
 						t.Errorf("gone %v, error %v, while the containers may still run", gone, err)
 					}
 					time.Sleep(wait)
 				}
-				if gone, err := r.Gone(bg, place); gone != c.gone || err != nil {
+				if gone, err := r.Gone(backgroundCtx, place); gone != c.gone || err != nil {
 					t.Errorf("gone %v, error %v, want %v", gone, err, c.gone)
 				}
 			})

@@ -13,15 +13,16 @@ import (
 
 // apiFaults describes the latency and outages of the API server, for all pods.
 type apiFaults struct {
-	latency atomic.Int64 // of every request
+	latency atomic.Int64 // added to every request, in nanoseconds
 
-	mu          sync.Mutex
-	from, until time.Time // of an outage
-	drops       bool      // a call during the outage hangs until its deadline, instead of failing
+	mu                     sync.Mutex
+	outageStart, outageEnd time.Time // start and end of the outage
+	dropsRequests          bool      // a call during the outage hangs until its deadline, instead of failing
 }
 
-// delay returns a getenv that adds the latency. Every request reads the port once.
-func (a *apiFaults) delay(getenv func(string) string) func(string) string {
+// withLatency wraps getenv to add the latency to each request. This works because every request reads the port variable
+// once.
+func (a *apiFaults) withLatency(getenv func(string) string) func(string) string {
 	return func(name string) string {
 		if name == "KUBERNETES_SERVICE_PORT" {
 			time.Sleep(time.Duration(a.latency.Load()))
@@ -30,15 +31,15 @@ func (a *apiFaults) delay(getenv func(string) string) func(string) string {
 	}
 }
 
-func (a *apiFaults) outage(after, length time.Duration, drops bool) {
+func (a *apiFaults) scheduleOutage(after, length time.Duration, drops bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.from, a.until, a.drops = time.Now().Add(after), time.Now().Add(after+length), drops
+	a.outageStart, a.outageEnd, a.dropsRequests = time.Now().Add(after), time.Now().Add(after+length), drops
 }
 
-func unlessDown[T any](ctx context.Context, a *apiFaults, call func() (T, error)) (none T, err error) {
+func callUnlessAPIDown[T any](ctx context.Context, a *apiFaults, call func() (T, error)) (none T, err error) {
 	a.mu.Lock()
-	down, drops := !time.Now().Before(a.from) && time.Now().Before(a.until), a.drops
+	down, drops := !time.Now().Before(a.outageStart) && time.Now().Before(a.outageEnd), a.dropsRequests
 	a.mu.Unlock()
 	if !down {
 		return call()
@@ -59,24 +60,24 @@ type faultyRegistry struct {
 }
 
 func (r faultyRegistry) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
-	return unlessDown(ctx, r.faults, func() ([]string, error) { return r.registry.Find(ctx, self) })
+	return callUnlessAPIDown(ctx, r.faults, func() ([]string, error) { return r.registry.Find(ctx, self) })
 }
 
 func (r faultyRegistry) Load(ctx context.Context) (cluster.Record, error) {
-	return unlessDown(ctx, r.faults, func() (cluster.Record, error) { return r.registry.Load(ctx) })
+	return callUnlessAPIDown(ctx, r.faults, func() (cluster.Record, error) { return r.registry.Load(ctx) })
 }
 
 func (r faultyRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
-	_, err := unlessDown(ctx, r.faults, func() (any, error) { return nil, r.registry.Swap(ctx, from, to) })
+	_, err := callUnlessAPIDown(ctx, r.faults, func() (any, error) { return nil, r.registry.Swap(ctx, from, to) })
 	return err
 }
 
 func (r faultyRegistry) Gone(ctx context.Context, place string) (bool, error) {
-	return unlessDown(ctx, r.faults, func() (bool, error) { return r.registry.Gone(ctx, place) })
+	return callUnlessAPIDown(ctx, r.faults, func() (bool, error) { return r.registry.Gone(ctx, place) })
 }
 
 func (r faultyRegistry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
-	return unlessDown(ctx, r.faults, func() (bool, error) { return r.registry.Leaving(ctx, self) })
+	return callUnlessAPIDown(ctx, r.faults, func() (bool, error) { return r.registry.Leaving(ctx, self) })
 }
 
 // G5: a scale-down removes all three voters while the API server is slow or unreachable. They pass their
@@ -100,13 +101,13 @@ func TestDeployment_ScaleDownWithAPIFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDeployment(t, func(t *testing.T, d *deployment) {
-				d.add(c.pods - 3)
+				d.addPods(c.pods - 3)
 				kept := d.acquire("owner", time.Hour)
 				time.Sleep(10 * s)
 				began := time.Now()
 				d.faults.latency.Store(int64(c.latency))
-				d.faults.outage(c.after, c.outage, c.drops)
-				d.remove(3)
+				d.faults.scheduleOutage(c.after, c.outage, c.drops)
+				d.removeOldestPods(3)
 				took := time.Since(began)
 				t.Logf("the voters stopped after %v", took)
 				if took > 30*s {

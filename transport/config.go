@@ -71,7 +71,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// unprotected reports whether c uses real TCP with neither Credentials nor Insecure.
+// unprotected reports whether c uses real TCP and sets neither Credentials nor Insecure.
 func (c Config) unprotected() bool {
 	return c.Credentials == nil && !c.Insecure && (c.Network == nil || c.Network == TCP())
 }
@@ -81,7 +81,8 @@ func insecureError(addr string) error {
 		"listen on a loopback address such as 127.0.0.1, or set Insecure if the network is trusted", addr)
 }
 
-// openListener listens on c.Addr, and checks the resolved address.
+// openListener listens on c.Addr. Without Credentials or Insecure, it fails if the address resolves to a non-loopback
+// IP.
 func openListener(c Config) (net.Listener, error) {
 	ln, err := c.Network.Listen(c.Addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -96,7 +97,7 @@ func openListener(c Config) (net.Listener, error) {
 			ln.Close()
 			return nil, insecureError(a.String())
 		}
-		// The user may have meant to set a secret, from an environment variable that is empty.
+		// Warn, because the user may have tried to set a secret from an environment variable that is empty.
 		c.Logger.Warn("there is no secret: connections are not authenticated or encrypted, and anyone who can reach this address has full access", "addr", a)
 	}
 	return ln, nil

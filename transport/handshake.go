@@ -11,15 +11,15 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// The first byte of a connection between members selects the protocol that follows the handshake. No HTTP request
-// begins with a control character, and no TLS record has one of these types (they are 20 to 24).
+// The first byte of a connection between members selects the protocol that follows the handshake. These values cannot
+// be confused with other protocols: no HTTP request begins with a control character, and TLS record types are 20 to 24.
 const (
 	raftMagic = 0x1d // also the first byte of every handshake reply
 	linkMagic = 0x1e
 )
 
-// handshakeVersion is the version of the hello. The format of the reply is the same in every version, so any two
-// versions can report a mismatch to each other.
+// handshakeVersion is the version of the hello message. The format of the reply is the same in every version, so any
+// two versions can report a mismatch to each other.
 const handshakeVersion = 1
 
 // maxFieldSize limits an ID or a reason in a handshake, because its length is sent in one byte.
@@ -39,7 +39,7 @@ const (
 	RefusedVersion     Refusal = 5 // the dialed node does not support this version of the handshake
 	RefusedHello       Refusal = 6 // the dialed node could not parse the handshake
 	RefusedNotSpoken   Refusal = 7 // the response did not come from a raftlease node; never sent
-	RefusedStranger    Refusal = 8 // the dialer is not authenticated as a member, or not as the one it claims to be
+	RefusedStranger    Refusal = 8 // the dialer is not an authenticated member, or claims another member's identity
 	firstUnusedRefusal Refusal = 9
 )
 
@@ -82,17 +82,17 @@ func appendHello(b []byte, h hello) []byte {
 	return b
 }
 
-var errVersion = errors.New("unknown handshake version")
+var errUnknownVersion = errors.New("unknown handshake version")
 
-// readHello reads what follows the first byte, at most 769 bytes. It returns errVersion, and reads no further, if
-// the version is unknown.
+// readHello reads what follows the first byte, at most 769 bytes. It returns errUnknownVersion, and reads no further,
+// if the version is unknown.
 func readHello(r io.Reader) (h hello, err error) {
 	var v [1]byte
 	if _, err := io.ReadFull(r, v[:]); err != nil {
 		return h, err
 	}
 	if v[0] != handshakeVersion {
-		return h, fmt.Errorf("%w %d", errVersion, v[0])
+		return h, fmt.Errorf("%w %d", errUnknownVersion, v[0])
 	}
 	for _, s := range []*string{&h.cluster, &h.from, &h.to} {
 		*s, err = readField(r)
@@ -118,8 +118,8 @@ func readField(r io.Reader) (string, error) {
 // disagree; an unknown server is accepted. It is plumbing for nodes.
 type Nodes func(server string) (node string)
 
-// check returns an error if the certificate of p names another node than the owner of server. An unknown server
-// passes: it may be joining, or lead a configuration that this node has not received yet.
+// check returns an error if the certificate of p names a node other than the node that server belongs to. An unknown
+// server is accepted: it may be joining, or it may lead a configuration that this node has not received yet.
 func (n Nodes) check(p secure.Peer, server string) error {
 	if n == nil || p.Node == "" {
 		return nil
@@ -130,8 +130,8 @@ func (n Nodes) check(p secure.Peer, server string) error {
 	return nil
 }
 
-// dialMember connects to the server h.to at addr and performs the handshake. protocol is the connection's first
-// byte. It returns when ctx ends.
+// dialMember connects to the server h.to at addr and performs the handshake. protocol is the connection's first byte.
+// dialMember gives up when ctx ends.
 func dialMember(ctx context.Context, network Network, nodes Nodes, protocol byte, h hello, addr string) (net.Conn, error) {
 	if err := h.validate(); err != nil {
 		return nil, err
@@ -165,7 +165,8 @@ func dialMember(ctx context.Context, network Network, nodes Nodes, protocol byte
 	return nil, err
 }
 
-// checkHello decides whether the server id of cluster accepts h. The text is sent to the dialer.
+// checkHello decides whether the local server, which has the given cluster ID and server ID, accepts h. It returns the
+// refusal code and the reason to send to the dialer.
 func checkHello(h hello, cluster, id string) (Refusal, string) {
 	switch {
 	case cluster == "" || id == "":

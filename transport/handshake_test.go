@@ -50,7 +50,7 @@ func TestReadHello_Refuses(t *testing.T) {
 	})
 	t.Run("another version, without reading further", func(t *testing.T) {
 		r := bytes.NewReader(append([]byte{handshakeVersion + 1}, good[1:]...))
-		if _, err := readHello(r); !errors.Is(err, errVersion) {
+		if _, err := readHello(r); !errors.Is(err, errUnknownVersion) {
 			t.Errorf("got %v, want errVersion", err)
 		}
 		if r.Len() != len(good)-1 {

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// testTimeout only ends tests that hang.
+// testTimeout is a generous limit that only a hung test reaches.
 const testTimeout = 30 * time.Second
 
 // checkNoLeaks checks at the end of the test that no goroutine is left.
@@ -40,8 +40,8 @@ func listen(t testing.TB, cfg Config) *Mux {
 	return m
 }
 
-// join makes m a node of cluster c1.
-func join(t testing.TB, m *Mux, id string, address func(string) (string, bool)) *Raft {
+// joinCluster starts a Raft transport on m, as server id of cluster c1.
+func joinCluster(t testing.TB, m *Mux, id string, address func(string) (string, bool)) *Raft {
 	t.Helper()
 	r := NewRaft(m, RaftConfig{Cluster: "c1", ID: id, Address: address})
 	t.Cleanup(func() {
@@ -77,7 +77,7 @@ func connect(t testing.TB, m *Mux) net.Conn {
 	return c
 }
 
-// mustWrite writes to c.
+// mustWrite writes b to c, or fails the test.
 func mustWrite(t testing.TB, c net.Conn, b []byte) {
 	t.Helper()
 	if _, err := c.Write(b); err != nil {
@@ -105,7 +105,7 @@ func awaitClosed(t testing.TB, c net.Conn) {
 	}
 }
 
-// await waits for a channel.
+// await returns the next value from c, or fails the test after testTimeout.
 func await[T any](t testing.TB, what string, c <-chan T) T {
 	t.Helper()
 	select {
@@ -117,7 +117,7 @@ func await[T any](t testing.TB, what string, c <-chan T) T {
 	}
 }
 
-// eventually waits for a condition.
+// eventually polls ok until it returns true, or fails the test after testTimeout.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	end := time.After(testTimeout)
@@ -132,7 +132,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// Call is a blocking Start.
+// Call sends a request with Start and waits for the response.
 func (l *Link) Call(ctx context.Context, to string, request []byte) ([]byte, error) {
 	return async.Wait(ctx, func(t *async.Task, done func([]byte, error)) {
 		l.Start(t, to, request, func(response []byte, err error) { done(bytes.Clone(response), err) })

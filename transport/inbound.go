@@ -17,32 +17,32 @@ import (
 )
 
 const (
-	// stallFactor times Timeout limits how long a message may take to arrive, how long the peer may take to read
-	// the response, and how long a snapshot may pause. Without a limit, Raft's main loop would block in the middle
-	// of a snapshot from a partitioned leader.
-	stallFactor = 5
+	// stallTimeoutFactor multiplies RaftConfig.Timeout to give the stall timeout. The stall timeout limits how long a
+	// message may take to arrive, how long the peer may take to read the response, and how long a snapshot may pause.
+	// Without it, Raft's main loop would block in the middle of a snapshot from a partitioned leader.
+	stallTimeoutFactor = 5
 
-	receiveBuffer = 32 << 10
+	receiveBufferSize = 32 << 10
 )
 
-// inboundConn is a Raft connection that another member opened. This package decodes its messages, because the Raft
-// library neither limits nor validates them.
+// inboundConn is a Raft connection that another member opened. This package decodes the incoming messages, because the
+// Raft library neither limits nor validates them.
 type inboundConn struct {
 	net.Conn
 	peerID       string // the server ID from the handshake
 	transport    *Raft
 	idleTimeout  time.Duration // longest silence between messages
-	stallTimeout time.Duration // see stallFactor
+	stallTimeout time.Duration // see stallTimeoutFactor
 
-	incomplete *admission.Message // the current message's share of the budget; excludes a snapshot's body
-	deadline   time.Time          // for the current message; zero between messages, and during a snapshot
+	currentMessage *admission.Message // the current message's share of the memory budget, without a snapshot body
+	deadline       time.Time          // for the current message; zero between messages, and during a snapshot
 }
 
 // Read implements io.Reader.
 func (c *inboundConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.incomplete != nil {
-		c.incomplete.Add(n)
+	if c.currentMessage != nil {
+		c.currentMessage.Add(n)
 	}
 	if !c.deadline.IsZero() && n > 0 {
 		c.deadline = c.deadline.Add(transferTime(n))
@@ -53,7 +53,7 @@ func (c *inboundConn) Read(b []byte) (int, error) {
 
 // serve handles messages until the connection ends. It returns an error only if it rejects a message.
 func (c *inboundConn) serve() error {
-	in, out := bufio.NewReaderSize(c, receiveBuffer), bufio.NewWriter(c.Conn)
+	in, out := bufio.NewReaderSize(c, receiveBufferSize), bufio.NewWriter(c.Conn)
 	messages, responses := newDecoder(in), codec.NewEncoder(out, msgpackHandle)
 	for {
 		c.SetReadDeadline(time.Now().Add(c.idleTimeout))
@@ -82,8 +82,8 @@ func (c *inboundConn) serve() error {
 
 // handleMessage reads one message, passes it to Raft and returns Raft's response.
 func (c *inboundConn) handleMessage(messages *decoder, kind byte) (raft.RPCResponse, error) {
-	c.incomplete = c.transport.incomplete.Begin(func() { c.Conn.Close() })
-	defer c.incomplete.Done()
+	c.currentMessage = c.transport.incompleteMessages.Begin(func() { c.Conn.Close() })
+	defer c.currentMessage.Done()
 	command, err := messages.readMessage(kind)
 	c.deadline = time.Time{}
 	if err == nil {
@@ -95,14 +95,14 @@ func (c *inboundConn) handleMessage(messages *decoder, kind byte) (raft.RPCRespo
 	respChan := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{Command: command, RespChan: respChan}
 	if q, ok := command.(*raft.InstallSnapshotRequest); ok {
-		c.incomplete.Done() // the body is streamed to disk
+		c.currentMessage.Done() // the body is streamed to disk
 		body := &snapshotBody{c: c, r: io.LimitReader(messages.input.Reader, q.Size)}
 		defer body.finished.Store(true)
 		rpc.Reader = body
 	}
 	closed := c.transport.streams.ctx.Done()
 	select {
-	case c.transport.received <- rpc:
+	case c.transport.receivedRPCs <- rpc:
 	case <-closed:
 		return raft.RPCResponse{}, net.ErrClosed
 	}
@@ -114,11 +114,11 @@ func (c *inboundConn) handleMessage(messages *decoder, kind byte) (raft.RPCRespo
 	}
 }
 
-// snapshotBody reads a snapshot, which may take any time as long as it makes progress.
+// snapshotBody reads the body of a snapshot. The transfer has no time limit as long as data keeps arriving.
 type snapshotBody struct {
 	c        *inboundConn
 	r        io.Reader
-	err      error       // sticky: Raft reads again after an error, and must not wait a second time
+	err      error       // the first error; Raft reads again after an error, and must not block again
 	finished atomic.Bool // the body has ended, or Raft has responded
 }
 
@@ -142,9 +142,9 @@ func (s *snapshotBody) Close() error {
 	return nil
 }
 
-// validate returns an error if a message cannot be genuine. Its sender must be the server of the handshake,
-// no other server can lead in a term in which this one leads, and the sender must confirm a large jump of
-// the term when it is dialed at its known address.
+// validate returns an error if a message cannot be genuine. The sender must be the server that was named in the
+// handshake. The sender must not claim to lead in a term in which this server leads. If the message's term is far above
+// the local term, this server dials the sender at its known address, and the sender must confirm the term.
 func (c *inboundConn) validate(command raft.WithRPCHeader) error {
 	if id := string(command.GetRPCHeader().ID); id != c.peerID {
 		return fmt.Errorf("message from server %q on a connection from server %q", id, c.peerID)

@@ -40,10 +40,10 @@ type LinkConfig struct {
 const (
 	// linkDialTimeout limits connecting to a member, including the handshake.
 	linkDialTimeout = 2 * time.Second
-	// maxRequest fits the largest request: an operation that carries a lease's data.
-	maxRequest = 128 << 10
-	// maxCalls limits the calls in flight on a connection. Every waiting acquire is one.
-	maxCalls = 1 << 16
+	// maxLinkRequestSize fits the largest request: an operation that carries a lease's data.
+	maxLinkRequestSize = 128 << 10
+	// maxLinkCalls limits the calls in flight on a connection. Every waiting acquire is one.
+	maxLinkCalls = 1 << 16
 )
 
 // Link carries calls between the members of a cluster. It keeps one multiplexed connection to each
@@ -58,19 +58,19 @@ type Link struct {
 	service    *memberService
 	ctx        context.Context // for dials; Close cancels it
 	cancel     context.CancelFunc
-	wg         sync.WaitGroup // call Add only under mu before Close, or from one of its goroutines
+	wg         sync.WaitGroup // call Add only under mu before Close, or from a goroutine that wg counts
 	connConfig link.Config
 
-	mu     sync.Mutex
-	closed bool
-	peers  map[linkPeer]*linkDial
-	conns  map[*link.Conn]string // the server ID of the dialer; empty for outbound connections
+	mu          sync.Mutex
+	closed      bool
+	dialsByPeer map[linkPeer]*linkDial
+	conns       map[*link.Conn]string // the server ID of the dialer; empty for outbound connections
 }
 
 // linkPeer identifies an outbound connection. A member whose address has changed gets a new one.
 type linkPeer struct{ id, addr string }
 
-// linkDial is a connection that is being opened, or is open.
+// linkDial is an attempt to open an outbound connection, and its result.
 type linkDial struct {
 	done chan struct{} // closed when the fields below are set
 	conn *link.Conn
@@ -85,10 +85,10 @@ func NewLink(m *Mux, cfg LinkConfig) *Link {
 		cfg.Logger = hclog.NewNullLogger()
 	}
 	if cfg.Extra == nil {
-		cfg.Extra = noExtra
+		cfg.Extra = noExtraTimeout
 	}
-	l := &Link{mux: m, cfg: cfg, peers: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
-	l.connConfig = link.Config{MaxCalls: maxCalls, MaxRequest: maxRequest, AtOnce: cfg.AtOnce, Extra: cfg.Extra}
+	l := &Link{mux: m, cfg: cfg, dialsByPeer: map[linkPeer]*linkDial{}, conns: map[*link.Conn]string{}}
+	l.connConfig = link.Config{MaxCalls: maxLinkCalls, MaxRequest: maxLinkRequestSize, AtOnce: cfg.AtOnce, Extra: cfg.Extra}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.service = &memberService{cfg.Cluster, cfg.ID, cfg.Nodes, l.serveInbound, l.Close}
 	if !m.register(linkMagic, l.service) {
@@ -143,13 +143,13 @@ func (l *Link) connect(to string) (*linkDial, error) {
 	p := linkPeer{to, addr}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.peers[p]
+	d := l.dialsByPeer[p]
 	if d == nil {
 		if l.closed {
 			return nil, net.ErrClosed
 		}
 		d = &linkDial{done: make(chan struct{})}
-		l.peers[p] = d
+		l.dialsByPeer[p] = d
 		l.wg.Go(func() { l.dial(p, d) })
 	}
 	return d, nil
@@ -164,7 +164,7 @@ func (l *Link) dial(p linkPeer, d *linkDial) {
 	forget := func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.peers, p)
+		delete(l.dialsByPeer, p)
 	}
 	if err == nil {
 		d.conn = link.Calling(conn, l.connConfig)
@@ -196,7 +196,7 @@ func (l *Link) serveInbound(conn net.Conn, from string) {
 	l.run(c, conn, from, func() {})
 }
 
-// run runs a connection after track has succeeded; see link.Conn.Run.
+// run serves c until it ends, and then unregisters it. The caller must have registered c with track.
 func (l *Link) run(c *link.Conn, conn net.Conn, peer string, onEnd func()) {
 	defer l.wg.Done()
 	err := c.Run(onEnd)
@@ -209,8 +209,8 @@ func (l *Link) run(c *link.Conn, conn net.Conn, peer string, onEnd func()) {
 	delete(l.conns, c)
 }
 
-// abortOlderConns closes the connections that a member opened earlier. The member has abandoned them and retried
-// their requests, so a request that still arrived there would be executed out of order.
+// abortOlderConns closes the connections that a member opened earlier. The member has abandoned those connections and
+// retried their requests, so a late request on an old connection would be executed out of order.
 func (l *Link) abortOlderConns(from string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,7 +223,7 @@ func (l *Link) abortOlderConns(from string) {
 
 var errReplaced = errors.New("replaced by a newer connection from the same member")
 
-// track registers a connection, and returns false after Close. If it succeeds, the caller must call run.
+// track registers a connection, and returns false if l is closed. If it returns true, the caller must call run.
 func (l *Link) track(c *link.Conn, dialer string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

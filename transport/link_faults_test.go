@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// G6, with delays, losses and partitions, and with members that close, crash and restart: a call that is reported
-// as not sent was not executed, a response belongs to its own call, at most one handler runs for a call, and every
-// call ends.
+// G6: the test injects delays, losses and partitions, and closes, crashes and restarts a member. A call that is
+// reported as not sent must not have been executed. Each response must belong to its own call, at most one handler may
+// run for a call, and every call must end.
 func TestLink_Faults(t *testing.T) {
 	var total outcomes
 	for seed := range 10 {
@@ -46,7 +46,7 @@ func (o *outcomes) add(p outcomes) {
 
 func runWithFaults(t *testing.T, seed uint64) (o outcomes) {
 	r := rand.New(rand.NewPCG(seed, 1))
-	var mu sync.Mutex // guards r within the network, handled and o
+	var mu sync.Mutex // guards r, handled and o
 	below := func(n int64) int64 {
 		mu.Lock()
 		defer mu.Unlock()

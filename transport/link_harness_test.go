@@ -15,13 +15,14 @@ import (
 // handler is a blocking handler that returns its response.
 type handler func(ctx context.Context, from string, request []byte) []byte
 
-// handle is LinkConfig.Handle.
+// handle adapts h to the signature of LinkConfig.Handle.
 func (h handler) handle(t *async.Task, from string, request []byte, respond func([]byte)) {
 	request = bytes.Clone(request)
 	t.Go(func(ctx context.Context) { respond(h(ctx, from, request)) })
 }
 
-// startMember listens as the host id in a network and handles calls. It closes at the end of the test.
+// startMember starts a member on the host id of n, which serves calls with h. The member is closed at the end of the
+// test.
 func startMember(t testing.TB, n *memnet.Network, id string, h handler) (*transport.Mux, *transport.Link) {
 	t.Helper()
 	m, err := transport.Listen(transport.Config{Network: n.Host(id), Addr: id + ":1"})
@@ -39,7 +40,7 @@ func startMember(t testing.TB, n *memnet.Network, id string, h handler) (*transp
 	return m, l
 }
 
-// startPair starts two members, of which a calls b.
+// startPair starts the members a and b. b serves the calls of a with h.
 func startPair(t testing.TB, h handler) (n *memnet.Network, a, b *transport.Link) {
 	n = memnet.New()
 	_, b = startMember(t, n, "b", h)

@@ -213,7 +213,7 @@ func TestLink_IdleConnectionSendsNothing(t *testing.T) {
 	})
 }
 
-// Both sides send more than the network buffers. Neither may stop reading because of that.
+// Both sides send more data than the network can buffer. Neither side may stop reading while its writes are blocked.
 func TestLink_FullBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := startPair(t, echo)

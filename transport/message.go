@@ -22,25 +22,25 @@ const (
 // Limits of Raft messages. hashicorp/raft has none: it allocates whatever a message announces, and panics on an
 // undecodable configuration after it has stored it.
 const (
-	// maxEntries covers the entries that a leader sends in one message, and maxAppendSize their bytes. An entry
-	// holds up to 64 KiB of commands, or the commands of one larger request.
+	// maxEntries limits the number of log entries in one append message, and maxAppendSize limits the message's size in
+	// bytes. An entry holds up to 64 KiB of commands, or the commands of one larger request.
 	maxEntries    = 64
 	maxAppendSize = 4 << 20
-	// maxOtherSize limits all other messages. It fits a configuration of a thousand servers.
-	maxOtherSize = 128 << 10
-	// maxSnapshotSize is far above the size that the quota allows for the state.
+	// maxOtherMessageSize limits all other messages. It fits a configuration of a thousand servers.
+	maxOtherMessageSize = 128 << 10
+	// maxSnapshotSize limits a snapshot. It is far above the largest state that the quota allows.
 	maxSnapshotSize = 4 << 30
-	maxDepth        = 8
+	maxMessageDepth = 8
 
-	// maxTermJump is how far a message's term may exceed this server's highest term before the sender must confirm
-	// it. A cluster that holds an election every second takes 12 days to get that far. An attacker that sends
-	// 10,000 such terms per second takes 50 years to exhaust the term counter.
+	// maxTermJump is how far a message's term may exceed this server's highest term before the sender must confirm the
+	// term. A cluster that holds an election every second takes 12 days to advance that far. An attacker that makes
+	// 10,000 such jumps per second takes 50 years to exhaust the term counter.
 	maxTermJump = 1 << 20
 )
 
-// boundedAppend is raft.AppendEntriesRequest with a fixed capacity for entries. It omits the field Leader, which
+// boundedAppendRequest is raft.AppendEntriesRequest with a fixed capacity for entries. It omits the field Leader, which
 // duplicates RPCHeader.Addr.
-type boundedAppend struct {
+type boundedAppendRequest struct {
 	raft.RPCHeader
 	Term              uint64
 	PrevLogEntry      uint64
@@ -51,7 +51,7 @@ type boundedAppend struct {
 
 var errTooLong = errors.New("message exceeds the size limit for its type")
 
-// limitedReader limits the size of one message. It fails after remaining bytes.
+// limitedReader limits the size of one message. It returns errTooLong once the field remaining has dropped to 0.
 type limitedReader struct {
 	*bufio.Reader
 	remaining int
@@ -85,14 +85,14 @@ func (b *limitedReader) UnreadByte() error {
 // msgpackHandle configures the encoding of Raft messages.
 var msgpackHandle = func() *codec.MsgpackHandle {
 	h := &codec.MsgpackHandle{}
-	h.MaxDepth, h.ErrorIfNoArrayExpand = maxDepth, true
+	h.MaxDepth, h.ErrorIfNoArrayExpand = maxMessageDepth, true
 	return h
 }()
 
 // decoder reads messages from a connection.
 type decoder struct {
 	input        limitedReader
-	appendBuffer boundedAppend // reused, and empty between messages
+	appendBuffer boundedAppendRequest // reused, and empty between messages
 	*codec.Decoder
 }
 
@@ -104,13 +104,13 @@ func newDecoder(r *bufio.Reader) *decoder {
 
 // readMessage reads the next message, whose type is kind.
 func (d *decoder) readMessage(kind byte) (raft.WithRPCHeader, error) {
-	d.input.remaining = maxOtherSize
+	d.input.remaining = maxOtherMessageSize
 	var into any
 	switch kind {
 	case appendEntries:
 		d.input.remaining = maxAppendSize
 		into = &d.appendBuffer
-		defer func() { d.appendBuffer = boundedAppend{} }()
+		defer func() { d.appendBuffer = boundedAppendRequest{} }()
 	case requestVote:
 		into = &raft.RequestVoteRequest{}
 	case installSnapshot:
@@ -125,14 +125,14 @@ func (d *decoder) readMessage(kind byte) (raft.WithRPCHeader, error) {
 	if err := d.Decode(into); err != nil {
 		return nil, err
 	}
-	if a, ok := into.(*boundedAppend); ok {
+	if a, ok := into.(*boundedAppendRequest); ok {
 		return a.request()
 	}
 	return into.(raft.WithRPCHeader), nil
 }
 
 // request converts a to the library's type.
-func (a *boundedAppend) request() (*raft.AppendEntriesRequest, error) {
+func (a *boundedAppendRequest) request() (*raft.AppendEntriesRequest, error) {
 	q := &raft.AppendEntriesRequest{
 		RPCHeader: a.RPCHeader, Term: a.Term, PrevLogEntry: a.PrevLogEntry, PrevLogTerm: a.PrevLogTerm,
 		LeaderCommitIndex: a.LeaderCommitIndex,
@@ -184,7 +184,8 @@ func validateMessage(command raft.WithRPCHeader) error {
 	return nil
 }
 
-// checkConfiguration returns an error unless the Raft library can decode and use b. The library would panic.
+// checkConfiguration returns an error unless b is an encoded configuration that the Raft library can use. The library
+// would panic on an invalid configuration.
 func checkConfiguration(b []byte) (err error) {
 	defer func() {
 		if panicValue := recover(); panicValue != nil {

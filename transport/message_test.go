@@ -105,15 +105,15 @@ func TestMessage_RejectsInvalidContent(t *testing.T) {
 
 // endlessReader repeats one byte forever, and counts the bytes read.
 type endlessReader struct {
-	b byte
-	n int
+	repeatedByte byte
+	bytesRead    int
 }
 
 func (e *endlessReader) Read(b []byte) (int, error) {
 	for i := range b {
-		b[i] = e.b
+		b[i] = e.repeatedByte
 	}
-	e.n += len(b)
+	e.bytesRead += len(b)
 	return len(b), nil
 }
 
@@ -132,13 +132,13 @@ func TestMessage_IsBounded(t *testing.T) {
 		"a vote with a long id": {"\x01\x81\xa2ID\xc6\xff\xff\xff\xff", 0},
 	} {
 		var before, after runtime.MemStats
-		rest := &endlessReader{b: c.rest}
+		rest := &endlessReader{repeatedByte: c.rest}
 		runtime.ReadMemStats(&before)
 		d := newDecoder(bufio.NewReader(io.MultiReader(strings.NewReader(c.begin[1:]), rest)))
 		_, err := d.readMessage(c.begin[0])
 		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; err == nil || rest.n > maxAppendSize+8192 || took > 64<<20 {
-			t.Errorf("%s: got %v after %d bytes, and %d bytes of memory", what, err, rest.n, took)
+		if took := after.TotalAlloc - before.TotalAlloc; err == nil || rest.bytesRead > maxAppendSize+8192 || took > 64<<20 {
+			t.Errorf("%s: got %v after %d bytes, and %d bytes of memory", what, err, rest.bytesRead, took)
 		}
 	}
 }

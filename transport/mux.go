@@ -17,13 +17,13 @@ type Mux struct {
 	http *chanListener
 	wg   sync.WaitGroup
 
-	accepted  *admission.AcceptQueue
-	clients   *admission.Conns // HTTP connections
-	members   *admission.Conns
-	refusals  admission.Refusals
-	evictions admission.Refusals // rate-limits the log of evictions
+	acceptQueue        *admission.AcceptQueue
+	clientConns        *admission.Conns // HTTP connections
+	memberConns        *admission.Conns
+	refusalLogLimiter  admission.Refusals
+	evictionLogLimiter admission.Refusals // rate-limits the log of evictions
 
-	// New connections and client requests wait here for idle time. The queues are separate so that
+	// New connections and client requests wait in these queues for a free processor. The queues are separate so that
 	// neither a connecting member nor a holder waits behind thousands of other callers.
 	newConnQueue, requestQueue, holderQueue *admission.IdleQueue
 
@@ -47,11 +47,11 @@ func Listen(cfg Config) (*Mux, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mux{cfg: cfg, ln: ln, http: newChanListener(ln.Addr()), services: map[byte]*memberService{}, accepted: admission.NewAcceptQueue(maxWaiting)}
+	m := &Mux{cfg: cfg, ln: ln, http: newChanListener(ln.Addr()), services: map[byte]*memberService{}, acceptQueue: admission.NewAcceptQueue(maxQueuedConns)}
 	if _, polled := ln.(*net.TCPListener); polled {
 		m.newConnQueue, m.requestQueue, m.holderQueue = admission.NewIdleQueue(), admission.NewIdleQueue(), admission.NewIdleQueue()
 	}
-	m.clients, m.members = admission.NewConns(maxClients, m.requestQueue, m.holderQueue), admission.NewConns(maxMembers, nil, nil)
+	m.clientConns, m.memberConns = admission.NewConns(maxClientConns, m.requestQueue, m.holderQueue), admission.NewConns(maxMemberConns, nil, nil)
 	m.wg.Go(m.acceptLoop)
 	m.wg.Go(m.handshakeLoop)
 	return m, nil
@@ -65,10 +65,10 @@ func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 func (m *Mux) HTTP() net.Listener { return m.http }
 
 // Clients returns the number of open HTTP connections, the highest number from one host, and the limit.
-func (m *Mux) Clients() (open, ofOneHost, limit int) { return m.clients.Use() }
+func (m *Mux) Clients() (open, ofOneHost, limit int) { return m.clientConns.Use() }
 
 // Waiting returns the number of connections that are queued for their handshake, and the limit.
-func (m *Mux) Waiting() (waiting, limit int) { return m.accepted.Use() }
+func (m *Mux) Waiting() (waiting, limit int) { return m.acceptQueue.Use() }
 
 // Close closes the port, the Raft, the Link and all connections that are still in their handshake, and
 // waits for its goroutines. HTTP connections that were already accepted stay open. Close is idempotent.
@@ -82,7 +82,7 @@ func (m *Mux) Close() error {
 	if errors.Is(err, net.ErrClosed) {
 		err = nil
 	}
-	m.accepted.Close()
+	m.acceptQueue.Close()
 	m.http.Close()
 	m.newConnQueue.Close()
 	m.requestQueue.Close()

@@ -8,21 +8,23 @@ import (
 	"github.com/raftlease/raftlease/internal/admission"
 )
 
-// Limits on open connections. Each takes about 20 kB. A client has one to three, and a member fewer than ten.
+// Limits on open connections. Each connection takes about 20 kB. A client opens one to three connections, and a member
+// fewer than ten.
 const (
-	maxClients = 4096
-	maxMembers = 512
-	maxWaiting = 4096 // in the accept queue, where each takes little more than a file descriptor
+	maxClientConns = 4096
+	maxMemberConns = 512
+	maxQueuedConns = 4096 // a connection in the accept queue takes little more than a file descriptor
 )
 
 // acceptRetryDelay is the pause after Accept has failed, for example for lack of file descriptors.
 const acceptRetryDelay = 50 * time.Millisecond
 
-// After each wait for idle time, one connection is accepted for every acceptEvery that the wait took, up to
-// acceptBatch. So the kernel's backlog drains however slow handshakes are.
+// The accept loop waits for a free processor between batches. The longer it waited, the larger the next batch: one
+// connection for each waitPerAccept, up to maxAcceptBatch. So the kernel's backlog drains even when handshakes are
+// slow.
 const (
-	acceptEvery = 200 * time.Microsecond
-	acceptBatch = 32
+	waitPerAccept  = 200 * time.Microsecond
+	maxAcceptBatch = 32
 )
 
 // acceptLoop moves connections from the kernel's backlog to the accept queue.
@@ -30,11 +32,11 @@ func (m *Mux) acceptLoop() {
 	for batchLeft := 0; ; batchLeft-- {
 		conn, err := m.ln.Accept()
 		if err == nil {
-			m.accepted.Add(conn, hostOf(conn))
+			m.acceptQueue.Add(conn, hostOf(conn))
 			if batchLeft <= 0 {
 				began := time.Now()
 				m.newConnQueue.Wait()
-				batchLeft = int(min(time.Since(began)/acceptEvery, acceptBatch))
+				batchLeft = int(min(time.Since(began)/waitPerAccept, maxAcceptBatch))
 			}
 			continue
 		}
@@ -52,7 +54,8 @@ func (m *Mux) acceptLoop() {
 	}
 }
 
-// addConn adds conn to set, and logs any resulting eviction under the name limit.
+// addConn adds conn to set, and logs the eviction if that closes another connection. limit names the set's limit in the
+// log.
 func (m *Mux) addConn(set *admission.Conns, limit string, conn net.Conn, host string) *admission.Conn {
 	c, evicted := set.Add(conn, host)
 	if evicted != nil {
@@ -62,9 +65,9 @@ func (m *Mux) addConn(set *admission.Conns, limit string, conn net.Conn, host st
 	return c
 }
 
-// logEviction logs that the named limit has closed conn.
+// logEviction logs that conn was closed because the named connection limit was reached.
 func (m *Mux) logEviction(conn net.Conn, limit string, maxConns int) {
-	if m.evictions.ShouldLog(conn.RemoteAddr()) {
+	if m.evictionLogLimiter.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("too many connections: evicted one", "addr", conn.RemoteAddr(), "limit", limit, "most", maxConns)
 	}
 }

@@ -37,7 +37,7 @@ func TestMux_LogsEvictions(t *testing.T) {
 			var log strings.Builder
 			m := &Mux{
 				cfg:  Config{MaxUnknown: 2, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})},
-				http: newChanListener(nil), clients: admission.NewConns(2, nil, nil), members: admission.NewConns(2, nil, nil),
+				http: newChanListener(nil), clientConns: admission.NewConns(2, nil, nil), memberConns: admission.NewConns(2, nil, nil),
 				services: map[byte]*memberService{raftMagic: {cluster: "c1", id: "b", accept: func(net.Conn, string) {}}},
 			}
 			defer m.http.Close()
@@ -62,7 +62,7 @@ func TestMux_LogsEvictions(t *testing.T) {
 func TestMux_SurvivesAcceptError(t *testing.T) {
 	checkNoLeaks(t)
 	m := listen(t, Config{Addr: "127.0.0.1:0", Network: &flakyNetwork{}})
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	c := connect(t, m)
 	mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
 	if refusal, _ := mustReadReply(t, c); refusal != accepted {

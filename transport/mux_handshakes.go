@@ -11,23 +11,23 @@ type pendingHandshake struct {
 	host string
 }
 
-// handshakeLoop starts the handshakes of queued connections in idle time.
+// handshakeLoop starts the handshake of each queued connection, and waits for a free processor before the next.
 func (m *Mux) handshakeLoop() {
-	for conn := m.accepted.Next(); conn != nil; conn = m.accepted.Next() {
+	for conn := m.acceptQueue.Next(); conn != nil; conn = m.acceptQueue.Next() {
 		if m.trackHandshake(conn) {
 			started := make(chan struct{})
 			m.wg.Go(func() {
 				close(started)
 				m.route(conn)
 			})
-			<-started // otherwise a burst could evict its own connections before they are read
+			<-started // otherwise later connections of a burst could evict this one before it is read
 		}
 		m.newConnQueue.Wait()
 	}
 }
 
-// trackHandshake registers a handshake, and returns false after Close. Above MaxUnknown it evicts the oldest
-// handshake of the host that has the most.
+// trackHandshake registers a handshake, and returns false if m is closed. If there are more than MaxUnknown handshakes,
+// it evicts the oldest handshake of the host that has the most.
 func (m *Mux) trackHandshake(conn net.Conn) bool {
 	m.mu.Lock()
 	closed := m.closed

@@ -24,7 +24,8 @@ func (v *hostConn) Close() error {
 	return nil
 }
 
-// A flood can fill all handshake slots within one round trip of a distant member. It must evict only itself.
+// A flood can fill all handshake slots within one round trip of a distant member. The flood must evict only its own
+// handshakes.
 func TestMux_FloodEvictsItsOwnHandshakes(t *testing.T) {
 	m := listen(t, Config{MaxUnknown: 3})
 	conns := []*hostConn{{host: 1}, {host: 9}, {host: 9}, {host: 9}, {host: 2}}
@@ -41,7 +42,7 @@ func TestMux_FloodEvictsItsOwnHandshakes(t *testing.T) {
 func TestMux_HelloTimeout(t *testing.T) {
 	checkNoLeaks(t)
 	m := listen(t, Config{HelloTimeout: 20 * time.Millisecond})
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	for what, begin := range map[string][]byte{
 		"silent":              nil,
 		"half of a hello":     appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})[:4],
@@ -92,7 +93,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 func TestMux_MaxUnknown(t *testing.T) {
 	checkNoLeaks(t)
 	m := listen(t, Config{MaxUnknown: 2, HelloTimeout: testTimeout})
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	hasHandshakes := func(n int) func() bool {
 		return func() bool { return m.handshakeCount() == n }
 	}

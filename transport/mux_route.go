@@ -28,7 +28,7 @@ func (m *Mux) register(protocol byte, s *memberService) bool {
 	return !m.closed
 }
 
-// unregister undoes register, so that m rejects those connections again.
+// unregister undoes register, so that m rejects connections of this protocol again.
 func (m *Mux) unregister(protocol byte, s *memberService) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,7 +39,7 @@ func (m *Mux) unregister(protocol byte, s *memberService) {
 
 // unroutedConn is an accepted connection, after any TLS handshake, that has not reached its service yet.
 type unroutedConn struct {
-	net.Conn          // the TLS connection, or raw
+	net.Conn          // the TLS connection, or the same as raw without TLS
 	raw      net.Conn // the connection as it was accepted
 	peer     secure.Peer
 }
@@ -74,8 +74,8 @@ func (m *Mux) route(raw net.Conn) {
 			n.Close() // raw is closed already, but the TLS layer must release its state too
 			return
 		}
-		counted := m.addConn(m.clients, "client connections", n.Conn, hostOf(raw))
-		m.http.put(&peekedConn{Conn: counted, first: first[:], peer: n.peer})
+		counted := m.addConn(m.clientConns, "client connections", n.Conn, hostOf(raw))
+		m.http.put(&peekedConn{Conn: counted, peekedBytes: first[:], peer: n.peer})
 	}
 }
 
@@ -89,7 +89,7 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 	switch {
 	case conn.peer.Role != secure.Member:
 		refusal, reason = RefusedStranger, "only members may use this protocol, and the caller is "+strings.TrimSpace(conn.peer.Role.Noun()+" "+conn.peer.Doubt)
-	case errors.Is(err, errVersion):
+	case errors.Is(err, errUnknownVersion):
 		refusal, reason = RefusedVersion, err.Error()
 	case err != nil:
 		refusal, reason = RefusedHello, err.Error()
@@ -106,9 +106,9 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 	}
 	if refusal != accepted {
 		log := m.cfg.Logger.Debug
-		// These two are routine: members dial a node that is still starting, or a former server whose address was
-		// reused.
-		if refusal != RefusedNotFormed && refusal != RefusedNode && m.refusals.ShouldLog(conn.RemoteAddr()) {
+		// RefusedNotFormed and RefusedNode are routine and need no warning: members dial nodes that are still starting,
+		// and former servers whose address was reused.
+		if refusal != RefusedNotFormed && refusal != RefusedNode && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 			log = m.cfg.Logger.Warn
 		}
 		log("rejected member connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)
@@ -119,12 +119,12 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	s.accept(m.addConn(m.members, "member connections", conn.Conn, ""), h.from) // members share one limit, whatever their hosts
+	s.accept(m.addConn(m.memberConns, "member connections", conn.Conn, ""), h.from) // members share one limit, whatever their hosts
 }
 
 // logInvalidMessage logs that a member's connection was closed because of an invalid message.
 func (m *Mux) logInvalidMessage(conn net.Conn, from string, err error) {
-	if m.refusals.ShouldLog(conn.RemoteAddr()) {
+	if m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("rejected invalid member message", "addr", conn.RemoteAddr(), "server", from, "err", err)
 	}
 }
@@ -132,8 +132,8 @@ func (m *Mux) logInvalidMessage(conn net.Conn, from string, err error) {
 // peekedConn is a connection whose first byte has already been read.
 type peekedConn struct {
 	*admission.Conn
-	first []byte
-	peer  secure.Peer
+	peekedBytes []byte
+	peer        secure.Peer
 }
 
 // Peer returns the authenticated peer.
@@ -141,9 +141,9 @@ func (c *peekedConn) Peer() secure.Peer { return c.peer }
 
 // Read implements net.Conn.
 func (c *peekedConn) Read(b []byte) (int, error) {
-	if len(c.first) > 0 && len(b) > 0 {
-		n := copy(b, c.first)
-		c.first = c.first[n:]
+	if len(c.peekedBytes) > 0 && len(b) > 0 {
+		n := copy(b, c.peekedBytes)
+		c.peekedBytes = c.peekedBytes[n:]
 		return n, nil
 	}
 	return c.Conn.Read(b)

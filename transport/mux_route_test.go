@@ -35,7 +35,7 @@ func TestMux_WarnsOnceOfRefusedHandshakes(t *testing.T) {
 		}
 	}
 	checkRefused(hello{"c1", "a", "b"}, 0)
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	checkRefused(hello{"c1", "a", "former"}, 0)
 	checkRefused(hello{"c2", "a", "b"}, 1)
 	checkRefused(hello{"c2", "a", "b"}, 1)
@@ -44,7 +44,7 @@ func TestMux_WarnsOnceOfRefusedHandshakes(t *testing.T) {
 func TestMux_BothProtocolsOnOnePort(t *testing.T) {
 	checkNoLeaks(t)
 	m := listen(t, Config{})
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL.Path) })}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(m.HTTP()) }()
@@ -99,7 +99,7 @@ func TestMux_RefusalsGiveReason(t *testing.T) {
 	t.Run("before NewRaft", func(t *testing.T) {
 		check(t, appendHello([]byte{raftMagic}, valid), RefusedNotFormed, "not in a cluster yet")
 	})
-	r := join(t, m, "b", nil)
+	r := joinCluster(t, m, "b", nil)
 	t.Run("another cluster", func(t *testing.T) {
 		check(t, appendHello([]byte{raftMagic}, hello{"c2", "a", "b"}), RefusedCluster, `"c1"`)
 	})

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// outboundConn is a Raft connection that this node opened. Raft pools such connections, and may keep the one for
-// votes for months. A vote must not fail because the peer has closed an idle connection, so a connection that has
-// been idle for idleTimeout is replaced before the next request.
+// outboundConn is a Raft connection that this node opened. Raft pools such connections, and a connection that carries
+// only votes may be idle for months. A vote must not fail because the peer has closed an idle connection. So a
+// connection that has been idle for idleTimeout is replaced before the next request.
 type outboundConn struct {
-	peerID      string // the peer's server ID
-	dial        func() (net.Conn, error)
-	idleTimeout time.Duration // shorter than the peer's idle timeout
-	onClose     func()
-	extra       func() time.Duration // see RaftConfig.Extra
+	peerID       string // the peer's server ID
+	dial         func() (net.Conn, error)
+	idleTimeout  time.Duration // shorter than the peer's idle timeout
+	onClose      func()
+	extraTimeout func() time.Duration // see RaftConfig.Extra
 
 	mu              sync.Mutex // guards the fields below; not held over a read, write or dial
 	conn            net.Conn
@@ -31,7 +31,7 @@ func (c *outboundConn) idleFor(d time.Duration) bool {
 	return c.betweenRequests && time.Since(c.lastUsed) > d
 }
 
-func (c *outboundConn) current() net.Conn {
+func (c *outboundConn) currentConn() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn
@@ -39,7 +39,7 @@ func (c *outboundConn) current() net.Conn {
 
 // Read implements net.Conn.
 func (c *outboundConn) Read(b []byte) (int, error) {
-	n, err := c.current().Read(b)
+	n, err := c.currentConn().Read(b)
 	if n > 0 {
 		c.mu.Lock()
 		c.betweenRequests, c.lastUsed = true, time.Now()
@@ -48,16 +48,16 @@ func (c *outboundConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// largeWrite is the size from which a write extends the deadline.
-const largeWrite = 4 << 10
+// A write of at least largeWriteSize bytes extends the deadline by its transfer time.
+const largeWriteSize = 4 << 10
 
 // Write implements net.Conn.
 func (c *outboundConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
-	// Never reconnect within a request, however slow: the peer would parse the rest of it as a new request.
+	// Never reconnect in the middle of a request, even a slow one: the peer would parse the remainder as a new request.
 	stale := c.betweenRequests && time.Since(c.lastUsed) > c.idleTimeout
 	c.betweenRequests = false
-	if !c.deadline.IsZero() && len(b) >= largeWrite { // the kernel accepts the bytes long before they arrive
+	if !c.deadline.IsZero() && len(b) >= largeWriteSize { // the kernel accepts the bytes long before they arrive
 		c.deadline = c.deadline.Add(transferTime(len(b)))
 		c.conn.SetDeadline(c.deadline)
 	}
@@ -67,7 +67,7 @@ func (c *outboundConn) Write(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return c.current().Write(b)
+	return c.currentConn().Write(b)
 }
 
 func (c *outboundConn) reconnect() error {
@@ -100,15 +100,15 @@ func (c *outboundConn) Close() error {
 }
 
 // LocalAddr implements net.Conn.
-func (c *outboundConn) LocalAddr() net.Addr { return c.current().LocalAddr() }
+func (c *outboundConn) LocalAddr() net.Addr { return c.currentConn().LocalAddr() }
 
 // RemoteAddr implements net.Conn.
-func (c *outboundConn) RemoteAddr() net.Addr { return c.current().RemoteAddr() }
+func (c *outboundConn) RemoteAddr() net.Addr { return c.currentConn().RemoteAddr() }
 
-// SetDeadline implements net.Conn. raft sets no other deadline.
+// SetDeadline implements net.Conn. The Raft library never sets separate read and write deadlines.
 func (c *outboundConn) SetDeadline(t time.Time) error {
 	if !t.IsZero() {
-		t = t.Add(c.extra())
+		t = t.Add(c.extraTimeout())
 	}
 	c.mu.Lock()
 	c.deadline = t

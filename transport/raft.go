@@ -53,7 +53,7 @@ func (c RaftConfig) withDefaults() RaftConfig {
 		c.IdleTimeout = 2 * time.Minute
 	}
 	if c.Extra == nil {
-		c.Extra = noExtra
+		c.Extra = noExtraTimeout
 	}
 	if c.MaxPool == 0 {
 		c.MaxPool = 3
@@ -64,7 +64,7 @@ func (c RaftConfig) withDefaults() RaftConfig {
 	return c
 }
 
-func noExtra() time.Duration { return 0 }
+func noExtraTimeout() time.Duration { return 0 }
 
 // minBandwidth is the lowest bandwidth between members at which messages arrive in time, in bytes per second.
 const minBandwidth = 64 << 10
@@ -83,26 +83,26 @@ func transferTime(n int) time.Duration { return time.Duration(n) * time.Second /
 //   - Inbound messages are size-limited and validated before Raft sees them.
 type Raft struct {
 	*raft.NetworkTransport
-	mux            *Mux
-	streams        *streamLayer
-	received       chan raft.RPC
-	disconnected   chan string
-	incomplete     *admission.Bytes
-	lastLeaderTerm atomic.Uint64 // the last term in which this server led
+	mux                *Mux
+	streams            *streamLayer
+	receivedRPCs       chan raft.RPC
+	disconnected       chan string
+	incompleteMessages *admission.Bytes
+	lastLeaderTerm     atomic.Uint64 // the last term in which this server led
 }
 
-// maxIncompleteBytes limits the bytes of incomplete inbound messages. Members never send that much at once.
+// maxIncompleteBytes limits the total size of partly received messages. Healthy members never send that much at once.
 const maxIncompleteBytes = 32 << 20
 
-// disconnectedBuffer is the capacity of the channel that Disconnected returns.
-const disconnectedBuffer = 16
+// disconnectedChanSize is the capacity of the channel that Disconnected returns.
+const disconnectedChanSize = 16
 
 // NewRaft makes m accept Raft connections for server cfg.ID of cfg.Cluster. A Mux has at most one Raft at
 // a time. After the Raft is closed, m rejects these connections again. Closing m also closes the Raft.
 func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 	cfg = cfg.withDefaults()
 	s := newStreamLayer(m.cfg.Network, cfg)
-	r := &Raft{mux: m, streams: s, received: make(chan raft.RPC), disconnected: make(chan string, disconnectedBuffer), incomplete: admission.NewBytes(maxIncompleteBytes), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	r := &Raft{mux: m, streams: s, receivedRPCs: make(chan raft.RPC), disconnected: make(chan string, disconnectedChanSize), incompleteMessages: admission.NewBytes(maxIncompleteBytes), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider:   s,
 		Logger:                  cfg.Logger,
 		Stream:                  s,
@@ -112,7 +112,7 @@ func NewRaft(m *Mux, cfg RaftConfig) *Raft {
 		MsgpackUseNewTimeFormat: true,
 	})}
 	svc := &memberService{cfg.Cluster, cfg.ID, cfg.Nodes, r.serveInbound, r.Close}
-	s.emptyPool = r.CloseStreams
+	s.closePooledConns = r.CloseStreams
 	s.unregister = func() { m.unregister(raftMagic, svc) }
 	if !m.register(raftMagic, svc) {
 		r.Close()
@@ -126,10 +126,10 @@ func (r *Raft) serveInbound(conn net.Conn, from string) {
 	if !r.streams.trackInbound(conn) {
 		return
 	}
-	defer r.streams.inbound.Done()
+	defer r.streams.inboundHandlers.Done()
 	defer r.streams.untrack(conn)
 	cfg := r.streams.cfg
-	in := &inboundConn{Conn: conn, peerID: from, transport: r, idleTimeout: cfg.IdleTimeout, stallTimeout: stallFactor * cfg.Timeout}
+	in := &inboundConn{Conn: conn, peerID: from, transport: r, idleTimeout: cfg.IdleTimeout, stallTimeout: stallTimeoutFactor * cfg.Timeout}
 	if err := in.serve(); err != nil {
 		r.mux.logInvalidMessage(conn, from, err)
 	}
@@ -144,7 +144,7 @@ func (r *Raft) serveInbound(conn net.Conn, from string) {
 func (r *Raft) Disconnected() <-chan string { return r.disconnected }
 
 // Consumer implements raft.Transport.
-func (r *Raft) Consumer() <-chan raft.RPC { return r.received }
+func (r *Raft) Consumer() <-chan raft.RPC { return r.receivedRPCs }
 
 // AppendEntries implements raft.Transport.
 func (r *Raft) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -167,9 +167,9 @@ func (r *Raft) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.T
 	return r.retryOnStaleConn(func() error { return r.NetworkTransport.TimeoutNow(id, addr, req, resp) })
 }
 
-// retryOnStaleConn repeats a failed request until it has used a new connection, or the timeout of one message has
-// passed. The pooled connections may have been reset long ago, and each would otherwise cost a heartbeat or a vote.
-// Raft tolerates a duplicate of any message.
+// retryOnStaleConn retries a failed request until an attempt has used a new connection, or the timeout of one message
+// has passed. The pooled connections may have been reset long ago, and each dead connection would otherwise lose a
+// heartbeat or a vote. Raft tolerates a duplicate of any message.
 func (r *Raft) retryOnStaleConn(request func() error) (err error) {
 	cfg := r.streams.cfg
 	for began, retriesLeft := time.Now(), cfg.MaxPool; ; retriesLeft-- {

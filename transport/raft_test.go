@@ -10,7 +10,7 @@ import (
 // hashicorp/raft issue 695: a heartbeat must pass through Raft's main loop like every other message.
 func TestRaft_HeartbeatsHaveNoFastPath(t *testing.T) {
 	m := listen(t, Config{})
-	a, b := join(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true }), join(t, m, "b", nil)
+	a, b := joinCluster(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true }), joinCluster(t, m, "b", nil)
 	b.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{}, nil) })
 	sent := make(chan error, 1)
 	go func() {
@@ -31,8 +31,8 @@ func TestRaft_HeartbeatsHaveNoFastPath(t *testing.T) {
 // hashicorp/raft issue 612: pipelined replication can deadlock after a rejected append.
 func TestRaft_DoesNotPipeline(t *testing.T) {
 	m := listen(t, Config{})
-	a := join(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true })
-	join(t, m, "b", nil)
+	a := joinCluster(t, listen(t, Config{}), "a", func(string) (string, bool) { return m.Addr().String(), true })
+	joinCluster(t, m, "b", nil)
 	if _, err := a.AppendEntriesPipeline("b", ""); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 		t.Errorf("got %v, want %v", err, raft.ErrPipelineReplicationNotSupported)
 	}

@@ -12,39 +12,39 @@ import (
 )
 
 // streamLayer is the raft.StreamLayer of a Raft. It handles only outbound connections; Accept never returns one.
-// Dial needs the intended server's ID, but Raft passes only an address. So streamLayer is also the address
-// provider, and encodes both as "id@host:port".
+// Dial needs the intended server's ID, but Raft passes only an address. So streamLayer is also Raft's address provider,
+// and gives Raft addresses of the form "id@host:port".
 type streamLayer struct {
 	*chanListener
-	network    Network
-	cfg        RaftConfig
-	unregister func() // makes the Mux reject further Raft connections
-	emptyPool  func() // closes the connections in raft's pool
-	ctx        context.Context
-	cancel     context.CancelFunc
-	inbound    sync.WaitGroup // the handlers of inbound connections
+	network          Network
+	cfg              RaftConfig
+	unregister       func() // makes the Mux reject further Raft connections
+	closePooledConns func() // closes the connections in raft's pool
+	ctx              context.Context
+	cancel           context.CancelFunc
+	inboundHandlers  sync.WaitGroup // the handlers of inbound connections
 
-	mu     sync.Mutex
-	closed bool
-	open   map[net.Conn]struct{} // inbound and outbound
+	mu        sync.Mutex
+	closed    bool
+	openConns map[net.Conn]struct{} // inbound and outbound
 }
 
 func newStreamLayer(network Network, cfg RaftConfig) *streamLayer {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &streamLayer{
 		chanListener: newChanListener(stringAddr(cfg.ID)), network: network, cfg: cfg,
-		ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{},
+		ctx: ctx, cancel: cancel, openConns: map[net.Conn]struct{}{},
 	}
 }
 
 // trackInbound registers a connection, and returns false after shutdown. If it succeeds, the caller must call
-// inbound.Done.
+// inboundHandlers.Done.
 func (s *streamLayer) trackInbound(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
-		s.inbound.Add(1)
-		s.open[conn] = struct{}{}
+		s.inboundHandlers.Add(1)
+		s.openConns[conn] = struct{}{}
 	}
 	return !s.closed
 }
@@ -52,7 +52,7 @@ func (s *streamLayer) trackInbound(conn net.Conn) bool {
 func (s *streamLayer) untrack(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, conn)
+	delete(s.openConns, conn)
 }
 
 // ServerAddr implements raft.ServerAddressProvider.
@@ -64,22 +64,22 @@ func (s *streamLayer) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(string(id) + "@" + addr), nil
 }
 
-// maxUnused is the number of unused connections at which a dial empties Raft's pool. Raft keeps its connections to
-// former members forever, each with a file descriptor and a buffer of 256 KiB.
-const maxUnused = 16
+// Dial empties Raft's connection pool when maxUnusedConns connections are unused. Raft keeps its connections to former
+// members forever, each with a file descriptor and a buffer of 256 KiB.
+const maxUnusedConns = 16
 
-// countUnused returns the number of connections to servers that have been sent nothing for longer than the timeout
-// of a message. Spare connections to a current member do not count.
-func (s *streamLayer) countUnused() (n int) {
+// countUnusedConns returns the number of outbound connections to inactive servers. A server is inactive if all
+// connections to it have been idle for longer than cfg.Timeout, so spare connections to a current member do not count.
+func (s *streamLayer) countUnusedConns() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	active := map[string]bool{}
-	for conn := range s.open {
+	for conn := range s.openConns {
 		if c, ok := conn.(*outboundConn); ok && !c.idleFor(s.cfg.Timeout) {
 			active[c.peerID] = true
 		}
 	}
-	for conn := range s.open {
+	for conn := range s.openConns {
 		if c, ok := conn.(*outboundConn); ok && !active[c.peerID] {
 			n++
 		}
@@ -99,15 +99,15 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	if err != nil {
 		return nil, err
 	}
-	if s.countUnused() >= maxUnused {
-		s.emptyPool()
+	if s.countUnusedConns() >= maxUnusedConns {
+		s.closePooledConns()
 	}
-	out := &outboundConn{peerID: id, dial: dial, extra: s.cfg.Extra, idleTimeout: s.cfg.IdleTimeout / 2, conn: conn, lastUsed: time.Now(), betweenRequests: true}
+	out := &outboundConn{peerID: id, dial: dial, extraTimeout: s.cfg.Extra, idleTimeout: s.cfg.IdleTimeout / 2, conn: conn, lastUsed: time.Now(), betweenRequests: true}
 	out.onClose = func() { s.untrack(out) }
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
-		s.open[out] = struct{}{}
+		s.openConns[out] = struct{}{}
 	}
 	s.mu.Unlock()
 	if closed {
@@ -134,14 +134,14 @@ func (s *streamLayer) Close() error {
 func (s *streamLayer) shutdown() {
 	s.mu.Lock()
 	s.closed = true
-	open := s.open
-	s.open = map[net.Conn]struct{}{}
+	open := s.openConns
+	s.openConns = map[net.Conn]struct{}{}
 	s.mu.Unlock()
 	s.cancel()
 	for c := range open {
 		c.Close()
 	}
-	s.inbound.Wait()
+	s.inboundHandlers.Wait()
 }
 
 // stringAddr is a string that implements net.Addr.

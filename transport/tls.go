@@ -49,8 +49,8 @@ func (m *Mux) rejectFailedHandshake(conn net.Conn, err error) {
 		}
 		err = errors.New("the caller does not use TLS")
 	}
-	// These two errors are not worth a warning: a port probe, or a connection that this side has closed.
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusals.ShouldLog(conn.RemoteAddr()) {
+	// Do not warn about io.EOF, which comes from a port probe, or about a connection that this side has closed.
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("rejected connection: TLS handshake failed", "addr", conn.RemoteAddr(), "err", err)
 	}
 	m.replyAndClose(conn, reply)

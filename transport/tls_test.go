@@ -43,7 +43,7 @@ func TestMux_AcceptsOnlyAuthenticatedMembers(t *testing.T) {
 	checkNoLeaks(t)
 	member := secure.New()
 	m := listenWithSecret(t, member)
-	join(t, m, "b", nil)
+	joinCluster(t, m, "b", nil)
 	l := NewLink(m, LinkConfig{Cluster: "c1", ID: "b"})
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

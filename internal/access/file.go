@@ -17,8 +17,8 @@ type File struct {
 	path       string
 	rules      atomic.Pointer[Rules]
 	loadErr    atomic.Pointer[error]
-	lastRead   string // the result of the latest read
-	lastLoaded string // the result that was last passed to load
+	lastRead   string // the text and error of the latest read, as one string
+	lastLoaded string // the value of lastRead at the latest call of load
 }
 
 // Open reads the initial rules, which take effect without a second read. It returns an error if the file is

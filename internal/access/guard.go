@@ -23,10 +23,10 @@ const reloadInterval = time.Second
 // Guard authorizes the requests of clients. The node that authenticated a client decides before it
 // forwards the request; requests between members are not checked again. It is safe for concurrent use.
 type Guard struct {
-	file    *File // nil if every client may use every lease
-	log     hclog.Logger
-	waiting sync.Map // the lease name of each waiting acquire, by *async.Task
-	logged  sync.Map // clients whose first denial has been logged
+	file            *File // nil if every client may use every lease
+	log             hclog.Logger
+	waitingAcquires sync.Map // the lease name of each waiting acquire, by *async.Task
+	loggedClients   sync.Map // clients whose first denial has been logged
 }
 
 // NewGuard returns a Guard for the rules in the file at path. With an empty path it allows everything.
@@ -50,7 +50,8 @@ func (g *Guard) Allows(ctx context.Context, right Right, name string) bool {
 	return caller.Operates() || caller.Role == secure.Client && g.file.Rules().Allow(caller.Name, right, name)
 }
 
-// Check is Allows with an error: a *lease.DeniedError, or lease.ErrInvalid for an invalid name.
+// Check returns nil if the caller of ctx has right to the lease name. Otherwise it returns a *lease.DeniedError, or
+// lease.ErrInvalid if the name is invalid.
 func (g *Guard) Check(ctx context.Context, right Right, name string) error {
 	if g.Allows(ctx, right, name) {
 		return nil
@@ -59,7 +60,7 @@ func (g *Guard) Check(ctx context.Context, right Right, name string) error {
 		return err
 	}
 	caller := rpc.Caller(ctx)
-	if _, logged := g.logged.LoadOrStore(caller.Name, true); !logged {
+	if _, logged := g.loggedClients.LoadOrStore(caller.Name, true); !logged {
 		g.log.Warn("request denied by the access rules", "client", caller.Name, "right", right, "lease", name)
 	}
 	return &lease.DeniedError{Fault: lease.Fault{Field: "caller", Value: caller.Noun(), Allowed: fmt.Sprintf("a client that the access rules allow to %s %q", right, name)}}
@@ -83,16 +84,16 @@ func (g *Guard) CheckRequest(ctx context.Context, r granter.Request) error {
 	return nil
 }
 
-// CancelIfRevoked cancels the waiting acquire t when the rules change and no longer allow it. The
-// client then retries and is denied. The granter ends a grant that it made meanwhile, if the client
-// cannot have received it. Call the result in place of done.
+// CancelIfRevoked arranges to cancel the waiting acquire t if a reload of the rules forbids it. The client then retries
+// and is denied. If the granter has granted the lease meanwhile and the client cannot have received the grant, the
+// granter ends it. The caller must call the returned function in place of done.
 func (g *Guard) CancelIfRevoked(t *async.Task, name string, done func(granter.Response, error)) func(granter.Response, error) {
 	if g.file == nil {
 		return done
 	}
-	g.waiting.Store(t, name)
+	g.waitingAcquires.Store(t, name)
 	return func(a granter.Response, err error) {
-		g.waiting.Delete(t)
+		g.waitingAcquires.Delete(t)
 		done(a, err)
 	}
 }
@@ -118,8 +119,8 @@ func (g *Guard) Run(ctx context.Context) {
 			continue
 		}
 		g.log.Info("access rules reloaded", "rules", g.file.Rules())
-		g.logged.Clear()
-		g.waiting.Range(func(task, name any) bool {
+		g.loggedClients.Clear()
+		g.waitingAcquires.Range(func(task, name any) bool {
 			if t := task.(*async.Task); !g.Allows(t.Context(), Hold, name.(string)) {
 				t.Cancel(context.Canceled)
 			}
@@ -128,18 +129,18 @@ func (g *Guard) Run(ctx context.Context) {
 	}
 }
 
-// maxPrefixes limits the prefixes in a list request. For a client with more, the node reads all
-// leases and filters them.
+// maxPrefixes limits the name prefixes in a list request. If a client may read more prefixes than this, the node reads
+// all leases and filters them.
 const maxPrefixes = 256
 
-// ReadablePage returns the next page of the leases that the caller of ctx may read. It skips pages without
-// any, because a client continues after the last name that it has received.
+// ReadablePage returns the next page of the leases that the caller of ctx may read. It skips pages that have no
+// readable lease, because a client continues after the last name that it has received.
 func (g *Guard) ReadablePage(ctx context.Context, list granter.Request, page func(granter.Request) (granter.Response, error)) (granter.Response, error) {
 	if caller := rpc.Caller(ctx); g.file != nil && caller.Role <= secure.Client {
-		// Otherwise clients could make the node read all leases and receive none.
+		// Request only readable prefixes. Otherwise a client could make the node scan all leases for an empty result.
 		list.Names = g.file.Rules().Readable(caller.Name)
 		if len(list.Names) == 0 {
-			list.Names = []string{"\x00"} // no name begins with it
+			list.Names = []string{"\x00"} // matches nothing: no lease name begins with NUL
 		} else if len(list.Names) > maxPrefixes {
 			list.Names = nil
 		}
@@ -157,7 +158,7 @@ func (g *Guard) ReadablePage(ctx context.Context, list granter.Request, page fun
 	}
 }
 
-// AddToStatus adds to s which rules are in force, and why the file was rejected if it was.
+// AddToStatus sets the digest of the rules in force in s, and the error of the latest reload if that failed.
 func (g *Guard) AddToStatus(s *cluster.Status) {
 	if g.file == nil {
 		return

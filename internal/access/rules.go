@@ -30,8 +30,8 @@ type Right uint8
 
 // Rights.
 const (
-	Read Right = 1 + iota // get, list and watch it, and read its waiters and history
-	Hold                  // acquire, renew and release it, and put its data
+	Read Right = 1 + iota // get, list and watch the lease, and read its waiters and history
+	Hold                  // acquire, renew and release the lease, and write its data
 )
 
 // String returns the word for r in a rule.
@@ -55,7 +55,7 @@ func (r rule) covers(name string) bool {
 // Rules are the parsed rules of a file. They are safe for concurrent use.
 type Rules struct {
 	byClient map[string][]rule
-	id       string
+	digest   string
 }
 
 // maxReportedLines limits the number of invalid lines that an error lists.
@@ -74,13 +74,13 @@ func Parse(text string) (*Rules, error) {
 			r.byClient[entry.client] = append(r.byClient[entry.client], entry)
 		}
 	}
-	if more := len(problems) - maxReportedLines; more > 0 { // it may not be a rules file at all
+	if more := len(problems) - maxReportedLines; more > 0 { // keep the error short if the wrong file was given
 		problems = append(problems[:maxReportedLines], fmt.Sprintf("and %d more lines", more))
 	}
 	if problems != nil {
 		return nil, errors.New(strings.Join(problems, "; "))
 	}
-	r.id = r.digest()
+	r.digest = r.computeDigest()
 	return r, nil
 }
 
@@ -153,12 +153,12 @@ func splitWords(line string) (words []string, err error) {
 
 // Allow reports whether client has right to the lease name. client is "" for a client without a name.
 func (r *Rules) Allow(client string, right Right, name string) bool {
-	_, ok := r.find(client, right, name)
+	_, ok := r.findRule(client, right, name)
 	return ok
 }
 
-// Readable returns sorted prefixes that cover all names that client may read. None is a prefix of another. They may
-// also match names that client may not read.
+// Readable returns sorted prefixes that cover all names that client may read. No returned prefix starts with another.
+// The prefixes may also match names that client may not read.
 func (r *Rules) Readable(client string) (prefixes []string) {
 	for _, entry := range slices.Concat(r.byClient[client], r.byClient[wildcard]) {
 		if entry.prefix == wildcard {
@@ -177,7 +177,7 @@ func (r *Rules) Readable(client string) (prefixes []string) {
 	})
 }
 
-func (r *Rules) find(client string, right Right, name string) (rule, bool) {
+func (r *Rules) findRule(client string, right Right, name string) (rule, bool) {
 	for _, rules := range [...][]rule{r.byClient[client], r.byClient[wildcard]} {
 		for _, entry := range rules {
 			if entry.right >= right && entry.covers(name) {
@@ -194,7 +194,7 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 	if client == "" {
 		subject = "a client without a name"
 	}
-	if match, ok := r.find(client, right, name); ok {
+	if match, ok := r.findRule(client, right, name); ok {
 		if match.client == wildcard {
 			grantee = "all clients"
 		}
@@ -205,7 +205,7 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 		return fmt.Sprintf("%s may %s %q: line %d lets %s %s %s", subject, right, name, match.line, grantee, match.right, leases)
 	}
 	text := fmt.Sprintf("%s may not %s %q: ", subject, right, name)
-	if match, ok := r.find(client, Read, name); ok {
+	if match, ok := r.findRule(client, Read, name); ok {
 		return text + fmt.Sprintf("line %d allows only read access", match.line)
 	}
 	if len(r.byClient[client]) == 0 {
@@ -219,9 +219,9 @@ func (r *Rules) Explain(client string, right Right, name string) string {
 }
 
 // String returns a short digest that identifies the set of rules.
-func (r *Rules) String() string { return r.id }
+func (r *Rules) String() string { return r.digest }
 
-func (r *Rules) digest() string {
+func (r *Rules) computeDigest() string {
 	var all []string
 	for _, rules := range r.byClient {
 		for _, entry := range rules {

@@ -6,22 +6,23 @@ import (
 	"sync"
 )
 
-// AcceptQueue holds accepted connections until there is time for their handshakes. Hosts take turns,
-// whereas in the kernel's backlog a member would wait behind a whole flood. It is safe for concurrent use.
+// AcceptQueue holds accepted connections until the node can start their handshakes. It serves the remote hosts
+// round-robin. In the kernel's backlog, a member would wait behind every connection of a flood. It is safe for
+// concurrent use.
 type AcceptQueue struct {
 	max int
 
-	mu      sync.Mutex
-	changed sync.Cond
-	closed  bool
-	waiting int
-	byHost  map[string][]net.Conn // oldest first
-	hosts   []string              // the keys of byHost, in serving order
+	mu          sync.Mutex
+	changed     sync.Cond
+	closed      bool
+	queuedCount int
+	byHost      map[string][]net.Conn // oldest first
+	hosts       []string              // the keys of byHost, in serving order
 }
 
-// longQueue is the number of a host's connections above which its newest is served first. A member may
-// share the address of a flood, and an election needs several connections in sequence.
-const longQueue = 64
+// If a host has more than lifoThreshold queued connections, its newest connection is served first. A member may share
+// its address with the source of a flood, and an election needs several connections in sequence.
+const lifoThreshold = 64
 
 // NewAcceptQueue returns a queue for up to max connections.
 func NewAcceptQueue(max int) *AcceptQueue {
@@ -30,7 +31,8 @@ func NewAcceptQueue(max int) *AcceptQueue {
 	return q
 }
 
-// Add queues a connection from host. A full queue closes the oldest of the host that has the most.
+// Add queues a connection from host. If the queue is full, Add closes the oldest connection of the host that has the
+// most connections.
 func (q *AcceptQueue) Add(conn net.Conn, host string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -42,10 +44,10 @@ func (q *AcceptQueue) Add(conn net.Conn, host string) {
 	if len(q.byHost[host]) == 1 {
 		q.hosts = append(q.hosts, host)
 	}
-	q.waiting++
-	if q.waiting > q.max {
+	q.queuedCount++
+	if q.queuedCount > q.max {
 		largest := slices.MaxFunc(q.hosts, func(a, b string) int { return len(q.byHost[a]) - len(q.byHost[b]) })
-		q.take(slices.Index(q.hosts, largest), false).Close()
+		q.dequeue(slices.Index(q.hosts, largest), false).Close()
 	}
 	q.changed.Signal()
 }
@@ -54,31 +56,31 @@ func (q *AcceptQueue) Add(conn net.Conn, host string) {
 func (q *AcceptQueue) Next() net.Conn {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.waiting == 0 {
+	for q.queuedCount == 0 {
 		if q.closed {
 			return nil
 		}
 		q.changed.Wait()
 	}
-	return q.take(0, len(q.byHost[q.hosts[0]]) > longQueue)
+	return q.dequeue(0, len(q.byHost[q.hosts[0]]) > lifoThreshold)
 }
 
 // Use returns the number of queued connections, and the limit.
 func (q *AcceptQueue) Use() (waiting, limit int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.waiting, q.max
+	return q.queuedCount, q.max
 }
 
-// take removes the oldest or newest connection of q.hosts[i], and moves that host to the end. q.mu must be held.
-func (q *AcceptQueue) take(i int, newest bool) net.Conn {
+// dequeue removes the oldest or newest connection of q.hosts[i], and moves that host to the end. q.mu must be held.
+func (q *AcceptQueue) dequeue(i int, newest bool) net.Conn {
 	host := q.hosts[i]
 	conns := q.byHost[host]
 	conn, rest := conns[0], conns[1:]
 	if last := len(conns) - 1; newest {
 		conn, rest = conns[last], conns[:last]
 	}
-	q.waiting--
+	q.queuedCount--
 	q.hosts = slices.Delete(q.hosts, i, i+1)
 	if len(rest) == 0 {
 		delete(q.byHost, host)
@@ -93,8 +95,8 @@ func (q *AcceptQueue) Close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	for q.waiting > 0 {
-		q.take(0, false).Close()
+	for q.queuedCount > 0 {
+		q.dequeue(0, false).Close()
 	}
 	q.changed.Broadcast()
 }

@@ -41,14 +41,14 @@ func TestAcceptQueue_HostsTakeTurns(t *testing.T) {
 	}
 }
 
-// A member at the address of a flood does not wait behind all of it.
+// A member that shares its address with the source of a flood does not wait behind the whole flood.
 func TestAcceptQueue_ALongQueueServesTheNewest(t *testing.T) {
-	q := NewAcceptQueue(2 * longQueue)
-	for i := range longQueue + 2 {
+	q := NewAcceptQueue(2 * lifoThreshold)
+	for i := range lifoThreshold + 2 {
 		q.Add(namedConn{name: strconv.Itoa(i)}, "z")
 	}
 	q.Add(namedConn{name: "-1"}, "a")
-	for _, want := range []int{longQueue + 1, -1, longQueue, 0, 1} {
+	for _, want := range []int{lifoThreshold + 1, -1, lifoThreshold, 0, 1} {
 		if got := q.Next().(namedConn).name; got != strconv.Itoa(want) {
 			t.Errorf("served %s, want %d", got, want)
 		}

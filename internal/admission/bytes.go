@@ -5,29 +5,30 @@ import (
 	"sync"
 )
 
-// Bytes is a memory budget for messages in transit. When it is exceeded, the oldest message is evicted,
-// because a legitimate one takes only milliseconds. It is safe for concurrent use.
+// Bytes is a memory budget for messages in transit. When the budget is exceeded, the oldest message is evicted, because
+// a legitimate message is in transit for only milliseconds. It is safe for concurrent use.
 type Bytes struct {
-	max int
+	maxBytes int
 
-	mu       sync.Mutex
-	used     int
-	messages list.List // of *Message, oldest first
+	mu        sync.Mutex
+	usedBytes int
+	messages  list.List // of *Message, oldest first
 }
 
 // NewBytes returns a budget of max bytes.
-func NewBytes(max int) *Bytes { return &Bytes{max: max} }
+func NewBytes(max int) *Bytes { return &Bytes{maxBytes: max} }
 
 // Message is one message's share of a budget.
 type Message struct {
-	budget   *Bytes
-	element  *list.Element // nil once it is done or evicted
-	size     int
-	evict    func()
-	evicting sync.Mutex // held while evict runs
+	budget  *Bytes
+	element *list.Element // in budget.messages; nil once the message is done or evicted
+	size    int
+	evict   func()
+	evictMu sync.Mutex // held while evict runs
 }
 
-// Begin registers a message. evict must abort its transfer. It is called at most once, by any caller of Add.
+// Begin registers a message. evict must abort the message's transfer. evict is called at most once, by whichever call
+// of Add exceeds the budget.
 func (s *Bytes) Begin(evict func()) *Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,18 +43,18 @@ func (m *Message) Add(n int) {
 	var evicted []*Message
 	if m.element != nil {
 		m.size += n
-		m.budget.used += n
+		m.budget.usedBytes += n
 	}
-	for m.budget.used > m.budget.max {
+	for m.budget.usedBytes > m.budget.maxBytes {
 		oldest := m.budget.messages.Front().Value.(*Message)
 		oldest.remove()
-		oldest.evicting.Lock()
+		oldest.evictMu.Lock()
 		evicted = append(evicted, oldest)
 	}
 	m.budget.mu.Unlock()
 	for _, old := range evicted {
 		old.evict()
-		old.evicting.Unlock()
+		old.evictMu.Unlock()
 	}
 }
 
@@ -62,15 +63,15 @@ func (m *Message) Done() {
 	m.budget.mu.Lock()
 	m.remove()
 	m.budget.mu.Unlock()
-	m.evicting.Lock()
-	defer m.evicting.Unlock()
+	m.evictMu.Lock()
+	defer m.evictMu.Unlock()
 }
 
 // remove frees the bytes of m. m.budget.mu must be held.
 func (m *Message) remove() {
 	if m.element != nil {
 		m.budget.messages.Remove(m.element)
-		m.budget.used -= m.size
+		m.budget.usedBytes -= m.size
 		m.element = nil
 	}
 }

@@ -27,7 +27,7 @@ func TestBytes(t *testing.T) {
 		t.Errorf("evicted %v, want no more, because the budget was met", evicted)
 	}
 	last.Add(1) // exceeds the budget by itself
-	if want := []string{"stalls", "last"}; !slices.Equal(evicted, want) || s.used != 0 {
-		t.Errorf("evicted %v with %d bytes left, want %v and none", evicted, s.used, want)
+	if want := []string{"stalls", "last"}; !slices.Equal(evicted, want) || s.usedBytes != 0 {
+		t.Errorf("evicted %v with %d bytes left, want %v and none", evicted, s.usedBytes, want)
 	}
 }

@@ -10,104 +10,107 @@ import (
 )
 
 const (
-	// A connection's turn ends after turnTime or turnSteps: a read is fast, but may start a handler.
-	// Each read is one step, plus one for every stepBytes that must be decoded.
-	turnTime  = 500 * time.Microsecond
-	turnSteps = 16
-	stepBytes = 4 << 10
-	// Each Prefer lets one call of callBytes skip the queue, and up to maxCredit such calls accumulate.
-	// A read costs at least minRead, because a tiny HTTP/2 call still takes four reads.
-	callBytes = 1 << 10
-	maxCredit = 16
-	minRead   = 128
+	// A connection must queue again after it has run for turnDuration or stepsPerTurn steps. Time alone is not enough:
+	// a read is fast, but may start a handler. Each read counts as one step, plus one step for every bytesPerStep that
+	// must be decoded.
+	turnDuration = 500 * time.Microsecond
+	stepsPerTurn = 16
+	bytesPerStep = 4 << 10
+	// Each call of Prefer gives credit for one call of creditBytesPerCall bytes to skip the queue. Credit accumulates
+	// for up to maxCreditCalls calls. Each read is charged at least minReadCost bytes, because even a tiny HTTP/2 call
+	// takes four reads.
+	creditBytesPerCall = 1 << 10
+	maxCreditCalls     = 16
+	minReadCost        = 128
 	// maxPrioritySlots is the number of priority slots for each host.
 	maxPrioritySlots = 64
 )
 
-// Conn is a connection in a Conns. After a read it waits in an IdleQueue before it returns the bytes.
-// Nothing more is read meanwhile, so a flood backs up to its sender.
+// Conn is a connection that belongs to a Conns set. After each read, it waits in an IdleQueue before it returns the
+// bytes. Nothing more is read meanwhile, so TCP flow control slows down the sender of a flood.
 type Conn struct {
 	net.Conn
-	set              *Conns
-	host             string
-	hasSlot, removed bool         // guarded by set.mu
-	lastRead         atomic.Int64 // in Unix nanoseconds
+	set                      *Conns
+	host                     string
+	hasPrioritySlot, removed bool         // guarded by set.mu
+	lastRead                 atomic.Int64 // in Unix nanoseconds
 
-	queue                atomic.Pointer[IdleQueue]
-	freeBytes, freeCalls atomic.Int64 // credit from Prefer
-	queued               atomic.Bool
+	queue                    atomic.Pointer[IdleQueue]
+	creditBytes, creditCalls atomic.Int64 // how much may skip the queue; see Prefer
+	queued                   atomic.Bool
 
-	mu        sync.Mutex // held while waiting, so that a connection has one position in the queue
-	turnStart time.Time  // of the current turn
-	steps     int        // in the current turn
+	mu          sync.Mutex // held while waiting, so that a connection has one position in the queue
+	turnStart   time.Time  // when the current turn began
+	stepsInTurn int        // steps used in the current turn
 }
 
-// Read implements net.Conn. The end of the connection waits too, because it causes work.
+// Read implements net.Conn. EOF and other connection errors also wait in the queue, because closing a connection causes
+// work.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.lastRead.Store(time.Now().UnixNano())
 	}
-	if c.queue.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.freeBytes.Add(-int64(max(n, minRead))) < 0 {
-		c.freeBytes.Store(0)
-		c.wait(1 + n/stepBytes)
+	if c.queue.Load() != nil && !errors.Is(err, os.ErrDeadlineExceeded) && c.creditBytes.Add(-int64(max(n, minReadCost))) < 0 {
+		c.creditBytes.Store(0)
+		c.waitForTurn(1 + n/bytesPerStep)
 	}
 	return n, err
 }
 
-// ChargeCall charges an HTTP call to the credit of c. Without credit, the next read waits. A pipelined call
-// also waits itself, because one read may have brought dozens.
+// ChargeCall deducts one HTTP call from the credit of c. If no credit is left, the next read waits in the queue. A
+// pipelined call without credit waits immediately, because one read may have delivered dozens of calls.
 func (c *Conn) ChargeCall(pipelined bool) {
-	if c.freeCalls.Add(-1) >= 0 {
+	if c.creditCalls.Add(-1) >= 0 {
 		return
 	}
-	c.freeCalls.Add(1)
-	c.freeBytes.Store(0)
+	c.creditCalls.Add(1)
+	c.creditBytes.Store(0)
 	if pipelined {
 		c.Wait()
 	}
 }
 
 // Wait blocks until it is the turn of c.
-func (c *Conn) Wait() { c.wait(1) }
+func (c *Conn) Wait() { c.waitForTurn(1) }
 
 // IsQueued reports whether c is queued, in which case its peer may have sent bytes that are not read yet.
 func (c *Conn) IsQueued() bool { return c.queued.Load() }
 
-func (c *Conn) wait(steps int) {
+func (c *Conn) waitForTurn(steps int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.steps += steps
-	if c.steps >= turnSteps || time.Since(c.turnStart) > turnTime {
+	c.stepsInTurn += steps
+	if c.stepsInTurn >= stepsPerTurn || time.Since(c.turnStart) > turnDuration {
 		c.queued.Store(true)
 		defer c.queued.Store(false)
 		c.queue.Load().Wait()
-		c.turnStart, c.steps = time.Now(), 0
+		c.turnStart, c.stepsInTurn = time.Now(), 0
 	}
 }
 
-// TakePrioritySlot takes one of its host's priority slots until c closes, and reports whether c has one. Without
-// this limit, one renewal on each of thousands of connections would be a flood with priority.
+// TakePrioritySlot reserves one of the host's priority slots for c until c closes, and reports whether c has a slot.
+// Without this limit, a host could get priority for a flood by renewing once on each of thousands of connections.
 func (c *Conn) TakePrioritySlot() bool {
 	c.set.mu.Lock()
 	defer c.set.mu.Unlock()
-	if !c.hasSlot && !c.removed && c.set.slots[c.host] < maxPrioritySlots {
-		c.hasSlot = true
-		c.set.slots[c.host]++
+	if !c.hasPrioritySlot && !c.removed && c.set.prioritySlotsByHost[c.host] < maxPrioritySlots {
+		c.hasPrioritySlot = true
+		c.set.prioritySlotsByHost[c.host]++
 	}
-	return c.hasSlot
+	return c.hasPrioritySlot
 }
 
 // Prefer marks c as a holder's connection. Its next call skips the queue, and later calls wait only
 // behind other holders.
 func (c *Conn) Prefer() {
-	if c.freeBytes.Load() < maxCredit*callBytes {
-		c.freeBytes.Add(callBytes)
+	if c.creditBytes.Load() < maxCreditCalls*creditBytesPerCall {
+		c.creditBytes.Add(creditBytesPerCall)
 	}
-	if c.freeCalls.Load() < maxCredit {
-		c.freeCalls.Add(1)
+	if c.creditCalls.Load() < maxCreditCalls {
+		c.creditCalls.Add(1)
 	}
-	c.queue.Store(c.set.holders)
+	c.queue.Store(c.set.holderQueue)
 }
 
 // Close closes the connection and removes it from its Conns.

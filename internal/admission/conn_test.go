@@ -9,7 +9,7 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// Only some connections of a host get priority, and they take no slot of another host.
+// Only a limited number of a host's connections get priority, and they do not use the slots of another host.
 func TestConn_TakePrioritySlot(t *testing.T) {
 	all := NewConns(1000, nil, nil)
 	add := func(from string) *Conn {
@@ -19,7 +19,7 @@ func TestConn_TakePrioritySlot(t *testing.T) {
 	}
 	first, closed := add("a"), add("a")
 	closed.Close()
-	closed.TakePrioritySlot() // as when its last call ends after Close
+	closed.TakePrioritySlot() // simulates a call that ends after Close
 	first.TakePrioritySlot()
 	for i := 1; i < maxPrioritySlots; i++ {
 		if !add("a").TakePrioritySlot() || !first.TakePrioritySlot() {
@@ -44,11 +44,11 @@ func newPacedConn(others, holders *IdleQueue) *Conn {
 
 func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 	for _, v := range []struct{ renewals, size, want int32 }{
-		{0, 1, 0}, {1, 1, callBytes / minRead}, {1, 2 * callBytes, 0}, {3, callBytes, 3}, {1000, callBytes, maxCredit},
+		{0, 1, 0}, {1, 1, creditBytesPerCall / minReadCost}, {1, 2 * creditBytesPerCall, 0}, {3, creditBytesPerCall, 3}, {1000, creditBytesPerCall, maxCreditCalls},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
-			q.head <- struct{}{}
+			q := &IdleQueue{headLock: make(chan struct{}, 1), passesLeft: 500}
+			q.headLock <- struct{}{}
 			c := newPacedConn(q, q)
 			for range v.renewals {
 				c.Prefer()
@@ -64,37 +64,38 @@ func TestConn_ReadsWhileTheQueueIsBlocked(t *testing.T) {
 			if reads.Load() != v.want {
 				t.Errorf("%+v: got %d reads", v, reads.Load())
 			}
-			<-q.head
+			<-q.headLock
 		})
 	}
 }
 
-// Any number of other calls may precede a holder's next renewal. They do not wait behind clients without a lease.
+// A holder may make any number of other calls before its next renewal. These calls do not wait behind clients that hold
+// no lease.
 func TestConn_HoldersHaveTheirOwnQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		blocked, holders := &IdleQueue{head: make(chan struct{})}, &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+		blocked, holders := &IdleQueue{headLock: make(chan struct{})}, &IdleQueue{headLock: make(chan struct{}, 1), passesLeft: 500}
 		c := newPacedConn(blocked, holders)
 		c.Prefer()
 		for range 500 {
 			_, _ = c.Read(make([]byte, 1))
 		}
-		if holders.passes == 500 {
+		if holders.passesLeft == 500 {
 			t.Error("it has not waited in the queue of holders")
 		}
 	})
 }
 
-// A turn allows a few small calls, or 64 KiB. That stops floods of calls and of batches, but does not slow a large
-// Put.
+// One turn allows a few small calls, or 64 KiB of input. This limit throttles floods of calls and of batches, but does
+// not slow a large Put.
 func TestConn_TurnLength(t *testing.T) {
 	for size, want := range map[int]int{9: 10, 16 << 10: 40} {
 		synctest.Test(t, func(t *testing.T) {
-			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+			q := &IdleQueue{headLock: make(chan struct{}, 1), passesLeft: 500}
 			c := newPacedConn(q, q)
 			for range 160 {
 				_, _ = c.Read(make([]byte, size))
 			}
-			if got := 500 - q.passes; got != want {
+			if got := 500 - q.passesLeft; got != want {
 				t.Errorf("160 reads of %d bytes took %d turns, want %d", size, got, want)
 			}
 		})
@@ -104,15 +105,15 @@ func TestConn_TurnLength(t *testing.T) {
 // A link checks IsQueued so that it does not mistake a delayed reader for a silent peer.
 func TestConn_IsQueued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
-		q.head <- struct{}{}
+		q := &IdleQueue{headLock: make(chan struct{}, 1), passesLeft: 500}
+		q.headLock <- struct{}{}
 		c := newPacedConn(q, q)
 		go c.Wait()
 		synctest.Wait()
 		if !c.IsQueued() {
 			t.Error("IsQueued is false while the connection is queued")
 		}
-		<-q.head
+		<-q.headLock
 		synctest.Wait()
 		if c.IsQueued() {
 			t.Error("IsQueued is true after its turn")
@@ -120,11 +121,11 @@ func TestConn_IsQueued(t *testing.T) {
 	})
 }
 
-// One grant or renewal pays for one call, however few bytes the calls have.
+// Each grant or renewal lets exactly one later call skip the queue, however small the calls are.
 func TestConn_CallsUseUpTheCredit(t *testing.T) {
 	for _, pipelined := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			q := &IdleQueue{head: make(chan struct{}, 1), passes: 500}
+			q := &IdleQueue{headLock: make(chan struct{}, 1), passesLeft: 500}
 			c := newPacedConn(q, q)
 			c.Prefer()
 			for call, want := range []int{500, 499} {
@@ -132,8 +133,8 @@ func TestConn_CallsUseUpTheCredit(t *testing.T) {
 				if !pipelined {
 					_, _ = c.Read(make([]byte, 1))
 				}
-				if q.passes != want {
-					t.Errorf("pipelined %v: waited %d times after call %d, want %d", pipelined, 500-q.passes, call, 500-want)
+				if q.passesLeft != want {
+					t.Errorf("pipelined %v: waited %d times after call %d, want %d", pipelined, 500-q.passesLeft, call, 500-want)
 				}
 			}
 		})

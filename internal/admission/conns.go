@@ -10,33 +10,33 @@ import (
 // Conns is a limited set of open connections. When it is full, a new connection evicts the longest-idle
 // connection of the host that has the most. It is safe for concurrent use.
 type Conns struct {
-	max             int
-	others, holders *IdleQueue
+	max                       int
+	defaultQueue, holderQueue *IdleQueue
 
-	mu     sync.Mutex
-	open   int
-	byHost map[string][]*Conn
-	slots  map[string]int // priority slots in use, by host
+	mu                  sync.Mutex
+	openCount           int
+	byHost              map[string][]*Conn
+	prioritySlotsByHost map[string]int // priority slots in use, by host
 }
 
-// NewConns returns a set of up to max connections. Their reads wait in the queue others, or in holders
-// after Conn.Prefer. Both queues may be nil.
+// NewConns returns a set of up to max connections. A connection's reads wait in the queue others until Conn.Prefer is
+// called, and in the queue holders afterwards. Both queues may be nil.
 func NewConns(max int, others, holders *IdleQueue) *Conns {
-	return &Conns{max: max, others: others, holders: holders, byHost: map[string][]*Conn{}, slots: map[string]int{}}
+	return &Conns{max: max, defaultQueue: others, holderQueue: holders, byHost: map[string][]*Conn{}, prioritySlotsByHost: map[string]int{}}
 }
 
-// Add adds a connection from host, and returns c to be used in its place. If that closes another
-// connection, Add returns it as evicted.
+// Add adds a connection from host, and returns the wrapper c that the caller must use instead of conn. If the set was
+// full, Add closes another connection and returns it as evicted.
 func (s *Conns) Add(conn net.Conn, host string) (c, evicted *Conn) {
 	c = &Conn{Conn: conn, set: s, host: host}
-	c.queue.Store(s.others)
+	c.queue.Store(s.defaultQueue)
 	c.lastRead.Store(time.Now().UnixNano())
 	s.mu.Lock()
-	if s.open >= s.max {
+	if s.openCount >= s.max {
 		evicted = s.chooseVictim()
-		s.remove(evicted) // now, or the next Add would choose it too
+		s.remove(evicted) // remove it before unlocking, or the next Add would choose it too
 	}
-	s.open++
+	s.openCount++
 	s.byHost[host] = append(s.byHost[host], c)
 	s.mu.Unlock()
 	if evicted != nil {
@@ -45,20 +45,20 @@ func (s *Conns) Add(conn net.Conn, host string) (c, evicted *Conn) {
 	return c, evicted
 }
 
-// remove requires s.mu.
+// remove takes c out of the set and frees its priority slot. s.mu must be held.
 func (s *Conns) remove(c *Conn) {
 	if c.removed {
 		return
 	}
-	s.open--
+	s.openCount--
 	c.removed = true
-	if c.hasSlot {
-		s.slots[c.host]--
+	if c.hasPrioritySlot {
+		s.prioritySlotsByHost[c.host]--
 	}
 	s.byHost[c.host] = slices.DeleteFunc(s.byHost[c.host], func(o *Conn) bool { return o == c })
 	if len(s.byHost[c.host]) == 0 {
 		delete(s.byHost, c.host)
-		delete(s.slots, c.host)
+		delete(s.prioritySlotsByHost, c.host)
 	}
 }
 
@@ -82,5 +82,5 @@ func (s *Conns) Use() (open, ofOneHost, limit int) {
 	for _, conns := range s.byHost {
 		ofOneHost = max(ofOneHost, len(conns))
 	}
-	return s.open, ofOneHost, s.max
+	return s.openCount, ofOneHost, s.max
 }

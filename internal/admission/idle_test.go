@@ -62,8 +62,8 @@ func TestIdleQueue_MakesProgress(t *testing.T) {
 	q.Close()
 }
 
-// A process that is busy with its own work never has a free processor. The test counts the time slices of that
-// work, so the speed of the machine does not matter.
+// A process that is busy with its own work never has a free processor, so it must bypass the queue. The test counts
+// time slices of that work instead of elapsed time, so the speed of the machine does not matter.
 func TestIdleQueue_IsBypassedInABusyProcess(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	q := NewIdleQueue()
@@ -86,15 +86,15 @@ func TestIdleQueue_IsBypassedInABusyProcess(t *testing.T) {
 	}
 }
 
-// busyPoller is a poller that is late for as long as work is left.
+// busyPoller simulates a network poller that is delayed until all pending work is done.
 type busyPoller struct {
 	syscall.RawConn
-	left time.Duration
+	pendingWork time.Duration
 }
 
 func (w *busyPoller) Read(func(uintptr) bool) error {
-	slice := min(w.left, 10*time.Millisecond)
-	w.left -= slice
+	slice := min(w.pendingWork, 10*time.Millisecond)
+	w.pendingWork -= slice
 	time.Sleep(slice)
 	return nil
 }
@@ -103,10 +103,10 @@ func (w *busyPoller) Read(func(uintptr) bool) error {
 func TestIdleQueue_FloodDoesNotCauseBypass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		work := &busyPoller{}
-		q := &IdleQueue{head: make(chan struct{}, 1), poller: work}
+		q := &IdleQueue{headLock: make(chan struct{}, 1), poller: work}
 		for i := range 100 {
-			work.left += 30 * time.Millisecond
-			q.passes = 0
+			work.pendingWork += 30 * time.Millisecond
+			q.passesLeft = 0
 			q.Wait()
 			if q.bypassing() {
 				t.Fatalf("the queue is bypassed after %d calls", i)

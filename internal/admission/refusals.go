@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	logInterval = time.Minute
-	maxHosts    = 1000
+	logInterval     = time.Minute
+	maxTrackedHosts = 1000
 )
 
 // Refusals rate-limits log messages about peers. The zero value is ready and safe for concurrent use.
 type Refusals struct {
-	mu     sync.Mutex
-	logged map[string]time.Time
+	mu                sync.Mutex
+	lastLogTimeByHost map[string]time.Time
 }
 
-// ShouldLog reports whether to log a message about addr. It allows one per minute for each host. All hosts beyond
-// maxHosts share one allowance.
+// ShouldLog reports whether to log a message about addr. It allows one message per minute for each host. Once
+// maxTrackedHosts hosts are tracked, all further messages share one allowance.
 func (r *Refusals) ShouldLog(addr net.Addr) bool {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {
@@ -28,18 +28,18 @@ func (r *Refusals) ShouldLog(addr net.Addr) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
-	if len(r.logged) >= maxHosts {
-		maps.DeleteFunc(r.logged, func(_ string, at time.Time) bool { return now.Sub(at) >= logInterval })
+	if len(r.lastLogTimeByHost) >= maxTrackedHosts {
+		maps.DeleteFunc(r.lastLogTimeByHost, func(_ string, at time.Time) bool { return now.Sub(at) >= logInterval })
 	}
-	if len(r.logged) >= maxHosts {
+	if len(r.lastLogTimeByHost) >= maxTrackedHosts {
 		host = ""
 	}
-	if at, ok := r.logged[host]; ok && now.Sub(at) < logInterval {
+	if at, ok := r.lastLogTimeByHost[host]; ok && now.Sub(at) < logInterval {
 		return false
 	}
-	if r.logged == nil {
-		r.logged = map[string]time.Time{}
+	if r.lastLogTimeByHost == nil {
+		r.lastLogTimeByHost = map[string]time.Time{}
 	}
-	r.logged[host] = now
+	r.lastLogTimeByHost[host] = now
 	return true
 }

@@ -22,17 +22,17 @@ func TestRefusals(t *testing.T) {
 			t.Error("want another line after a minute")
 		}
 		logged := 0
-		for i := range 3 * maxHosts {
+		for i := range 3 * maxTrackedHosts {
 			if r.ShouldLog(host(i, 1)) {
 				logged++
 			}
 		}
-		if logged > maxHosts || len(r.logged) > maxHosts+1 {
-			t.Errorf("%d lines for %d hosts, and %d are remembered", logged, 3*maxHosts, len(r.logged))
+		if logged > maxTrackedHosts || len(r.lastLogTimeByHost) > maxTrackedHosts+1 {
+			t.Errorf("%d lines for %d hosts, and %d are remembered", logged, 3*maxTrackedHosts, len(r.lastLogTimeByHost))
 		}
 		time.Sleep(time.Minute)
-		if !r.ShouldLog(host(5, 1)) || len(r.logged) != 1 {
-			t.Errorf("%s", fmt.Sprint(len(r.logged), " are remembered a minute later, want 1"))
+		if !r.ShouldLog(host(5, 1)) || len(r.lastLogTimeByHost) != 1 {
+			t.Errorf("%s", fmt.Sprint(len(r.lastLogTimeByHost), " are remembered a minute later, want 1"))
 		}
 	})
 }

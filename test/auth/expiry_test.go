@@ -20,15 +20,15 @@ import (
 func TestTLS_WarnsOfExpiry(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:2], func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		authority, roots := issue(t, nil, ""), x509.NewCertPool()
+		authority, roots := issueCertificate(t, nil, ""), x509.NewCertPool()
 		roots.AddCert(authority.Leaf)
 		config := func(c *tls.Certificate) *tls.Config {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
 		}
 		end := time.Now().Add(time.Minute)
-		lasting := config(issue(t, authority, service))
+		lasting := config(issueCertificate(t, authority, service))
 		var configOfB atomic.Pointer[tls.Config]
-		configOfB.Store(config(issueUntil(t, authority, service, end)))
+		configOfB.Store(config(issueCertificateUntil(t, authority, service, end)))
 		c.TLS = func() (*tls.Config, error) { return lasting, nil }
 		c.Start("a")
 		c.TLS = func() (*tls.Config, error) { return configOfB.Load(), nil }

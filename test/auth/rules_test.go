@@ -52,7 +52,7 @@ func (c *rulesCluster) writeRules(rules string) {
 	}
 }
 
-// clientNamed returns a client of these nodes with this name, or without a name for "".
+// clientNamed returns a client that connects to nodes and authenticates as name. For "" the client has no name.
 func (c *rulesCluster) clientNamed(name string, nodes ...*raftlease.Node) *client.Client {
 	c.T.Helper()
 	text, err := secure.For(secure.Peer{Role: secure.Client, Name: name}, c.nodeSecret)
@@ -66,15 +66,15 @@ func (c *rulesCluster) clientNamed(name string, nodes ...*raftlease.Node) *clien
 	return c.ClientWith(text, addrs...)
 }
 
-func names(rs []lease.Record) (all []string) {
+func recordNames(rs []lease.Record) (all []string) {
 	for _, r := range rs {
 		all = append(all, r.Name)
 	}
 	return all
 }
 
-// A client's authenticated name decides its rights, at whichever node it calls. A follower does not lend the client
-// its own rights when it forwards a call to the leader.
+// A client's authenticated name decides its rights, whichever node it calls. A call that a follower forwards to the
+// leader does not gain the follower's rights.
 func TestRules_AuthorizeByClientName(t *testing.T) {
 	withRulesCluster(t, nodetest.ABC, func(t *testing.T, c *rulesCluster) {
 		ctx := nodetest.Context(t)
@@ -125,8 +125,8 @@ func TestRules_AuthorizeByClientName(t *testing.T) {
 						return rs, err
 					},
 				} {
-					if rs, err := list(); err != nil || !slices.Equal(names(rs), reads) {
-						t.Errorf("%q at the %s: %s: got %v, %v, want %v", caller.name, at, what, names(rs), err, reads)
+					if rs, err := list(); err != nil || !slices.Equal(recordNames(rs), reads) {
+						t.Errorf("%q at the %s: %s: got %v, %v, want %v", caller.name, at, what, recordNames(rs), err, reads)
 					}
 				}
 				for _, g := range held {
@@ -214,8 +214,8 @@ func TestRules_ListOfManyNames(t *testing.T) {
 			t.Fatal(err)
 		}
 		rs, err := c.clientNamed("reports", n).List(ctx, "")
-		if want := []string{"billing/invoices/00", "billing/invoices/39", "public"}; err != nil || !slices.Equal(names(rs), want) {
-			t.Errorf("got %v, %v, want %v", names(rs), err, want)
+		if want := []string{"billing/invoices/00", "billing/invoices/39", "public"}; err != nil || !slices.Equal(recordNames(rs), want) {
+			t.Errorf("got %v, %v, want %v", recordNames(rs), err, want)
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestRules_EmptyFileDeniesAllClients(t *testing.T) {
 			t.Errorf("Renew returned %v, want a denial", err)
 		}
 		if all, err := billing.List(ctx, ""); err != nil || len(all) > 0 {
-			t.Errorf("List returned %v, %v, want nothing", names(all), err)
+			t.Errorf("List returned %v, %v, want nothing", recordNames(all), err)
 		}
 		operator := c.ClientWith(secretFor(t, secure.Operator, c.nodeSecret), n.Addr())
 		if _, err := operator.Get(ctx, "billing"); err != nil {

@@ -131,8 +131,8 @@ func TestConfig_ShowsNoSecret(t *testing.T) {
 	}
 }
 
-// holders are a hundred jobs that hold their leases through clients while a test changes the cluster.
-type holders struct {
+// holderGroup is a hundred jobs that hold their leases through clients while a test changes the cluster.
+type holderGroup struct {
 	t        testing.TB
 	c        *nodetest.Cluster
 	renewals atomic.Int64
@@ -142,9 +142,9 @@ const holderCount = 100
 
 // startHolders starts the jobs, and returns when all have their leases. The test fails if one of them loses its
 // lease.
-func startHolders(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holders {
+func startHolders(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) *holderGroup {
 	t.Helper()
-	h := &holders{t: t, c: c}
+	h := &holderGroup{t: t, c: c}
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	t.Cleanup(func() {
@@ -176,7 +176,7 @@ func startHolders(t testing.TB, c *nodetest.Cluster, clients ...*client.Client) 
 }
 
 // awaitRenewals waits until the holders have renewed.
-func (h *holders) awaitRenewals(after string) {
+func (h *holderGroup) awaitRenewals(after string) {
 	h.t.Helper()
 	n := h.renewals.Load()
 	h.c.Eventually("renewals after "+after, func() bool { return h.renewals.Load() > n+holderCount })

@@ -25,13 +25,14 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// issue returns a certificate for this DNS name, or a CA certificate if by is nil.
-func issue(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
+// issueCertificate returns a certificate for this DNS name, signed by the CA by. If by is nil, it returns a self-signed
+// CA certificate.
+func issueCertificate(t testing.TB, by *tls.Certificate, name string) *tls.Certificate {
 	t.Helper()
-	return issueUntil(t, by, name, time.Now().Add(time.Hour))
+	return issueCertificateUntil(t, by, name, time.Now().Add(time.Hour))
 }
 
-func issueUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, uris ...*url.URL) *tls.Certificate {
+func issueCertificateUntil(t testing.TB, by *tls.Certificate, name string, end time.Time, uris ...*url.URL) *tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -66,7 +67,7 @@ func TestTLS_CARotationKeepsLeases(t *testing.T) {
 	}
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		before, after := issue(t, nil, ""), issue(t, nil, "")
+		before, after := issueCertificate(t, nil, ""), issueCertificate(t, nil, "")
 		// source returns a process's TLS function, and a function that replaces its certificates.
 		source := func(name string) (func() (*tls.Config, error), func(by *tls.Certificate, trusted ...*tls.Certificate)) {
 			var now atomic.Pointer[tls.Config]
@@ -75,7 +76,7 @@ func TestTLS_CARotationKeepsLeases(t *testing.T) {
 				for _, c := range trusted {
 					roots.AddCert(c.Leaf)
 				}
-				now.Store(&tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*issue(t, by, name)}})
+				now.Store(&tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*issueCertificate(t, by, name)}})
 			}
 			set(before, before)
 			return func() (*tls.Config, error) { return now.Load(), nil }, set
@@ -115,18 +116,18 @@ func TestTLS_CARotationKeepsLeases(t *testing.T) {
 func TestTLS_ScheduleSurvivesExpiredCertificate(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		const service = "leases.example"
-		authority := issue(t, nil, "")
+		authority := issueCertificate(t, nil, "")
 		roots := x509.NewCertPool()
 		roots.AddCert(authority.Leaf)
 		config := func(c *tls.Certificate) *tls.Config {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*c}}
 		}
-		nodes := config(issue(t, authority, service))
+		nodes := config(issueCertificate(t, authority, service))
 		c.TLS = func() (*tls.Config, error) { return nodes, nil }
 		c.Start("a")
 		c.Ready()
 		var now atomic.Pointer[tls.Config]
-		now.Store(config(issue(t, authority, "client."+service)))
+		now.Store(config(issueCertificate(t, authority, "client."+service)))
 		cl := c.Client(client.Config{Addrs: []string{c.Peers["a"]}, TLS: func() (*tls.Config, error) { return now.Load(), nil }})
 		ctx, stop := context.WithCancel(nodetest.Context(t))
 		defer stop()
@@ -143,8 +144,8 @@ func TestTLS_ScheduleSurvivesExpiredCertificate(t *testing.T) {
 			})
 		}()
 		<-runs
-		now.Store(config(issueUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
-		c.Close(c.Nodes["a"]) // open connections would keep working
+		now.Store(config(issueCertificateUntil(t, authority, "client."+service, time.Now().Add(-time.Minute))))
+		c.Close(c.Nodes["a"]) // restart the node, because open connections would keep working
 		c.Start("a")
 		c.Ready()
 		select {
@@ -155,7 +156,7 @@ func TestTLS_ScheduleSurvivesExpiredCertificate(t *testing.T) {
 		case err := <-ended:
 			t.Fatalf("the schedule ended: %v", err)
 		}
-		now.Store(config(issue(t, authority, "client."+service)))
+		now.Store(config(issueCertificate(t, authority, "client."+service)))
 		for len(runs) > 0 {
 			<-runs
 		}
@@ -171,17 +172,17 @@ func TestTLS_ScheduleSurvivesExpiredCertificate(t *testing.T) {
 	})
 }
 
-// nodeCertificates returns a function that issues node certificates from one CA, with a URI for each ID.
-func nodeCertificates(t *testing.T) func(ids ...string) func() (*tls.Config, error) {
+// newNodeCertificateIssuer returns a function that issues node certificates from one CA, with a URI for each ID.
+func newNodeCertificateIssuer(t *testing.T) func(ids ...string) func() (*tls.Config, error) {
 	const service = "leases.example"
-	authority, roots := issue(t, nil, ""), x509.NewCertPool()
+	authority, roots := issueCertificate(t, nil, ""), x509.NewCertPool()
 	roots.AddCert(authority.Leaf)
 	return func(ids ...string) func() (*tls.Config, error) {
 		var uris []*url.URL
 		for _, id := range ids {
 			uris = append(uris, &url.URL{Scheme: "raftlease", Host: service, Path: "/node/" + id})
 		}
-		own := issueUntil(t, authority, service, time.Now().Add(time.Hour), uris...)
+		own := issueCertificateUntil(t, authority, service, time.Now().Add(time.Hour), uris...)
 		return func() (*tls.Config, error) {
 			return &tls.Config{ServerName: service, RootCAs: roots, Certificates: []tls.Certificate{*own}}, nil
 		}
@@ -194,7 +195,7 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 		t.Skip("slow")
 	}
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		configFor := nodeCertificates(t)
+		configFor := newNodeCertificateIssuer(t)
 		check := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -245,8 +246,8 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 		if _, err := c.OpenConfig(impostor); !errors.Is(err, lease.ErrInvalid) {
 			t.Fatalf("node b with the certificate of c: got %v, want ErrInvalid", err)
 		}
-		// With the directory and the address of b, the impostor announces that this server is now node c. Callbacks
-		// hide the certificate from the node's own checks.
+		// The impostor starts with the directory and address of b, and announces that b's server now belongs to node c.
+		// It supplies its certificate through callbacks, to bypass the node's own checks.
 		hidden, err := impostor.TLS()
 		check(err)
 		own := &hidden.Certificates[0]
@@ -271,19 +272,19 @@ func TestTLS_NodeCannotImpersonateAnother(t *testing.T) {
 	})
 }
 
-// A node neither starts with a certificate that members would reject, nor changes to one. Otherwise it would keep
-// working over its open connections, and drop out at the next restart of the others.
+// A node does not start with a certificate that members would reject, and does not switch to such a certificate.
+// Otherwise it would keep working over its open connections, and drop out when the other members next restart.
 func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		configFor := nodeCertificates(t)
+		configFor := newNodeCertificateIssuer(t)
 		clientConfig := func() (*tls.Config, error) {
 			cfg, err := configFor()()
-			cfg.Certificates = []tls.Certificate{*issue(t, nil, "client.leases.example")}
+			cfg.Certificates = []tls.Certificate{*issueCertificate(t, nil, "client.leases.example")}
 			return cfg, err
 		}
 		foreign := func() (*tls.Config, error) {
 			cfg, err := configFor()()
-			cfg.Certificates = []tls.Certificate{*issue(t, issue(t, nil, ""), "leases.example")}
+			cfg.Certificates = []tls.Certificate{*issueCertificate(t, issueCertificate(t, nil, ""), "leases.example")}
 			return cfg, err
 		}
 		c.TLS = clientConfig
@@ -309,11 +310,11 @@ func TestTLS_NodeKeepsItsOwnCertificate(t *testing.T) {
 	})
 }
 
-// Members would reject a known server with the certificate of another node. So that node does not start, and a
-// rollout that renames nodes or mixes up their volumes stops at the first one.
+// Members would reject a known server that presents the certificate of another node. So a node refuses to start with
+// the directory of another node, and a rollout that renames nodes or mixes up their volumes stops at the first node.
 func TestTLS_DirectoryOfAnotherNode(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		configFor := nodeCertificates(t)
+		configFor := newNodeCertificateIssuer(t)
 		c.TLS = configFor()
 		for _, id := range nodetest.ABC {
 			c.Start(id)

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/internal/async"
 )
 
-// call is an outgoing call. Its ID is the offset of its frame in the stream, which also shows whether the frame has
-// been written.
+// call is an outgoing call. Its ID is the byte offset of its request frame in the output stream. Comparing the ID with
+// Conn.queueOffset shows whether the frame has been written.
 type call struct {
 	conn *Conn
 	task *async.Task
@@ -70,7 +70,7 @@ func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) err
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.newCall(t)
-	k.id, k.size, k.done = c.offset+uint64(len(c.queue)), frameHeaderSize+len(request), done
+	k.id, k.size, k.done = c.queueOffset+uint64(len(c.writeQueue)), frameHeaderSize+len(request), done
 	switch cancelled := t.Enter(k); {
 	case len(request) > c.cfg.MaxRequest:
 		return fmt.Errorf("request of %d bytes, want at most %d", len(request), c.cfg.MaxRequest)
@@ -92,8 +92,8 @@ func (c *Conn) send(t *async.Task, request []byte, done func([]byte, error)) err
 	return nil
 }
 
-// newCall returns a call for t. A task that makes consecutive calls reuses its last one, to save an allocation. No
-// other task may reuse that call, because t can still cancel it. c.mu must be held.
+// newCall returns a call for t. If t made the most recently completed call, newCall reuses that call to save an
+// allocation. No other task may reuse it, because t can still cancel it. c.mu must be held.
 func (c *Conn) newCall(t *async.Task) *call {
 	if k := c.lastCall; k != nil && k.task == t {
 		c.lastCall = nil
@@ -109,18 +109,18 @@ func (k *call) Cancel(cause error) {
 	}
 }
 
-// cancelCall ends a call whose caller has stopped waiting, and returns its error. It returns nil if the call has
-// ended or is about to. A call that is still queued will not be executed. Any other call counts as in flight until
-// its handler has responded.
+// cancelCall ends a call whose caller has stopped waiting, and returns the error for that caller. It returns nil if the
+// call has already ended or the connection has failed. A call that is still queued will not be executed. A call that
+// was sent counts as in flight until its handler has responded.
 func (c *Conn) cancelCall(k *call, cause error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.calls[k.id] != k || c.err != nil:
 		return nil
-	case k.id >= c.offset:
+	case k.id >= c.queueOffset:
 		// Turn the queued frame into a cancellation, which the peer ignores.
-		c.queue[k.id-c.offset+4] = frameCancel
+		c.writeQueue[k.id-c.queueOffset+4] = frameCancel
 		delete(c.calls, k.id)
 		return NotSentError{cause}
 	}
@@ -150,7 +150,7 @@ func (c *Conn) failCalls() {
 	ended := fmt.Errorf("connection ended: %w", c.err)
 	for _, id := range slices.Sorted(maps.Keys(c.calls)) {
 		err := ended
-		if k := c.calls[id]; k != nil && (c.gotBye || id+uint64(k.size) > c.offset) {
+		if k := c.calls[id]; k != nil && (c.receivedBye || id+uint64(k.size) > c.queueOffset) {
 			err = NotSentError{err}
 		}
 		c.completeCall(id, nil, err)

@@ -26,7 +26,7 @@ const (
 	frameCancel   = 4 // the caller has cancelled the call
 	framePing     = 5
 	framePong     = 6
-	frameBye      = 7 // calls without a response so far were not executed, and will not be
+	frameBye      = 7 // shutdown: calls that have no response yet were not executed, and never will be
 
 	frameHeaderSize = 13
 )
@@ -35,10 +35,10 @@ const (
 	// MaxAnswer is the size limit of a response, in bytes. A larger response fails the call.
 	MaxAnswer = 4 << 20
 
-	// livenessInterval is how often a connection in use checks its peer. It sends a ping after one interval without
-	// input, and closes the connection after three.
+	// livenessInterval is how often a connection in use checks that its peer is alive. The connection sends a ping
+	// after one interval without input, and closes after three such intervals.
 	livenessInterval = 750 * time.Millisecond
-	// byeTimeout is how long the peer may take to read the last responses.
+	// byeTimeout is how long the peer may take to read the last responses after frameBye is queued.
 	byeTimeout = time.Second
 )
 
@@ -66,8 +66,8 @@ type Config struct {
 
 // Conn is the calling or the serving side of a link. It is safe for concurrent use.
 //
-// One goroutine reads and one writes. The calling side's reader never waits for a write: if both readers
-// did, two full buffers would deadlock the connection.
+// One goroutine reads and another writes. The calling side's reader never waits for a write. If the readers of both
+// sides waited for writes, full buffers in both directions would deadlock the connection.
 type Conn struct {
 	cfg           Config
 	conn          net.Conn
@@ -79,31 +79,31 @@ type Conn struct {
 	handlers      sync.WaitGroup // handlers that have not responded
 
 	mu            sync.Mutex
-	wake          sync.Cond          // wakes the writer when queue, writing or err changes
+	wakeWriter    sync.Cond          // wakes the writer when writeQueue, writing or err changes
 	ended         chan struct{}      // closed when err is set
 	err           error              // why the connection has ended; nil until then
-	queue         []byte             // frames to be written
-	spare         []byte             // a buffer to reuse as the next queue
-	unread        *admission.Message // counts queue in cfg.Unread; nil while queue is small
-	offset        uint64             // position of queue in the stream; all earlier bytes count as sent
-	dequeued      chan struct{}      // closed when the writer takes queue; nil without a waiter
+	writeQueue    []byte             // frames to be written
+	spareBuffer   []byte             // a buffer to reuse as the next queue
+	unreadShare   *admission.Message // writeQueue's share of cfg.Unread; nil while the queue is small
+	queueOffset   uint64             // stream offset of writeQueue; all earlier bytes count as sent
+	queueFlushed  chan struct{}      // closed when writeQueue is flushed; nil if nothing waits for space
 	writing       bool               // a write is in progress
 	livenessTimer *time.Timer        // nil while the connection is idle
 	idleTimer     *time.Timer        // enforces cfg.Idle; nil if that is 0
 	silentChecks  int                // consecutive liveness checks without input
 
-	calls       map[uint64]*call       // in flight; the value is nil for a cancelled call
-	lastCall    *call                  // the latest completed call, or nil; see newCall
-	gotBye      bool                   // the peer has sent frameBye
-	running     map[uint64]*async.Task // handlers, by call ID
-	peakRunning int                    // the highest len(running) since it was allocated
-	closing     bool                   // new requests are ignored
+	calls            map[uint64]*call       // in flight; the value is nil for a cancelled call
+	lastCall         *call                  // the latest completed call, or nil; see newCall
+	receivedBye      bool                   // the peer has sent frameBye
+	runningHandlers  map[uint64]*async.Task // handlers, by call ID
+	peakHandlerCount int                    // the largest size of runningHandlers since that map was allocated
+	closing          bool                   // new requests are ignored
 }
 
 // Calling returns the calling side of a link over conn. The caller must then call [Conn.Run].
 func Calling(conn net.Conn, cfg Config) *Conn {
 	c := &Conn{cfg: cfg, conn: conn, cancel: func() {}, ended: make(chan struct{}), calls: map[uint64]*call{}}
-	c.wake.L = &c.mu
+	c.wakeWriter.L = &c.mu
 	return c
 }
 
@@ -111,7 +111,7 @@ func Calling(conn net.Conn, cfg Config) *Conn {
 // the calls inherit the values of ctx, but not its cancellation. The caller must then call [Conn.Run].
 func Serving(ctx context.Context, conn net.Conn, cfg Config, h Handler) *Conn {
 	c := Calling(conn, cfg)
-	c.calls, c.running = nil, map[uint64]*async.Task{}
+	c.calls, c.runningHandlers = nil, map[uint64]*async.Task{}
 	c.serving, c.handle = true, h
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(c.ctx, c.cancelTasks)
@@ -151,7 +151,7 @@ func (c *Conn) fail(err error) {
 	}
 	c.err = err
 	close(c.ended)
-	c.wake.Signal()
+	c.wakeWriter.Signal()
 	if c.livenessTimer != nil {
 		c.livenessTimer.Stop()
 	}
@@ -175,7 +175,7 @@ func (c livenessReader) Read(b []byte) (int, error) {
 func (c *Conn) readLoop() error {
 	r := bufio.NewReaderSize(livenessReader{c}, 8<<10)
 	var head [frameHeaderSize]byte
-	buffer := make([]byte, 0, smallWrite)
+	buffer := make([]byte, 0, smallWriteSize)
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return err
@@ -203,7 +203,7 @@ var ErrFrame = errors.New("invalid link frame")
 // maxPayload returns the size limit of an incoming frame of this kind.
 func (c *Conn) maxPayload(kind byte) uint32 {
 	switch {
-	case (kind == frameRequest || kind == frameCancel) && c.serving: // a cancelled request keeps its payload
+	case (kind == frameRequest || kind == frameCancel) && c.serving: // a request cancelled in the queue keeps its payload
 		return uint32(c.cfg.MaxRequest)
 	case (kind == frameResponse || kind == frameFailed) && !c.serving:
 		return MaxAnswer
@@ -216,10 +216,10 @@ func (c *Conn) handleFrame(kind byte, id uint64, payload []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.err != nil && c.serving: // nothing would cancel a handler that started now
+	case c.err != nil && c.serving: // a handler that started now would never be cancelled
 		return c.err
 	case kind == framePing:
-		if len(c.queue) < maxQueued { // otherwise the queued frames will show that this side is alive
+		if len(c.writeQueue) < maxQueuedBytes { // a full queue needs no pong: its frames show that this side is alive
 			c.queueFrame(framePong, 0, nil)
 		}
 	case kind == framePong:
@@ -232,17 +232,18 @@ func (c *Conn) handleFrame(kind byte, id uint64, payload []byte) error {
 	case kind == frameFailed && !c.serving:
 		c.completeCall(id, nil, errors.New(string(payload)))
 	case kind == frameBye && !c.serving:
-		c.gotBye = true
-		return errBye
+		c.receivedBye = true
+		return errPeerStopping
 	default:
 		return fmt.Errorf("%w: unexpected frame of kind %d", ErrFrame, kind)
 	}
 	return nil
 }
 
-var errBye = errors.New("the member is stopping")
+var errPeerStopping = errors.New("the member is stopping")
 
-// startLivenessChecks marks c as in use. c.mu must be held.
+// startLivenessChecks starts the liveness timer unless it is running. c counts as in use while that timer runs. c.mu
+// must be held.
 func (c *Conn) startLivenessChecks() {
 	if c.livenessTimer == nil {
 		c.silentChecks = 0
@@ -250,15 +251,16 @@ func (c *Conn) startLivenessChecks() {
 	}
 }
 
-// checkLiveness checks whether the peer still responds. It stops on an idle connection. It counts intervals instead
-// of measuring time, so that a paused process does not mistake its own pause for the peer's silence.
+// checkLiveness checks whether the peer still responds, and schedules the next check unless the connection is idle. It
+// counts intervals instead of measuring time, so that a paused process does not mistake its own pause for the peer's
+// silence.
 func (c *Conn) checkLiveness() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.err != nil:
 		return
-	case len(c.calls)+len(c.running)+len(c.queue) == 0 && !c.writing:
+	case len(c.calls)+len(c.runningHandlers)+len(c.writeQueue) == 0 && !c.writing:
 		c.livenessTimer = nil
 		if c.idleTimer != nil {
 			c.idleTimer.Reset(c.cfg.Idle)
@@ -266,7 +268,7 @@ func (c *Conn) checkLiveness() {
 		return
 	case c.receivedInput.Swap(false), c.cfg.HeldUp != nil && c.cfg.HeldUp():
 		c.silentChecks = 0
-		if c.serving && len(c.queue) == 0 { // the caller's ping may be stuck behind a backlog of requests
+		if c.serving && len(c.writeQueue) == 0 { // the caller's ping may be stuck behind a backlog of requests
 			c.queueFrame(framePong, 0, nil)
 		}
 	default:
@@ -291,7 +293,7 @@ func (c *Conn) Close() {
 	c.closeLocked()
 }
 
-// closeIfIdle closes c unless it is in use. A call that is in transit at that moment fails as not sent.
+// closeIfIdle closes c unless it is in use. A call that the peer is sending at that moment fails with a NotSentError.
 func (c *Conn) closeIfIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// G8: a caller that violates the protocol or a limit loses its connection before it costs much. Package transport
-// has the tests with two well-behaved sides.
+// G8: a caller that violates the protocol or a limit is disconnected before it uses many resources. Package transport
+// has the tests in which both sides behave correctly.
 func TestConn_DisconnectsCallersThat(t *testing.T) {
 	hangs := func(t *async.Task, _ []byte, respond func([]byte)) {
 		t.Go(func(ctx context.Context) {
@@ -26,18 +26,18 @@ func TestConn_DisconnectsCallersThat(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		handle Handler
-		step   uint64 // from one call ID to the next
+		step   uint64 // difference between consecutive call IDs
 	}{
 		"make too many calls": {hangs, 1},
 		"use one id for all":  {hangs, 0},
-		"read no responses":   {func(_ *async.Task, _ []byte, respond func([]byte)) { respond(make([]byte, 2*smallWrite)) }, 1},
+		"read no responses":   {func(_ *async.Task, _ []byte, respond func([]byte)) { respond(make([]byte, 2*smallWriteSize)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const maxCalls = 10
 				caller, member := net.Pipe()
 				defer caller.Close()
-				go Serving(t.Context(), member, Config{MaxCalls: maxCalls, Unread: admission.NewBytes(maxCalls * 2 * smallWrite)}, c.handle).Run(func() {})
+				go Serving(t.Context(), member, Config{MaxCalls: maxCalls, Unread: admission.NewBytes(maxCalls * 2 * smallWriteSize)}, c.handle).Run(func() {})
 				for i := range uint64(maxCalls + 2) {
 					if _, err := caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, i*c.step)); err != nil {
 						return
@@ -65,7 +65,7 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 
 // G8: one goroutine delivers the responses of all holders, so a caller that does not read must not block it.
 func TestConn_RespondNeverBlocks(t *testing.T) {
-	for _, unread := range []*admission.Bytes{nil, admission.NewBytes(8 * maxQueued)} {
+	for _, unread := range []*admission.Bytes{nil, admission.NewBytes(8 * maxQueuedBytes)} {
 		synctest.Test(t, func(t *testing.T) {
 			caller, member := net.Pipe()
 			defer caller.Close()
@@ -74,7 +74,7 @@ func TestConn_RespondNeverBlocks(t *testing.T) {
 				responders <- respond
 			}).Run(func() {})
 			began := time.Now()
-			for id, size := range []int{1, maxQueued, maxQueued, 1} {
+			for id, size := range []int{1, maxQueuedBytes, maxQueuedBytes, 1} {
 				caller.Write(binary.BigEndian.AppendUint64([]byte{0, 0, 0, 0, frameRequest}, uint64(id)))
 				(<-responders)(make([]byte, size))
 				if time.Since(began) > 0 {
@@ -105,7 +105,8 @@ func TestConn_ShrinksHandlerMapWhileReading(t *testing.T) {
 	})
 }
 
-// A task remembers its last call, and may be cancelled long after the response.
+// A task keeps a reference to its last call, and may be cancelled long after the response. That must not cancel another
+// call.
 func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
@@ -151,14 +152,14 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 	})
 }
 
-// G8: a caller's ping waits behind its own requests. The caller must not close the connection to a member that is
-// still reading those and has not responded yet.
+// G8: a caller's ping is queued behind its own requests. The caller must not close the connection while the member is
+// still reading those requests and has not responded yet.
 func TestConn_SurvivesRequestBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const calls, pace = 1000, 10 * time.Millisecond
 		caller, member := net.Pipe()
 		var begun atomic.Int32
-		cfg := Config{MaxCalls: calls, MaxRequest: smallWrite, Pace: func() { time.Sleep(pace) }}
+		cfg := Config{MaxCalls: calls, MaxRequest: smallWriteSize, Pace: func() { time.Sleep(pace) }}
 		go Serving(t.Context(), member, cfg, func(t *async.Task, _ []byte, respond func([]byte)) {
 			begun.Add(1)
 			t.Go(func(ctx context.Context) {

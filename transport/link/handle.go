@@ -23,21 +23,21 @@ func (c *Conn) startHandler(id uint64, request []byte) error {
 	switch {
 	case c.closing:
 		return nil // frameBye will report that the call was not executed
-	case len(c.running) >= c.cfg.MaxCalls:
+	case len(c.runningHandlers) >= c.cfg.MaxCalls:
 		return fmt.Errorf("the peer has more than %d calls in flight", c.cfg.MaxCalls)
-	case c.running[id] != nil: // a duplicate ID would evade MaxCalls
+	case c.runningHandlers[id] != nil: // a duplicate ID would evade MaxCalls
 		return fmt.Errorf("%w: call %d is already in flight", ErrFrame, id)
 	}
-	if c.cfg.AtOnce != nil && len(c.running) == 0 && !c.queueFull() {
+	if c.cfg.AtOnce != nil && len(c.runningHandlers) == 0 && !c.queueFull() {
 		if response := c.cfg.AtOnce(request); response != nil {
 			c.sendFrameNow(frameResponse, id, response)
 			return nil
 		}
 	}
 	t := async.New(c.ctx)
-	c.running[id] = t
-	c.peakRunning = max(c.peakRunning, len(c.running))
-	c.startLivenessChecks() // the caller may be gone before anything is written to it
+	c.runningHandlers[id] = t
+	c.peakHandlerCount = max(c.peakHandlerCount, len(c.runningHandlers))
+	c.startLivenessChecks() // detect a caller that disappears while the handler runs
 	c.handlers.Add(1)
 	c.mu.Unlock()
 	defer c.mu.Lock()
@@ -45,12 +45,12 @@ func (c *Conn) startHandler(id uint64, request []byte) error {
 	return nil
 }
 
-// respond queues the response to a call. It never writes or blocks, because its goroutine also delivers the
+// respond queues the response to a call. It never writes or blocks, because the calling goroutine also delivers the
 // responses of other connections, and this peer may not be reading.
 func (c *Conn) respond(id uint64, response []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cfg.Unread == nil && c.queueFull() { // with a budget, the response is queued at once and counted there
+	if c.cfg.Unread == nil && c.queueFull() { // with a budget, queue at once and let the budget limit memory
 		go func() { // Run waits for this goroutine through c.handlers
 			c.awaitQueueSpace(context.Background())
 			c.respond(id, response)
@@ -58,9 +58,9 @@ func (c *Conn) respond(id uint64, response []byte) {
 		return
 	}
 	defer c.handlers.Done()
-	delete(c.running, id)
-	if c.peakRunning > 8*len(c.running)+1024 { // a map never shrinks by itself
-		c.running, c.peakRunning = maps.Collect(maps.All(c.running)), len(c.running)
+	delete(c.runningHandlers, id)
+	if c.peakHandlerCount > 8*len(c.runningHandlers)+1024 { // copy the map, because a map never shrinks by itself
+		c.runningHandlers, c.peakHandlerCount = maps.Collect(maps.All(c.runningHandlers)), len(c.runningHandlers)
 	}
 	switch {
 	case c.err != nil:
@@ -74,7 +74,7 @@ func (c *Conn) respond(id uint64, response []byte) {
 
 // cancelTask cancels the handler of a call, if there is one. c.mu must be held; it is released temporarily.
 func (c *Conn) cancelTask(id uint64) {
-	if t := c.running[id]; t != nil {
+	if t := c.runningHandlers[id]; t != nil {
 		c.mu.Unlock()
 		defer c.mu.Lock()
 		t.Cancel(context.Canceled)
@@ -85,7 +85,7 @@ func (c *Conn) cancelTask(id uint64) {
 func (c *Conn) cancelTasks() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(c.running)) {
+	for _, id := range slices.Sorted(maps.Keys(c.runningHandlers)) {
 		c.cancelTask(id)
 	}
 }
@@ -93,7 +93,7 @@ func (c *Conn) cancelTasks() {
 // sendByeIfDrained queues frameBye once c is closing and all handlers have responded. The peer then closes the
 // connection. c.mu must be held.
 func (c *Conn) sendByeIfDrained() {
-	if c.closing && len(c.running) == 0 && c.err == nil {
+	if c.closing && len(c.runningHandlers) == 0 && c.err == nil {
 		c.queueFrame(frameBye, 0, nil)
 		c.conn.SetDeadline(time.Now().Add(byeTimeout))
 	}

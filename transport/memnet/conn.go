@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// window is how many bytes may be in flight in one direction before a writer blocks. It models socket buffers.
-const window = 1 << 20
+// windowSize is how many bytes may be in flight in one direction before a writer blocks. It models socket buffers.
+const windowSize = 1 << 20
 
 // segmentSize is how many bytes arrive at once on a link with limited bandwidth.
 const segmentSize = 4 << 10
@@ -32,9 +32,9 @@ type pipe struct {
 	network      *Network
 	direction    direction
 	queue        []message
-	size         int       // bytes in queue
+	queuedBytes  int       // bytes in queue
 	lastArrival  time.Time // when the last message of queue arrives
-	sentUntil    time.Time // when the last byte has left the sender, on a link with limited bandwidth
+	transmitEnd  time.Time // when the last queued byte leaves the sender, if bandwidth is limited
 	broken       bool      // the connection was reset
 	readerClosed bool
 	changed      *sync.Cond // wakes blocked readers and writers
@@ -54,7 +54,7 @@ func (n *Network) newPipe(from, to string) *pipe {
 
 func (p *pipe) reset() {
 	p.broken = true
-	p.queue, p.size = nil, 0
+	p.queue, p.queuedBytes = nil, 0
 	delete(p.network.pipes, p)
 	p.changed.Broadcast()
 }
@@ -66,12 +66,12 @@ func (p *pipe) send(delay time.Duration, b []byte) {
 		p.push(delay, b)
 		return
 	}
-	if now := time.Now(); p.sentUntil.Before(now) {
-		p.sentUntil = now
+	if now := time.Now(); p.transmitEnd.Before(now) {
+		p.transmitEnd = now
 	}
 	for part := range slices.Chunk(b, segmentSize) {
-		p.sentUntil = p.sentUntil.Add(time.Duration(len(part)) * time.Second / time.Duration(bandwidth))
-		p.push(time.Until(p.sentUntil)+delay, part)
+		p.transmitEnd = p.transmitEnd.Add(time.Duration(len(part)) * time.Second / time.Duration(bandwidth))
+		p.push(time.Until(p.transmitEnd)+delay, part)
 	}
 }
 
@@ -80,7 +80,7 @@ func (p *pipe) push(delay time.Duration, b []byte) {
 		p.lastArrival = at
 	}
 	p.queue = append(p.queue, message{p.lastArrival, b})
-	p.size += len(b)
+	p.queuedBytes += len(b)
 	p.changed.Broadcast()
 }
 
@@ -92,7 +92,7 @@ func (p *pipe) pop(b []byte) (int, error) {
 	}
 	count := copy(b, head.data)
 	head.data = head.data[count:]
-	p.size -= count
+	p.queuedBytes -= count
 	if len(head.data) == 0 {
 		p.queue = p.queue[1:]
 	}
@@ -100,7 +100,7 @@ func (p *pipe) pop(b []byte) (int, error) {
 	return count, nil
 }
 
-// wait blocks until p changes, or until the earliest of the non-zero times.
+// wait blocks until p changes or until the earliest of the given times. Zero times are ignored.
 func (p *pipe) wait(times ...time.Time) {
 	for _, at := range times {
 		if !at.IsZero() {
@@ -120,7 +120,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer c.network.mu.Unlock()
 	for p := c.in; ; {
 		var arrival time.Time
-		if len(p.queue) > 0 && c.network.passable(p.direction) && c.network.fits(p.direction, len(p.queue[0].data)) {
+		if len(p.queue) > 0 && c.network.isConnected(p.direction) && c.network.allowsSize(p.direction, len(p.queue[0].data)) {
 			arrival = p.queue[0].arrival
 		}
 		err := c.checkUsable(p, c.readDeadline)
@@ -144,9 +144,9 @@ func (c *conn) Write(b []byte) (int, error) {
 		switch {
 		case err != nil:
 			return 0, err
-		case p.readerClosed && c.network.passable(c.in.direction):
+		case p.readerClosed && c.network.isConnected(c.in.direction):
 			return 0, syscall.EPIPE
-		case p.size > 0 && p.size+len(b) > window:
+		case p.queuedBytes > 0 && p.queuedBytes+len(b) > windowSize:
 			continue
 		case lost:
 			c.in.reset()
@@ -171,7 +171,7 @@ func (c *conn) checkUsable(p *pipe, deadline time.Time) error {
 	return nil
 }
 
-// Close implements net.Conn. What was written before still arrives.
+// Close implements net.Conn. Data that was written before Close is still delivered.
 func (c *conn) Close() error {
 	delay, _ := c.network.drawFaults(c.out.direction)
 	c.network.mu.Lock()
@@ -184,7 +184,7 @@ func (c *conn) Close() error {
 		c.out.push(delay, nil)
 	}
 	c.in.readerClosed = true
-	c.in.queue, c.in.size = nil, 0
+	c.in.queue, c.in.queuedBytes = nil, 0
 	if c.out.readerClosed { // the other end is closed as well
 		delete(c.network.pipes, c.in)
 		delete(c.network.pipes, c.out)

@@ -37,7 +37,7 @@ type Network struct {
 	mu        sync.Mutex // guards everything below, and all connections
 	links     map[direction]Link
 	listeners map[address]*listener
-	pipes     map[*pipe]struct{} // those that may still deliver data
+	pipes     map[*pipe]struct{} // the pipes that may still deliver data
 	changed   *sync.Cond         // wakes dials that wait on a cut link
 	lastPort  int
 }
@@ -98,11 +98,11 @@ func (n *Network) reset(host string) {
 	}
 }
 
-// passable reports whether the link in direction w is not cut. n.mu must be held.
-func (n *Network) passable(w direction) bool { return !n.links[w].Cut }
+// isConnected reports whether the link in direction w is up, rather than cut. n.mu must be held.
+func (n *Network) isConnected(w direction) bool { return !n.links[w].Cut }
 
-// fits reports whether the link in direction w passes a message of size bytes. n.mu must be held.
-func (n *Network) fits(w direction, size int) bool {
+// allowsSize reports whether the link in direction w delivers a message of size bytes. n.mu must be held.
+func (n *Network) allowsSize(w direction, size int) bool {
 	limit := n.links[w].MaxMessage
 	return limit <= 0 || size <= limit
 }
@@ -183,7 +183,7 @@ func (v hostNetwork) Dial(ctx context.Context, addr string) (_ net.Conn, err err
 		defer n.mu.Unlock()
 		n.changed.Broadcast()
 	})()
-	for ctx.Err() == nil && !(n.passable(out) && n.passable(in)) {
+	for ctx.Err() == nil && !(n.isConnected(out) && n.isConnected(in)) {
 		n.changed.Wait()
 	}
 	l := n.listeners[address(addr)]

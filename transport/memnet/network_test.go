@@ -69,7 +69,7 @@ func TestNetwork_DelaysEveryMessageInOneDirection(t *testing.T) {
 		}})
 		start := time.Now()
 		write(t, atA, "slow ")
-		write(t, atA, "quick") // does not overtake
+		write(t, atA, "quick") // must not overtake the slower message
 		read(t, atB, "slow quick")
 		if got := time.Since(start); got != 3*time.Second {
 			t.Errorf("arrived after %v, want 3s", got)
@@ -107,7 +107,7 @@ func TestNetwork_LimitsTheBandwidthOfEachConnection(t *testing.T) {
 		arrives(atB, one+one, time.Minute+3*time.Second)
 
 		start = time.Now()
-		write(t, atA, one) // an idle link saves no credit
+		write(t, atA, one) // an idle link does not accumulate unused bandwidth
 		arrives(atB, one, time.Minute+time.Second)
 	})
 }
@@ -138,7 +138,7 @@ func TestNetwork_CutDelaysClose(t *testing.T) {
 		atA, atB := connPair(t, n)
 		n.SetLink("a", "b", Link{Cut: true})
 		atA.Close()
-		write(t, atB, strings.Repeat("x", window)) // the close has not arrived yet
+		write(t, atB, strings.Repeat("x", windowSize)) // the close has not arrived yet
 		wrote := make(chan error, 1)
 		go func() {
 			_, err := io.WriteString(atB, "more")

@@ -19,7 +19,7 @@ func TestServer_AuthorizesByRole(t *testing.T) {
 			n := &fakeNode{acquire: func(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 				return &pb.AcquireResponse{}, nil
 			}}
-			s := serveTo(t, secure.Peer{Role: role, Doubt: "it wears a mask"}, ServerConfig{Lease: n, Cluster: n, Peer: n})
+			s := serveForPeer(t, secure.Peer{Role: role, Doubt: "it wears a mask"}, ServerConfig{Lease: n, Cluster: n, Peer: n})
 			t.Cleanup(func() { s.Close(testContext(t)) })
 			c, ctx := newTestClients(t, dialTCP), testContext(t)
 			for _, call := range []struct {

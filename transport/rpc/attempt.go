@@ -12,9 +12,9 @@ import (
 
 // attempt tracks whether an outgoing call has obtained a connection.
 type attempt struct {
-	conn   atomic.Pointer[trackedConn]
-	cancel context.CancelFunc
-	dials  atomic.Int32
+	conn      atomic.Pointer[trackedConn]
+	cancel    context.CancelFunc
+	dialCount atomic.Int32
 }
 
 // attemptKey is the context key of an attempt.
@@ -24,10 +24,10 @@ type attemptKey struct{}
 // processed the request, net/http dials again, without a pause or a limit.
 const maxDials = 8
 
-// mayDial counts a connection for the attempt of ctx, and reports whether it may be opened.
+// mayDial counts one dial against the attempt in ctx, and reports whether the attempt is still within maxDials.
 func mayDial(ctx context.Context) bool {
 	a, ok := ctx.Value(attemptKey{}).(*attempt)
-	return !ok || a.dials.Add(1) <= maxDials
+	return !ok || a.dialCount.Add(1) <= maxDials
 }
 
 func beginAttempt(ctx context.Context) (context.Context, *attempt) {
@@ -35,7 +35,7 @@ func beginAttempt(ctx context.Context) (context.Context, *attempt) {
 	a := &attempt{cancel: cancel}
 	ctx = context.WithValue(ctx, attemptKey{}, a)
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) {
-		if a.tlsRequired() { // net/http would retry for half a minute
+		if a.tlsRequired() { // give up now; net/http would retry for half a minute
 			cancel()
 			return
 		}

@@ -39,8 +39,8 @@ func NewClients(dial Dialer) *Clients {
 			}
 			return conn, nil
 		},
-		HTTP2:              &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
-		MaxConnsPerHost:    maxConns,
+		HTTP2:              &http.HTTP2Config{SendPingTimeout: idleTimeBeforePing, PingTimeout: pingTimeout},
+		MaxConnsPerHost:    maxConnsPerNode,
 		IdleConnTimeout:    idleTimeout,
 		DisableCompression: true,
 	}
@@ -61,7 +61,7 @@ var clientOptions = []connect.ClientOption{
 	connect.WithInterceptors(notSentInterceptor{}),
 	connect.WithReadMaxBytes(maxMessageSize),
 	connect.WithSendMaxBytes(maxMessageSize),
-	connect.WithAcceptCompression("gzip", nil, nil), // on one network the time is worth more than the bytes
+	connect.WithAcceptCompression("gzip", nil, nil), // on a local network, compression costs more time than it saves
 }
 
 // Lease returns a client of the lease service at addr.

@@ -38,7 +38,7 @@ func TestClients_Acquire(t *testing.T) {
 			t.Errorf("got a request for %q by %q, want report by a", r.Name, r.Owner)
 		}
 	}
-	if got := s.conns.Load(); got != 1 {
+	if got := s.acceptedConns.Load(); got != 1 {
 		t.Errorf("got %d connections for three calls, want 1", got)
 	}
 }

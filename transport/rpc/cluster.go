@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// clusterHeader carries a cluster ID: the node's in a response, and the caller's in a request. An address may have
-// been reassigned to a node of another cluster, which would grant the same lease a second time.
+// clusterHeader carries the node's cluster ID in a response, and the caller's cluster ID in a request. Without it, a
+// client could reach a node of another cluster at a reassigned address, and that node would grant the same lease a
+// second time.
 const clusterHeader = "Raftlease-Cluster"
 
 // OneCluster pins c to the cluster of the first member that responds. Members of any other cluster then
@@ -68,9 +69,9 @@ func (o *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, fmt.Errorf("node at %q is in cluster %q, this client in %q: %s", r.URL.Host, id, *o.id.Load(), otherClusterAdvice)
 }
 
-// otherClusterAdvice is the advice for a caller that has reached another cluster. The node cannot know whether its
-// cluster replaced the caller's or only reuses the address. IsOtherCluster matches this text, also in the errors of
-// other versions, so it must not change.
+// otherClusterAdvice is the advice for a caller that has reached another cluster. It covers two cases, because the node
+// cannot know whether its cluster replaced the caller's cluster or only reuses the address. IsOtherCluster matches this
+// text in errors from all versions, so the text must not change.
 const otherClusterAdvice = "correct the address; or, if all disks of the cluster were lost and it was formed anew, start the caller again"
 
 // IsOtherCluster reports whether a call failed because the node and the caller belong to different

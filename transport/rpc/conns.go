@@ -9,21 +9,21 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// connSet tracks the open connections of Clients, so that Close can close them. net/http would leave those open
+// connSet tracks the open connections of Clients, so that Close can close them all. net/http does not close connections
 // that are in use or still being dialed.
 type connSet struct {
 	dialer Dialer
 	ctx    context.Context // cancelled by close
 	cancel context.CancelFunc
 
-	mu     sync.Mutex
-	open   map[net.Conn]struct{}
-	closed bool
+	mu        sync.Mutex
+	openConns map[net.Conn]struct{}
+	closed    bool
 }
 
 func newConnSet(dial Dialer) *connSet {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &connSet{dialer: dial, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}}
+	return &connSet{dialer: dial, ctx: ctx, cancel: cancel, openConns: map[net.Conn]struct{}{}}
 }
 
 // dial opens a connection. It has its own timeout, because net/http keeps dialing after a call is cancelled, so
@@ -40,7 +40,7 @@ func (s *connSet) dial(ctx context.Context, addr string) (net.Conn, error) {
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
-		s.open[c] = struct{}{}
+		s.openConns[c] = struct{}{}
 	}
 	s.mu.Unlock()
 	if closed {
@@ -53,8 +53,8 @@ func (s *connSet) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (s *connSet) close() {
 	s.mu.Lock()
 	s.closed = true
-	open := s.open
-	s.open = map[net.Conn]struct{}{}
+	open := s.openConns
+	s.openConns = map[net.Conn]struct{}{}
 	s.mu.Unlock()
 	s.cancel()
 	for c := range open {
@@ -83,7 +83,7 @@ func (c *trackedConn) Read(b []byte) (int, error) {
 // Close implements net.Conn.
 func (c *trackedConn) Close() error {
 	c.set.mu.Lock()
-	delete(c.set.open, c)
+	delete(c.set.openConns, c)
 	c.set.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// deprecatedCluster has the two deprecated methods that a ClusterServiceHandler may also implement.
-type deprecatedCluster interface {
+// deprecatedClusterMethods has the two deprecated methods that a ClusterServiceHandler may also implement.
+type deprecatedClusterMethods interface {
 	AddMember(context.Context, *pb.AddMemberRequest) (*pb.AddMemberResponse, error)
 	Promote(context.Context, *pb.PromoteRequest) (*pb.PromoteResponse, error)
 }
 
 // handleDeprecated adds the routes AddMember and Promote, if the service has these methods.
 func handleDeprecated(mux *http.ServeMux, service raftleasev1connect.ClusterServiceHandler, opts connect.HandlerOption) {
-	s, ok := service.(deprecatedCluster)
+	s, ok := service.(deprecatedClusterMethods)
 	if !ok {
 		return
 	}

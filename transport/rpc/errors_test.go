@@ -21,7 +21,7 @@ func TestDetail(t *testing.T) {
 		return nil, Error(d, "some text")
 	}})
 	c := newTestClients(t, dialTCP).Lease(s.addr)
-	// As proto/raftlease/v1/lease.proto says.
+	// This mapping is documented in proto/raftlease/v1/lease.proto.
 	for code, want := range map[pb.ErrorCode]connect.Code{
 		pb.ErrorCode_ERROR_CODE_UNSPECIFIED:     connect.CodeUnknown,
 		pb.ErrorCode_ERROR_CODE_INVALID:         connect.CodeInvalidArgument,

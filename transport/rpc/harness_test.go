@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// testTimeout only ends tests that hang.
+// testTimeout is a generous limit that only a hung test reaches.
 const testTimeout = 30 * time.Second
 
 // fakeNode is a member whose handlers are functions supplied by the test.
@@ -45,11 +45,11 @@ func (n *fakeNode) Watch(ctx context.Context, r *pb.WatchRequest, s *connect.Ser
 // testServer is a Server on a loopback port.
 type testServer struct {
 	*Server
-	addr  string
-	conns atomic.Int32 // accepted so far
+	addr          string
+	acceptedConns atomic.Int32 // accepted so far
 }
 
-// peerListener counts its connections, and attributes them to peer.
+// peerListener counts accepted connections, and reports peer as the authenticated identity of each.
 type peerListener struct {
 	net.Listener
 	conns *atomic.Int32
@@ -92,17 +92,17 @@ func serve(t testing.TB, n *fakeNode) *testServer {
 // serveUnclosed starts a server that the test closes.
 func serveUnclosed(t testing.TB, n *fakeNode) *testServer {
 	t.Helper()
-	return serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	return serveWithConfig(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
 }
 
-// serveWith is serveUnclosed with a full configuration.
-func serveWith(t testing.TB, cfg ServerConfig) *testServer {
+// serveWithConfig starts a server with cfg and treats all callers as members. The test must close the server.
+func serveWithConfig(t testing.TB, cfg ServerConfig) *testServer {
 	t.Helper()
-	return serveTo(t, secure.Peer{Role: secure.Member}, cfg)
+	return serveForPeer(t, secure.Peer{Role: secure.Member}, cfg)
 }
 
-// serveTo is serveWith for connections from the peer p.
-func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *testServer {
+// serveForPeer starts a server with cfg and treats all callers as the peer p. The test must close the server.
+func serveForPeer(t testing.TB, p secure.Peer, cfg ServerConfig) *testServer {
 	t.Helper()
 	checkNoLeaks(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -111,7 +111,7 @@ func serveTo(t testing.TB, p secure.Peer, cfg ServerConfig) *testServer {
 	}
 	s := &testServer{Server: NewServer(cfg), addr: ln.Addr().String()}
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(peerListener{ln, &s.conns, p}) }()
+	go func() { done <- s.Serve(peerListener{ln, &s.acceptedConns, p}) }()
 	t.Cleanup(func() {
 		if err := await(t, "end of Serve", done); err != nil {
 			t.Errorf("Serve: %v", err)
@@ -147,7 +147,7 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// await waits for a channel.
+// await returns the next value from c, or fails the test after testTimeout.
 func await[T any](t testing.TB, what string, c <-chan T) T {
 	t.Helper()
 	select {

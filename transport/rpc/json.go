@@ -58,7 +58,7 @@ func jsonValue(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 		return jsonObject(v.Message())
 	case protoreflect.EnumKind:
 		known := f.Enum().Values().ByNumber(v.Enum())
-		if known == nil { // from a later version
+		if known == nil { // the value was added in a later version
 			return v.Enum()
 		}
 		return strings.ToLower(strings.TrimPrefix(string(known.Name()), enumPrefix(f)))

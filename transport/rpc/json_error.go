@@ -70,8 +70,8 @@ func (a *errorBuffer) Write(b []byte) (int, error) {
 	return a.body.Write(b)
 }
 
-// rewriteError returns the status and the body of an error response with a readable detail. It keeps the base64
-// form only for Connect clients, because no others can read it.
+// rewriteError adds a readable error detail to the body of an error response, and returns the new status and body. It
+// keeps the base64 form of the detail only for Connect clients, because other clients cannot read it.
 func rewriteError(status int, body []byte, forConnect bool) (int, []byte) {
 	var e struct {
 		Code    string            `json:"code"`
@@ -89,7 +89,7 @@ func rewriteError(status int, body []byte, forConnect bool) (int, []byte) {
 	case d == nil:
 		return status, body
 	case d.Code == pb.ErrorCode_ERROR_CODE_HELD:
-		status = http.StatusConflict // as for a lost lease; Connect would send 400
+		status = http.StatusConflict // the same status as for a lost lease; Connect would send 400
 	}
 	e.Error = ErrorJSON(d, e.Message)
 	if !forConnect {

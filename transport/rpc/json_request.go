@@ -20,11 +20,11 @@ import (
 	"github.com/raftlease/raftlease/internal/input"
 )
 
-// Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping, and rejects a request
-// that would be executed with another meaning than its author intended.
+// Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping. It rejects a request that the
+// server would probably misinterpret, such as a request with a misspelled field.
 func (c jsonCodec) Unmarshal(body []byte, to any) error {
 	text := input.Decode(body)
-	if !utf8.ValidString(text) { // encoding/json would replace the bytes, which gives another lease name
+	if !utf8.ValidString(text) { // encoding/json would replace invalid bytes, and so change a lease name
 		return errors.New("the request is not valid UTF-8, want JSON in UTF-8")
 	}
 	if !withinDepthLimit([]byte(text)) {
@@ -51,14 +51,13 @@ func (c jsonCodec) Unmarshal(body []byte, to any) error {
 	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(body, m)
 }
 
-// normalizeObject returns the fields of a message of type d under their JSON names. It drops
-// unknown fields, which a later version may have added, unless one seems to be meant for a field
-// that is absent.
+// normalizeObject returns the fields of a message of type d under their JSON names. It drops unknown fields, which a
+// later version may have added. It returns an error if an unknown field looks like a misspelling of an absent field.
 func normalizeObject(d protoreflect.MessageDescriptor, given map[string]any) (map[string]any, error) {
 	known := map[string]any{}
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		f := fieldNamed(d, name)
+		f := findField(d, name)
 		if f == nil {
 			unknown = append(unknown, name)
 			continue
@@ -73,15 +72,15 @@ func normalizeObject(d protoreflect.MessageDescriptor, given map[string]any) (ma
 		known[f.JSONName()] = v
 	}
 	for _, name := range unknown {
-		if err := checkUnknown(d, name, known); err != nil {
+		if err := checkUnknownField(d, name, known); err != nil {
 			return nil, err
 		}
 	}
 	return known, nil
 }
 
-// fieldNamed returns the field with this name in any case, with or without underscores, or nil.
-func fieldNamed(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+// findField returns the field with this name in any case, with or without underscores, or nil.
+func findField(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
 	if f := d.Fields().ByJSONName(name); f != nil {
 		return f
 	}
@@ -98,13 +97,13 @@ func foldName(name string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimSpace(name), "_", ""))
 }
 
-// checkUnknown returns an error if ignoring the unknown field name is likely to do harm.
-func checkUnknown(d protoreflect.MessageDescriptor, name string, known map[string]any) error {
+// checkUnknownField returns an error if ignoring the unknown field name is likely to do harm.
+func checkUnknownField(d protoreflect.MessageDescriptor, name string, known map[string]any) error {
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
 		switch _, present := known[f.JSONName()]; {
 		case present:
-		case f.FullName() == "raftlease.v1.PutRequest.data": // without it, a Put erases what is stored
+		case f.FullName() == "raftlease.v1.PutRequest.data": // a Put without data erases the stored data
 			return fmt.Errorf(`field %.40q is unknown and "data" is missing, want "data" in base64, or "data":"" to erase the data`, name)
 		case oneTypoApart(foldName(name), foldName(f.JSONName())):
 			return fmt.Errorf("field %.40q is unknown, did you mean %q?", name, f.JSONName())

@@ -127,7 +127,7 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 		}
 		found++
 		m := kind.New()
-		fill(m)
+		fillAllFields(m)
 		text, err := MarshalJSON(m.Interface())
 		if err != nil {
 			t.Fatal(err)
@@ -143,20 +143,20 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 	}
 }
 
-// fill sets all fields of m.
-func fill(m protoreflect.Message) {
+// fillAllFields sets all fields of m.
+func fillAllFields(m protoreflect.Message) {
 	for i := range m.Descriptor().Fields().Len() {
 		f := m.Descriptor().Fields().Get(i)
 		v := m.NewField(f)
 		switch {
 		case f.IsList() && f.Message() != nil:
-			fill(v.List().AppendMutable().Message())
+			fillAllFields(v.List().AppendMutable().Message())
 		case f.IsList() && f.Kind() == protoreflect.Uint64Kind:
 			v.List().Append(protoreflect.ValueOfUint64(1))
 		case f.IsList():
 			v.List().Append(protoreflect.ValueOfString("x"))
 		case f.Message() != nil:
-			fill(v.Message())
+			fillAllFields(v.Message())
 		case f.Kind() == protoreflect.EnumKind:
 			v = protoreflect.ValueOfEnum(f.Enum().Values().Get(1).Number())
 		case f.Kind() == protoreflect.StringKind:
@@ -176,7 +176,7 @@ func fill(m protoreflect.Message) {
 	}
 }
 
-// A node of a later version may know more values.
+// A node of a later version may send enum values that this version does not know.
 func TestMarshalJSON_UnknownValueOfAnEnum(t *testing.T) {
 	if got, err := MarshalJSON(&pb.ErrorDetail{Code: 999}); err != nil || !strings.Contains(string(got), `"code":999`) {
 		t.Errorf("%s, %v, want the number", got, err)

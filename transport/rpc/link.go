@@ -14,9 +14,9 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// A busy client sends acquires, renewals and releases over a link (package link), where a call costs a fraction of
-// what it does over HTTP/2. The link is only a faster path to the same handlers, under the same limits. Any call
-// that it declines goes over HTTP. An HTTP/1.1 upgrade opens it (RFC 9110, section 7.8).
+// A busy client sends acquires, renewals and releases over a link (package link), where a call is much cheaper than
+// over HTTP/2. The link is only a faster path to the same handlers, under the same limits. A call that the link
+// declines is sent over HTTP. The client opens the link with an HTTP/1.1 upgrade (RFC 9110, section 7.8).
 //
 // A request consists of the procedure (1 byte), the caller's timeout (a varint of nanoseconds, 0 for none) and the
 // message. A response consists of its kind (1 byte) and the content listed for that kind. The numbers are part of
@@ -29,12 +29,13 @@ const (
 	linkRenew   = 2
 	linkRelease = 4
 
-	linkSucceeded = 1 // the response message
-	linkRefused   = 2 // an ErrorDetail prefixed with its length, and a text
-	linkFailed    = 3 // a text; the outcome is unknown
+	linkSucceeded = 1 // followed by the response message
+	linkRefused   = 2 // followed by a length-prefixed ErrorDetail and an error text
+	linkFailed    = 3 // followed by an error text; the outcome is unknown
 	linkDeclined  = 4 // no content; the call was not executed, so send it over HTTP
 
-	// maxLinkCalls limits the calls in flight on one link. It is more than a member admits.
+	// maxLinkCalls limits the calls in flight on one link. It exceeds a member's admission limits, so those apply
+	// first.
 	maxLinkCalls = 1 << 16
 )
 
@@ -54,7 +55,7 @@ func encodeRequest(procedure byte, timeout time.Duration, m proto.Message) ([]by
 	return proto.MarshalOptions{}.MarshalAppend(b, m)
 }
 
-// decodeRequest returns nil if b is not a valid request.
+// decodeRequest decodes the result of encodeRequest. It returns a nil request if b is invalid.
 func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	if len(b) == 0 {
 		return nil, 0

@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	// A call opens its link if busyCalls HTTP responses have just arrived within busyWindow, or if that many
-	// acquires are waiting. A client with a few leases gains nothing from a second connection.
-	busyCalls  = 8
-	busyWindow = time.Second
+	// A client opens a link once it has received busyCallThreshold HTTP responses within busyWindow, or has more than
+	// that many waiting acquires. A client with few leases gains nothing from a second connection.
+	busyCallThreshold = 8
+	busyWindow        = time.Second
 
 	// linkRetryDelay is the time until the next attempt after a failed upgrade. A proxy may not support upgrades.
 	linkRetryDelay = 10 * time.Second
@@ -46,48 +46,48 @@ type linkClient struct {
 	raftleasev1connect.LeaseServiceClient // over HTTP
 	cluster                               *Cluster
 	addr                                  string
-	waiters                               atomic.Int64
+	waitingAcquires                       atomic.Int64
 
-	// Renewals share their link with nothing: other calls would use up the priority that renewals earn
-	// (see package httplimit). Acquires and releases stay together, and so in order.
-	renewals, changes managedLink
+	// Renewals have a link of their own, because other calls would use up the priority that renewals earn (see package
+	// httplimit). Acquires and releases share the other link, which keeps them in order.
+	renewalLink, acquireReleaseLink managedLink
 
 	mu            sync.Mutex
 	httpResponses int // counted since windowStart
 	windowStart   time.Time
-	busyAt        time.Time // when httpResponses was last busyCalls or more
+	lastBusyAt    time.Time // the latest time at which httpResponses was at least busyCallThreshold
 }
 
 // managedLink holds one link and the state of the attempts to open it. linkClient.mu guards retryAt and opened.
 type managedLink struct {
-	link    atomic.Pointer[link.Conn] // nil while there is none
-	retryAt time.Time                 // no link is opened before this time
-	opened  chan struct{}             // closed when the latest attempt has succeeded or failed
+	link        atomic.Pointer[link.Conn] // nil while there is none
+	retryAt     time.Time                 // no link is opened before this time
+	attemptDone chan struct{}             // closed when the latest attempt has succeeded or failed
 }
 
-// Acquire implements raftleasev1connect.LeaseServiceClient. On a link, a waiter costs the member a tenth of the
-// memory, and the member admits eight times as many.
+// Acquire implements raftleasev1connect.LeaseServiceClient. A waiter on a link needs a tenth of the member's memory
+// that a waiter over HTTP needs, and the member admits eight times as many waiters on links.
 func (l *linkClient) Acquire(ctx context.Context, r *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	if r.GetWait() {
-		defer l.waiters.Add(-1)
-		if l.waiters.Add(1) > busyCalls {
+		defer l.waitingAcquires.Add(-1)
+		if l.waitingAcquires.Add(1) > busyCallThreshold {
 			select {
-			case <-l.open(&l.changes):
+			case <-l.open(&l.acquireReleaseLink):
 			case <-ctx.Done():
 			}
 		}
 	}
-	return send(ctx, l, linkAcquire, r, l.LeaseServiceClient.Acquire)
+	return sendOverLinkOrHTTP(ctx, l, linkAcquire, r, l.LeaseServiceClient.Acquire)
 }
 
 // Renew implements raftleasev1connect.LeaseServiceClient.
 func (l *linkClient) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
-	return send(ctx, l, linkRenew, r, l.LeaseServiceClient.Renew)
+	return sendOverLinkOrHTTP(ctx, l, linkRenew, r, l.LeaseServiceClient.Renew)
 }
 
 // Release implements raftleasev1connect.LeaseServiceClient.
 func (l *linkClient) Release(ctx context.Context, r *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
-	return send(ctx, l, linkRelease, r, l.LeaseServiceClient.Release)
+	return sendOverLinkOrHTTP(ctx, l, linkRelease, r, l.LeaseServiceClient.Release)
 }
 
 // messagePtr is a pointer to the generated type T.
@@ -96,21 +96,21 @@ type messagePtr[T any] interface {
 	proto.Message
 }
 
-// send makes one call. It falls back to HTTP only if the link has certainly not executed the call, so the call is
-// executed at most once (G6).
-func send[T any, Response messagePtr[T], Request proto.Message](
+// sendOverLinkOrHTTP makes one call. It falls back to HTTP only if the link has certainly not executed the call, so the
+// call is executed at most once (G6).
+func sendOverLinkOrHTTP[T any, Response messagePtr[T], Request proto.Message](
 	ctx context.Context, l *linkClient, procedure byte, r Request, overHTTP func(context.Context, Request) (Response, error),
 ) (Response, error) {
-	managed := &l.changes
+	managed := &l.acquireReleaseLink
 	if procedure == linkRenew {
-		managed = &l.renewals
+		managed = &l.renewalLink
 	}
 	if c := managed.link.Load(); c != nil {
 		res := Response(new(T))
 		switch err := callOverLink(ctx, c, procedure, r, res); {
 		case err == nil:
-			if procedure == linkAcquire { // a grant on a link earns no priority for renewals over HTTP
-				l.open(&l.renewals)
+			if procedure == linkAcquire { // renewals over HTTP would get no priority from this grant
+				l.open(&l.renewalLink)
 			}
 			return res, nil
 		case !errors.Is(err, errDeclined):
@@ -118,14 +118,14 @@ func send[T any, Response messagePtr[T], Request proto.Message](
 		case ctx.Err() != nil:
 			return nil, notSentError{context.Cause(ctx)}
 		}
-	} else if l.busy() { // if this attempt gets stuck behind other calls, the retry has a link
+	} else if l.busy() { // open a link now, for the retry in case this HTTP call gets stuck
 		l.open(managed)
 	}
 	res, err := overHTTP(ctx, r)
 	if isNormalResult(err) && l.busy() {
 		l.open(managed)
 		if err == nil && procedure == linkAcquire {
-			l.open(&l.renewals)
+			l.open(&l.renewalLink)
 		}
 	}
 	return res, err
@@ -147,7 +147,8 @@ func callOverLink(ctx context.Context, c *link.Conn, procedure byte, r, res prot
 	return err
 }
 
-// isNormalResult reports whether err is a routine result of a call, from a member that would accept a link.
+// isNormalResult reports whether a call succeeded or ended with a routine refusal (held or not found). A member that
+// responds this way is healthy and would accept a link.
 func isNormalResult(err error) bool {
 	if err == nil {
 		return true
@@ -170,8 +171,8 @@ func (l *linkClient) countResponses(next connect.UnaryFunc) connect.UnaryFunc {
 			l.windowStart, l.httpResponses = now, 0
 		}
 		l.httpResponses++
-		if l.httpResponses >= busyCalls {
-			l.busyAt = now
+		if l.httpResponses >= busyCallThreshold {
+			l.lastBusyAt = now
 		}
 		return res, err
 	}
@@ -181,24 +182,24 @@ func (l *linkClient) countResponses(next connect.UnaryFunc) connect.UnaryFunc {
 func (l *linkClient) busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.busyAt) < busyWindow
+	return time.Since(l.lastBusyAt) < busyWindow
 }
 
-// open starts to open a link, unless it is open or a recent attempt forbids that. The returned channel is closed
-// when the attempt has succeeded or failed. The error is dropped: calls then go over HTTP, which reports any
-// problem with the member.
+// open starts to open a link, unless the link is open, is being opened, or its retry delay has not passed. The returned
+// channel is closed when the attempt has succeeded or failed. A failure is not reported: calls then go over HTTP, which
+// reports any problem with the member.
 func (l *linkClient) open(managed *managedLink) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if managed.opened != nil && (managed.link.Load() != nil || time.Now().Before(managed.retryAt)) {
-		return managed.opened
+	if managed.attemptDone != nil && (managed.link.Load() != nil || time.Now().Before(managed.retryAt)) {
+		return managed.attemptDone
 	}
 	opened := make(chan struct{})
-	managed.retryAt, managed.opened = time.Now().Add(linkRetryDelay), opened
+	managed.retryAt, managed.attemptDone = time.Now().Add(linkRetryDelay), opened
 	go func() { // ends when Clients.Close closes its connection, like the goroutines of net/http
 		c, err := l.connect()
 		managed.link.Store(c)
-		if !errors.Is(err, errNoUpgrade) { // an unavailable or stopping member may be back soon
+		if !errors.Is(err, errUpgradeFailed) { // no retry delay: an unavailable or stopping member may be back soon
 			l.mu.Lock()
 			managed.retryAt = time.Time{}
 			l.mu.Unlock()
@@ -211,7 +212,7 @@ func (l *linkClient) open(managed *managedLink) <-chan struct{} {
 	return opened
 }
 
-var errNoUpgrade = errors.New("link upgrade failed")
+var errUpgradeFailed = errors.New("link upgrade failed")
 
 // connect returns a new link, which is bound to this client's cluster.
 func (l *linkClient) connect() (*link.Conn, error) {
@@ -227,15 +228,15 @@ func (l *linkClient) connect() (*link.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := upgrade(conn, l.addr, *l.cluster.id.Load()); err != nil {
+	if err := upgradeToLink(conn, l.addr, *l.cluster.id.Load()); err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("%w: %w", errNoUpgrade, err)
+		return nil, fmt.Errorf("%w: %w", errUpgradeFailed, err)
 	}
 	return link.Calling(conn, link.Config{MaxCalls: maxLinkCalls, MaxRequest: httplimit.MaxRequest, Idle: idleTimeout}), nil
 }
 
-// upgrade asks the member at addr to turn conn into a link for the cluster with this ID.
-func upgrade(conn net.Conn, addr, cluster string) error {
+// upgradeToLink asks the member at addr to turn conn into a link for the cluster with this ID.
+func upgradeToLink(conn net.Conn, addr, cluster string) error {
 	r, err := http.NewRequest(http.MethodGet, "http://"+addr+linkPath, nil)
 	if err != nil {
 		return err

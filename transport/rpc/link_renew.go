@@ -15,15 +15,15 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// HasRenewalLink reports whether StartRenew is likely to send its request. Only Renew and Acquire open
-// the link.
-func (l *linkClient) HasRenewalLink() bool { return l.renewals.link.Load() != nil }
+// HasRenewalLink reports whether the link for renewals is open, so that StartRenew is likely to send its request. Only
+// Renew and Acquire open that link.
+func (l *linkClient) HasRenewalLink() bool { return l.renewalLink.link.Load() != nil }
 
 // StartRenew is an asynchronous Renew (see package async) for a valid request, and uses only the link. The member
 // responds within timeout. If NotSent reports true for the error, the renewal was not executed, and Renew can still
 // send it over HTTP.
 func (l *linkClient) StartRenew(t *async.Task, r renewal.Request, timeout time.Duration, done func(wantedBy string, err error)) {
-	c := l.renewals.link.Load()
+	c := l.renewalLink.link.Load()
 	if c == nil {
 		done("", notSentError{errDeclined})
 		return
@@ -58,7 +58,7 @@ const (
 	fieldNanos   = 2
 )
 
-// encodeRenewal is encodeRequest for a valid renewal. It returns the same bytes, with one allocation.
+// encodeRenewal encodes a valid renewal. It returns the same bytes as encodeRequest, with only one allocation.
 func encodeRenewal(r renewal.Request, timeout time.Duration) []byte {
 	var ttlBuffer [24]byte
 	ttl := protofield.AppendNumber(ttlBuffer[:0], fieldSeconds, uint64(r.TTL/time.Second))
@@ -72,8 +72,8 @@ func encodeRenewal(r renewal.Request, timeout time.Duration) []byte {
 	return bytes.Clone(protofield.AppendMessage(b, fieldTTL, ttl))
 }
 
-// decodeRenewal is proto.Unmarshal for the message of encodeRenewal. It returns nil for a message with other
-// fields or another order of fields.
+// decodeRenewal is a fast replacement for proto.Unmarshal, for messages from encodeRenewal. It returns nil if the
+// message has other fields, or has its fields in another order.
 func decodeRenewal(b []byte) *pb.RenewRequest {
 	decoded := &struct {
 		request pb.RenewRequest

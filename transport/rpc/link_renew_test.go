@@ -23,8 +23,8 @@ func drawRenewal(t *rapid.T) (renewal.Request, *pb.RenewRequest) {
 	return r, &pb.RenewRequest{Name: r.Name, Owner: r.Owner, Token: r.Token, Ttl: durationpb.New(r.TTL)}
 }
 
-// damaged returns b with a few bytes replaced, inserted or removed.
-func damaged(t *rapid.T, b []byte) []byte {
+// corruptBytes returns b with a few bytes replaced, inserted or removed.
+func corruptBytes(t *rapid.T, b []byte) []byte {
 	b = slices.Clone(b)
 	for range rapid.IntRange(1, 3).Draw(t, "edits") {
 		from := rapid.IntRange(0, len(b)).Draw(t, "from")
@@ -56,7 +56,7 @@ func TestLinkRenewal_DecodesLikeProto(t *testing.T) {
 			t.Fatalf("%x was left to proto (%v)", valid, err)
 		}
 		for range 50 {
-			b := damaged(t, valid)
+			b := corruptBytes(t, valid)
 			var want pb.RenewRequest
 			err := proto.Unmarshal(b, &want)
 			got, _ := decodeRequest(append([]byte{linkRenew, 0}, b...))

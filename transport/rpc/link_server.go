@@ -15,7 +15,7 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// serveLink turns the connection of r into a link, and serves that until it ends.
+// serveLink upgrades the connection of r to a link, and serves the link until it ends.
 func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor != 1 || r.Header.Get("Upgrade") != linkProtocol || s.cfg.Start == nil {
 		http.Error(w, "this path requires an HTTP/1.1 upgrade to "+linkProtocol, http.StatusBadRequest)
@@ -48,8 +48,8 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 	s.cfg.Logger.Debug("client link closed", "addr", conn.RemoteAddr(), "err", c.Run(func() {}))
 }
 
-// startOnLink starts a call, or reports that the link does not carry it. A grant or renewal gives pace,
-// which may be nil, priority.
+// startOnLink starts the call that is encoded in b, and returns false if the call must go over HTTP instead. A
+// successful grant or renewal gives the connection pace priority. pace may be nil.
 func (s *Server) startOnLink(t *async.Task, cluster string, pace httplimit.Paced, b []byte, respond func([]byte)) (started bool) {
 	request, timeout := decodeRequest(b)
 	k := httplimit.LinkUrgent

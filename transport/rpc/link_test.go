@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// The tokens with which the member of a linkedPair reports how a call arrived.
+// The member of a linkedPair returns one of these values as the token, to report how the call arrived.
 const cameOverHTTP, cameOverLink = 1, 2
 
 // linkedPair is a client that has a link to a member.
@@ -28,7 +28,7 @@ type linkedPair struct {
 	id     atomic.Value // the member's cluster ID
 }
 
-// start is ServerConfig.Start, for acquires.
+// start implements ServerConfig.Start. It supports only acquires.
 func (n *fakeNode) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
 	r := request.(*pb.AcquireRequest)
 	if r.Name == "panics" {
@@ -55,7 +55,7 @@ func newLinkedPair(t *testing.T, do func(context.Context, *pb.AcquireRequest) er
 	}}
 	p := &linkedPair{}
 	p.id.Store("ours")
-	p.server = serveTo(t, secure.Peer{Role: secure.Client, Name: "orders"},
+	p.server = serveForPeer(t, secure.Peer{Role: secure.Client, Name: "orders"},
 		ServerConfig{Lease: n, Start: n.start, Cluster: n, Peer: n, ClusterID: func() string { return p.id.Load().(string) }})
 	t.Cleanup(func() {
 		if err := p.server.Close(testContext(t)); err != nil {
@@ -103,7 +103,7 @@ func TestLink_Outcomes(t *testing.T) {
 		case "panics":
 			panic("on purpose")
 		}
-		p.Load().changes.link.Load().Abort(errors.New("cut"))
+		p.Load().acquireReleaseLink.link.Load().Abort(errors.New("cut"))
 		<-ctx.Done()
 		return nil
 	}))
@@ -116,8 +116,8 @@ func TestLink_Outcomes(t *testing.T) {
 	p.Load().checkRoute(t, &pb.AcquireRequest{}, cameOverHTTP)
 }
 
-// Waiters do not use the slots of other calls on a link, and calls on links do not use the HTTP slots. All get
-// their response when the member stops.
+// Waiters do not use the slots of other calls on a link, and calls on links do not use the HTTP slots. Every waiter
+// gets its response when the member stops.
 func TestLink_HasSeparateSlotsPerKind(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -173,14 +173,14 @@ func TestLink_StaysWithItsCluster(t *testing.T) {
 
 func TestLink_RejectsUnauthenticatedPeers(t *testing.T) {
 	n := &fakeNode{}
-	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	s := serveForPeer(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n})
 	defer s.Close(testContext(t))
 	conn, err := dialTCP(testContext(t), s.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := upgrade(conn, s.addr, ""); err == nil || !strings.Contains(err.Error(), "403") {
+	if err := upgradeToLink(conn, s.addr, ""); err == nil || !strings.Contains(err.Error(), "403") {
 		t.Errorf("got %v, want 403", err)
 	}
 }
@@ -189,14 +189,14 @@ func TestLink_RejectsUnauthenticatedPeers(t *testing.T) {
 func TestLink_DeclinesMalformedRequests(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	for _, request := range []string{"", "\x01", "\x63\x00", "\x01\x00\xff", "\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
-		response, err := p.changes.link.Load().Call(testContext(t), []byte(request))
+		response, err := p.acquireReleaseLink.link.Load().Call(testContext(t), []byte(request))
 		if err != nil || !errors.Is(decodeResponse(response, nil), errDeclined) {
 			t.Errorf("%q: got %q, %v", request, response, err)
 		}
 	}
 }
 
-// Other versions read these bytes.
+// Other versions read these bytes, so the format must not change.
 func TestLink_Format(t *testing.T) {
 	request, _ := encodeRequest(linkRenew, 5, &pb.RenewRequest{Name: "x"})
 	for want, got := range map[string][]byte{

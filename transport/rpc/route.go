@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// routes has the path of every method in the schema.
-var routes = func() map[string]bool {
+// procedurePaths is the set of URL paths of all methods in the schema, plus linkPath.
+var procedurePaths = func() map[string]bool {
 	paths := map[string]bool{linkPath: true}
 	for _, file := range []protoreflect.FileDescriptor{
 		pb.File_raftlease_v1_lease_proto, pb.File_raftlease_v1_cluster_proto, pb.File_raftlease_v1_peer_proto,
@@ -30,9 +30,10 @@ var routes = func() map[string]bool {
 	return paths
 }()
 
-// hasMethod reports whether r is for a method of the schema, or for one with its own entry in mux.
+// hasMethod reports whether the path of r names a method in the schema, or a route that is registered separately in
+// mux.
 func hasMethod(mux *http.ServeMux, r *http.Request) bool {
-	if routes[r.URL.Path] {
+	if procedurePaths[r.URL.Path] {
 		return true
 	}
 	_, pattern := mux.Handler(r)
@@ -51,23 +52,23 @@ func (s *Server) refuseUnknownMethod(w http.ResponseWriter, r *http.Request) {
 	_ = s.errorWriter.Write(w, r, connect.NewError(connect.CodeUnimplemented, errors.New(text))) // fails only if the caller is gone
 }
 
-// withDefaultContentType treats a request as JSON if it has no content type, or the one that its
-// HTTP client sets by default, as "curl -d" does.
+// withDefaultContentType treats a request as JSON if it has no content type, or has the default content type of an HTTP
+// client such as "curl -d".
 //
 // Requests from browsers are excluded. Any web page may send those content types to a node on the
 // user's machine without a CORS preflight, and a node on loopback needs no credentials. Browsers
 // send Origin with every POST.
 func withDefaultContentType(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost && r.URL.Path != linkPath && meansJSON(r.Header) {
+		if r.Method == http.MethodPost && r.URL.Path != linkPath && shouldTreatAsJSON(r.Header) {
 			r.Header.Set("Content-Type", "application/json")
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// meansJSON reports whether a request is JSON although Connect would not recognize its content type.
-func meansJSON(h http.Header) bool {
+// shouldTreatAsJSON reports whether a request is JSON although Connect would not recognize its content type.
+func shouldTreatAsJSON(h http.Header) bool {
 	given := h.Get("Content-Type")
 	switch given {
 	case "application/proto", "application/json", "application/json; charset=utf-8":

@@ -39,7 +39,7 @@ func postOverHTTP2(t *testing.T, url string, header http.Header, body io.Reader)
 // Server reflection keeps its request open until it has a response.
 func TestServer_RefusesUnknownMethodsWithoutReadingTheBody(t *testing.T) {
 	n := &fakeNode{}
-	s := serveTo(t, secure.Peer{Role: secure.Client}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: time.Hour})
+	s := serveForPeer(t, secure.Peer{Role: secure.Client}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: time.Hour})
 	t.Cleanup(func() { s.Close(testContext(t)) })
 	for _, path := range []string{"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "/raftlease.v1.LeaseService/Aquire"} {
 		open, _ := io.Pipe()

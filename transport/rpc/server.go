@@ -53,11 +53,11 @@ type Server struct {
 	abort       context.CancelFunc   // cancels abortCtx
 	errorWriter *connect.ErrorWriter // for calls that are not executed
 
-	mu          sync.Mutex
-	closed      bool
-	calls       int           // in flight
-	lastCallEnd time.Time     // when the latest call ended
-	drained     chan struct{} // closed when Close has begun and no call is in flight
+	mu            sync.Mutex
+	closed        bool
+	callsInFlight int           // in flight
+	lastCallEnd   time.Time     // when the latest call ended
+	drained       chan struct{} // closed when Close has begun and no call is in flight
 }
 
 // NewServer returns a server for cfg. It accepts no connections until Serve is called.
@@ -99,12 +99,12 @@ func NewServer(cfg ServerConfig) *Server {
 		Handler:   withDefaultContentType(withJSONErrors(s.handle)),
 		Protocols: &protocols,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams: maxStreams, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: writeStallTimeout,
+			MaxConcurrentStreams: maxStreams, SendPingTimeout: idleTimeBeforePing, PingTimeout: pingTimeout, WriteByteTimeout: writeStallTimeout,
 			MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: httplimit.MaxRenewMany, // each connection can buffer this much
 		},
 		BaseContext:                  func(net.Listener) context.Context { return ctx },
-		ReadHeaderTimeout:            pingAfter,
-		DisableGeneralOptionsHandler: true, // it would respond to unauthenticated peers, and keep their connections open
+		ReadHeaderTimeout:            idleTimeBeforePing,
+		DisableGeneralOptionsHandler: true, // that handler would serve unauthenticated peers and keep their connections open
 		ErrorLog:                     cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
 	limits.Configure(&s.http)
@@ -203,17 +203,17 @@ func (s *Server) beginCall(k httplimit.Kind) (admitted, stopping bool) {
 	if s.closed || !s.limits.Begin(k) {
 		return false, s.closed
 	}
-	s.calls++
+	s.callsInFlight++
 	return true, false
 }
 
 func (s *Server) endCall(k httplimit.Kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calls--
+	s.callsInFlight--
 	s.limits.End(k)
 	s.lastCallEnd = time.Now()
-	if s.closed && s.calls == 0 {
+	if s.closed && s.callsInFlight == 0 {
 		close(s.drained)
 	}
 }
@@ -221,7 +221,8 @@ func (s *Server) endCall(k httplimit.Kind) {
 // closedDetail reports that the call was not executed, and that the caller should try another member.
 var closedDetail = &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_CLOSED}
 
-// refuse responds to a call that is not executed. err must have a detail, or the caller could not know that.
+// refuse responds to a call that is not executed. err must carry an ErrorDetail, which is how the caller learns that
+// the call had no effect.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	_ = s.errorWriter.Write(w, r, err) // fails only if the caller is gone
 }
@@ -229,8 +230,8 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 // drain blocks until all responses have been read and all connections are closed. It returns earlier if ctx ends,
 // or drainTimeout after the last handler has returned, because idle connections take a second to close.
 //
-// Shutdown tells the existing HTTP/2 connections to finish. It misses a connection that starts at that moment but
-// still waits for it, so drain calls Shutdown repeatedly.
+// http.Server.Shutdown asks the existing HTTP/2 connections to finish. If a connection starts at that moment, Shutdown
+// waits for it without asking it to finish, so drain calls Shutdown repeatedly.
 func (s *Server) drain(ctx context.Context) {
 	for ctx.Err() == nil {
 		round, cancel := context.WithTimeout(ctx, drainPollInterval)
@@ -244,7 +245,7 @@ func (s *Server) drain(ctx context.Context) {
 			return
 		}
 		s.mu.Lock()
-		drained := s.calls == 0 && time.Since(s.lastCallEnd) > drainTimeout
+		drained := s.callsInFlight == 0 && time.Since(s.lastCallEnd) > drainTimeout
 		s.mu.Unlock()
 		if drained {
 			return
@@ -257,7 +258,7 @@ func (s *Server) drain(ctx context.Context) {
 // running one second later, and abandons that handler. Close is idempotent.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
-	if !s.closed && s.calls == 0 {
+	if !s.closed && s.callsInFlight == 0 {
 		close(s.drained)
 	}
 	s.closed = true
@@ -272,7 +273,7 @@ func (s *Server) Close(ctx context.Context) error {
 	case <-s.drained:
 	case <-timeout.C:
 		s.mu.Lock()
-		err = errors.Join(err, fmt.Errorf("close server: %d calls are still running %v after their contexts were cancelled", s.calls, handlerExitTimeout))
+		err = errors.Join(err, fmt.Errorf("close server: %d calls are still running %v after their contexts were cancelled", s.callsInFlight, handlerExitTimeout))
 		s.mu.Unlock()
 	}
 	return err

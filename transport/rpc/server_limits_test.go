@@ -40,7 +40,7 @@ func TestServer_RequestTimeout(t *testing.T) {
 			return nil, context.Cause(ctx)
 		}
 	}}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
+	s := serveWithConfig(t, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: timeout})
 	t.Cleanup(func() {
 		if err := s.Close(testContext(t)); err != nil {
 			t.Errorf("Close: %v", err)
@@ -76,10 +76,11 @@ func TestServer_RequestTimeout(t *testing.T) {
 	})
 }
 
-// G8: net/http keeps a hundred times the bytes of a short header field for as long as the call takes.
+// G8: the number of header fields is limited, because each short field costs net/http a hundred times its size in
+// memory until the call ends.
 func TestServer_TooManyHeaderFields(t *testing.T) {
 	n := &fakeNode{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
-	s := serveWith(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
+	s := serveWithConfig(t, ServerConfig{Lease: n, Cluster: n, Peer: n})
 	defer s.Close(testContext(t))
 	for fields, want := range map[int]int{64: http.StatusOK, 129: http.StatusBadRequest} {
 		r := httptest.NewRequest(http.MethodPost, raftleasev1connect.LeaseServiceListProcedure, strings.NewReader("{}"))
@@ -100,7 +101,7 @@ func TestServer_TooManyHeaderFields(t *testing.T) {
 // G8: the server closes the connection of an unauthenticated peer after any request.
 func TestServer_ClosesUnauthenticatedConnections(t *testing.T) {
 	n := &fakeNode{}
-	s := serveTo(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
+	s := serveForPeer(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
 	defer s.Close(testContext(t))
 	for _, request := range []string{"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"} {
 		conn, err := net.Dial("tcp", s.addr)
@@ -134,17 +135,17 @@ func TestServer_HeaderTooLong(t *testing.T) {
 	}
 }
 
-type hijackable struct {
+type hijackableWriter struct {
 	http.ResponseWriter
 	conn net.Conn
 }
 
-func (w hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (w hijackableWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
 }
 
-// G8: a member that delays its own reader must not mistake that for the caller's silence, or the caller's waiters
-// would lose their positions in the wait queue.
+// G8: a member that delays reading from a link must not mistake its own delay for the caller's silence. Otherwise the
+// caller's waiters would lose their positions in the wait queue.
 func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
@@ -161,26 +162,26 @@ func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 		}})
 		r := httptest.NewRequestWithContext(s.http.ConnContext(t.Context(), conn), http.MethodGet, linkPath, nil)
 		r.Header.Set("Upgrade", linkProtocol)
-		conn.waits.Store(true)
+		conn.queued.Store(true)
 		began := time.Now()
-		time.AfterFunc(time.Minute, func() { conn.waits.Store(false) })
-		s.serveLink(hijackable{conn: member}, r)
+		time.AfterFunc(time.Minute, func() { conn.queued.Store(false) })
+		s.serveLink(hijackableWriter{conn: member}, r)
 		if time.Since(began) < time.Minute {
 			t.Errorf("the link ended after %v, while it was not read", time.Since(began))
 		}
 	})
 }
 
-// queuedConn is a paced connection that is queued for as long as the test sets waits.
+// queuedConn is a paced connection that reports being queued while its field queued is true.
 type queuedConn struct {
 	net.Conn
 	httplimit.Paced
-	waits atomic.Bool
+	queued atomic.Bool
 }
 
-func (c *queuedConn) IsQueued() bool { return c.waits.Load() }
+func (c *queuedConn) IsQueued() bool { return c.queued.Load() }
 
-// fillSlots takes all but free slots of kind k.
+// fillSlots occupies the concurrency slots of kind k, and leaves the given number free.
 func (s *testServer) fillSlots(k httplimit.Kind, free int) {
 	for s.limits.Begin(k) {
 		continue

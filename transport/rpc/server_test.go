@@ -22,7 +22,7 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// post sends a request over HTTP/1.1, as curl does. Headers are pairs.
+// post sends a request over HTTP/1.1, as curl does. header holds alternating names and values.
 func post(t testing.TB, url, contentType string, body []byte, header ...string) (*http.Response, string) {
 	t.Helper()
 	tr := &http.Transport{DisableKeepAlives: true, DisableCompression: true}

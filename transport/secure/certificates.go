@@ -53,12 +53,12 @@ var _ Credentials = (*Certificates)(nil)
 // passed to warn, unless it repeats the previous one. warn may be nil.
 func NewCertificates(config func() (*tls.Config, error), warn func(error)) (*Certificates, error) {
 	c := &Certificates{config: config, warn: warn}
-	_, err := c.current()
+	_, err := c.currentConfig()
 	return c, err
 }
 
-// current returns a private copy of the configuration, for one connection.
-func (c *Certificates) current() (*tls.Config, error) {
+// currentConfig returns a private copy of the configuration, for one connection.
+func (c *Certificates) currentConfig() (*tls.Config, error) {
 	given, err := c.config()
 	if given == nil {
 		return nil, cmp.Or(err, errors.New("the TLS function returned no configuration"))
@@ -67,9 +67,9 @@ func (c *Certificates) current() (*tls.Config, error) {
 	return completeConfig(given)
 }
 
-// checkCanDial returns an error if c has a certificate only for the server side of a handshake.
+// checkCanDial returns an error if c has no certificate for the client side of a handshake.
 func (c *Certificates) checkCanDial() error {
-	cfg, err := c.current()
+	cfg, err := c.currentConfig()
 	if err == nil && len(cfg.Certificates) == 0 && cfg.GetClientCertificate == nil {
 		return errors.New("GetCertificate is used only by servers: set Certificates or GetClientCertificate")
 	}
@@ -118,7 +118,7 @@ func (c *Certificates) warnOnce(err error) {
 // Connect implements [Credentials]. The node's certificate must have the configured ServerName, and not
 // only through a wildcard.
 func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
-	cfg, err := c.current()
+	cfg, err := c.currentConfig()
 	if err != nil {
 		conn.Close()
 		return nil, err
@@ -142,13 +142,13 @@ func (c *Certificates) Connect(ctx context.Context, conn net.Conn) (*Conn, error
 
 // Accept implements [Credentials]. The caller's certificate determines its role.
 func (c *Certificates) Accept(conn net.Conn) (*Conn, error) {
-	cfg, err := c.current()
+	cfg, err := c.currentConfig()
 	if err != nil {
 		return nil, err
 	}
 	cfg.ClientAuth = tls.RequestClientCert
 	trusted := cfg.ClientCAs
-	cfg.ClientCAs = nil // or the caller is sent the names of all CAs: 17 KB for a system's trust store
+	cfg.ClientCAs = nil // otherwise TLS sends the caller all CA names: 17 KB for a system's trust store
 	cfg.NextProtos = []string{"h2", "http/1.1"}
 	raw := &limitedConn{Conn: conn, remaining: maxHandshakeSize}
 	t := tls.Server(raw, cfg)
@@ -169,15 +169,16 @@ func describeVerifyError(err error) string {
 	return err.Error()
 }
 
-// hasExactName reports whether c has this DNS name without a wildcard. *.example must not grant the operator role.
+// hasExactName reports whether c has this DNS name, ignoring wildcard names. A certificate for *.example must not grant
+// the operator role.
 func hasExactName(c *x509.Certificate, name string) bool {
 	exact := *c // a copy, because connections share c
 	exact.DNSNames = slices.DeleteFunc(slices.Clone(c.DNSNames), func(n string) bool { return strings.HasPrefix(n, "*") })
 	return exact.VerifyHostname(name) == nil
 }
 
-// nodeIDIn returns the node ID in c, or "" if it has none. It returns a malformed URI whole, which matches no
-// node's ID: a typo must not make a certificate valid for all nodes.
+// nodeIDIn returns the node ID in the raftlease URI of c, or "" if c has no such URI. For a malformed URI it returns
+// the whole URI, which matches no node's ID. Returning "" would let a typo make a certificate valid for all nodes.
 func nodeIDIn(c *x509.Certificate, serverName string) string {
 	for _, u := range c.URIs {
 		if u.Scheme != "raftlease" {

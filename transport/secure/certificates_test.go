@@ -102,7 +102,7 @@ func TestCertificates_RejectsUntrusted(t *testing.T) {
 			back := handshake(t, newCertificates(t, a.config(serverName)), newCertificates(t, cfg))
 			back.checkDenied(t)
 			for _, why := range []string{m.node.Peer().Doubt, fmt.Sprint(back.callerErr)} {
-				if strings.Contains(why, "current time") { // it would be logged again every second
+				if strings.Contains(why, "current time") { // a changing text would be logged again every second
 					t.Errorf("the reason changes with time: %s", why)
 				}
 			}

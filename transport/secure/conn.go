@@ -54,7 +54,8 @@ func (b *limitedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// finishHandshake lifts the limit if the handshake has succeeded. Otherwise it translates err for the dialer.
+// finishHandshake takes the result of a TLS handshake. On success it removes the read limit. On failure it returns err,
+// converted to a *DeniedError if either side rejected the handshake.
 func (b *limitedConn) finishHandshake(err error) error {
 	var plain tls.RecordHeaderError
 	var denied *DeniedError
@@ -66,7 +67,7 @@ func (b *limitedConn) finishHandshake(err error) error {
 		return denied
 	case errors.As(err, &plain):
 		return &DeniedError{NotEncrypted}
-	case strings.Contains(err.Error(), "remote error: tls"): // Go has no type for it
+	case strings.Contains(err.Error(), "remote error: tls"): // crypto/tls has no exported type for a received alert
 		return &DeniedError{"the server rejected the TLS handshake, probably because it has another secret (" + err.Error() + ")"}
 	}
 	return err

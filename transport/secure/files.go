@@ -34,13 +34,13 @@ type fileLoader struct {
 	name  string
 	paths [3]string // certificate, key, CA
 
-	mu    sync.Mutex
-	state [3]fileState // at the latest read
-	last  *tls.Config
-	err   error
+	mu             sync.Mutex
+	fileStates     [3]fileState // the state of each file at the latest read
+	lastGoodConfig *tls.Config
+	err            error
 }
 
-// fileState changes when a file is replaced or written.
+// fileState is the size and modification time of a file, used to detect changes.
 type fileState struct {
 	size     int64
 	modified time.Time
@@ -51,19 +51,19 @@ func (f *fileLoader) config() (*tls.Config, error) {
 	defer f.mu.Unlock()
 	var now [3]fileState
 	for i, path := range f.paths {
-		if s, err := os.Stat(path); err == nil { // otherwise reading it reports the error
+		if s, err := os.Stat(path); err == nil { // if Stat fails, reading the file reports the error
 			now[i] = fileState{s.Size(), s.ModTime()}
 		}
 	}
-	if f.err == nil && f.last != nil && now == f.state { // chmod can fix an error without changing the state
-		return f.last, nil
+	if f.err == nil && f.lastGoodConfig != nil && now == f.fileStates { // reread after an error: chmod does not change fileState
+		return f.lastGoodConfig, nil
 	}
 	cfg, err := f.read()
 	if err == nil {
-		f.last = cfg
+		f.lastGoodConfig = cfg
 	}
-	f.state, f.err = now, err
-	return f.last, err
+	f.fileStates, f.err = now, err
+	return f.lastGoodConfig, err
 }
 
 func (f *fileLoader) read() (*tls.Config, error) {
@@ -96,8 +96,8 @@ func (f *fileLoader) read() (*tls.Config, error) {
 	return &tls.Config{ServerName: f.name, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }
 
-// cleanPEM undoes what editors and copying from YAML add to a PEM file. Package pem silently skips
-// a block that is indented or follows a byte order mark.
+// cleanPEM removes the byte order mark and indentation that editors or copying from YAML can add to a PEM file. Package
+// pem silently skips a block that is indented or follows a byte order mark.
 func cleanPEM(file []byte) (clean []byte) {
 	for line := range strings.Lines(input.Decode(file)) {
 		clean = append(append(clean, strings.TrimFunc(line, input.IsSpace)...), '\n')
@@ -116,7 +116,7 @@ var (
 // user input, which may contain a secret by mistake.
 func Hide(text string) string {
 	return secretPattern.ReplaceAllStringFunc(pemBlock.ReplaceAllString(text, "-----BEGIN…"), func(s string) string {
-		if s == strings.ToLower(s) { // an ordinary name: random bytes in base64 have capitals
+		if s == strings.ToLower(s) { // not a secret: random bytes in base64 contain upper-case letters
 			return s
 		}
 		return secretPattern.ReplaceAllString(s, "${1}…")

@@ -14,7 +14,7 @@ import (
 
 func TestFiles_AcceptsFormattingVariants(t *testing.T) {
 	issuer := newAuthority(t)
-	cert, key, ca := issuer.write(t.TempDir(), issuer.config(serverName))
+	cert, key, ca := issuer.writeFiles(t.TempDir(), issuer.config(serverName))
 	for _, path := range []string{cert, key, ca} {
 		clean, err := os.ReadFile(path)
 		if err == nil {
@@ -31,8 +31,8 @@ func TestFiles_AcceptsFormattingVariants(t *testing.T) {
 	handshake(t, newCertificates(t, issuer.config(serverName)), node).checkConnected(t, Member)
 }
 
-// write puts the files of cfg into dir.
-func (a *authority) write(dir string, cfg *tls.Config) (cert, key, ca string) {
+// writeFiles writes the certificate and key of cfg and the CA certificate to dir, and returns their paths.
+func (a *authority) writeFiles(dir string, cfg *tls.Config) (cert, key, ca string) {
 	a.t.Helper()
 	secret, err := x509.MarshalPKCS8PrivateKey(cfg.Certificates[0].PrivateKey)
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *authority) write(dir string, cfg *tls.Config) (cert, key, ca string) {
 func TestFiles_Reloads(t *testing.T) {
 	dir := t.TempDir()
 	first, second := newAuthority(t), newAuthority(t)
-	cert, key, ca := first.write(dir, first.config(serverName))
+	cert, key, ca := first.writeFiles(dir, first.config(serverName))
 	var warnings []error
 	node, err := NewCertificates(Files(serverName, cert, key, ca), func(err error) { warnings = append(warnings, err) })
 	if err != nil {
@@ -73,7 +73,7 @@ func TestFiles_Reloads(t *testing.T) {
 		}
 	})
 	t.Run("when the mode of the key is fixed", func(t *testing.T) {
-		first.write(dir, first.config(serverName))
+		first.writeFiles(dir, first.config(serverName))
 		if err := os.Chmod(key, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestFiles_Reloads(t *testing.T) {
 		}
 	})
 	t.Run("when they are replaced", func(t *testing.T) {
-		second.write(dir, second.config(serverName))
+		second.writeFiles(dir, second.config(serverName))
 		handshake(t, newCertificates(t, second.config(serverName)), node).checkConnected(t, Member)
 		handshake(t, newCertificates(t, first.config(serverName)), node).checkDenied(t)
 		m.checkConnected(t, Member) // an open connection keeps working

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// testTimeout only ends tests that hang.
+// testTimeout is a generous limit that only a hung test reaches.
 const testTimeout = 30 * time.Second
 
 // fixedSecret returns a node secret whose bytes are all n.
@@ -102,7 +102,8 @@ func handshakeOver(t testing.TB, from, to Credentials, dialed, accepted net.Conn
 	return m
 }
 
-// checkConnected checks that the handshake succeeded with the role as, and that data flows in both directions.
+// checkConnected checks that the handshake succeeded, that the caller has the given role, and that data flows in both
+// directions.
 func (m handshakeResult) checkConnected(t testing.TB, as Role) {
 	t.Helper()
 	if m.callerErr != nil || m.nodeErr != nil {

@@ -47,10 +47,10 @@ func deriveKey(seed [seedSize]byte, label string) *ecdsa.PrivateKey {
 	}
 }
 
-// nodeKey returns the server key of all nodes that have s.
+// nodeKey returns the TLS server key of all nodes that use the secret s.
 func (s secret) nodeKey() *ecdsa.PrivateKey { return deriveKey(s.seed, "node") }
 
-// callerKey returns the client key with which the owners of s call nodes.
+// callerKey returns the TLS client key of a process that calls nodes with the secret s.
 func (s secret) callerKey() *ecdsa.PrivateKey { return deriveKey(s.seed, "caller") }
 
 // keySet holds the keys that a process derives from one secret.
@@ -59,7 +59,7 @@ type keySet struct {
 	sniLabel    string  // sent in SNI, to show that the caller knows the secret
 	callerCert  tls.Certificate
 
-	// Only a node has these.
+	// The following fields are set only for a node secret.
 	serverConfig *tls.Config
 	roleByKey    map[keyHash]Role // the keys of callers without a name
 	nodeSecret   *secret          // for deriving the keys of named clients
@@ -71,7 +71,8 @@ const subjectPrefix = "raftlease "
 // domainSuffix ends the TLS server name of nodes that use a secret.
 const domainSuffix = ".raftlease"
 
-// sniLabel returns the DNS label of the nodes with this key. A node presents its key only to callers that send it.
+// sniLabel returns the DNS label that is derived from the nodes' key hash p. A node presents its certificate only to
+// callers that send this label in their TLS server name.
 func (p keyHash) sniLabel() string { return hex.EncodeToString(p[:8]) }
 
 func newKeySet(s secret) *keySet {
@@ -87,7 +88,7 @@ func newKeySet(s secret) *keySet {
 		k.serverConfig = baseTLSConfig()
 		k.serverConfig.Certificates = []tls.Certificate{selfSign(key, "node", k.nodeKeyHash.sniLabel()+domainSuffix)}
 		k.serverConfig.ClientAuth = tls.RequestClientCert
-		k.serverConfig.NextProtos = []string{"h2", "http/1.1"} // curl and gRPC insist on it
+		k.serverConfig.NextProtos = []string{"h2", "http/1.1"} // curl and gRPC require ALPN
 	}
 	k.sniLabel = k.nodeKeyHash.sniLabel()
 	return k
@@ -111,9 +112,9 @@ func (k *keySet) identifyPeer(c *x509.Certificate) Peer {
 	return Peer{Doubt: "its certificate is not derived from the cluster's secret"}
 }
 
-// selfSign returns a self-signed certificate for key. This package verifies only the key; other TLS clients check
-// the rest. The certificate is identical each time, so those clients can be configured to trust it. With a dns name
-// it is a server certificate for that name, and otherwise a client certificate. It cannot issue others.
+// selfSign returns a self-signed certificate for key. This package verifies only the key; other TLS clients check the
+// other fields. The certificate is identical each time, so those clients can be configured to trust it. If dns is set,
+// the result is a server certificate for that name, and otherwise a client certificate. It is not a CA certificate.
 func selfSign(key *ecdsa.PrivateKey, subject, dns string) tls.Certificate {
 	use := x509.ExtKeyUsageClientAuth
 	var names []string

@@ -38,8 +38,8 @@ func OfNode(id string, config func() (*tls.Config, error)) func() (*tls.Config, 
 	}
 }
 
-// checkNodeConfig returns an error if a member with the configuration given would not accept that configuration's
-// certificates as those of node id, in either direction of a connection.
+// checkNodeConfig returns an error unless other members would accept the certificates in given for node id, both as a
+// TLS client and as a TLS server. It assumes that those members trust the same CAs.
 func checkNodeConfig(given *tls.Config, id string) error {
 	cfg, err := completeConfig(given)
 	switch {
@@ -58,7 +58,7 @@ func checkNodeConfig(given *tls.Config, id string) error {
 	if cfg.GetCertificate != nil {
 		return nil
 	}
-	serverIndex := slices.IndexFunc(cfg.Certificates, func(c tls.Certificate) bool { // as crypto/tls chooses
+	serverIndex := slices.IndexFunc(cfg.Certificates, func(c tls.Certificate) bool { // choose as crypto/tls does
 		chain, _ := parseChain(c)
 		return len(chain) > 0 && chain[0].VerifyHostname(cfg.ServerName) == nil
 	})
@@ -102,7 +102,7 @@ func NodeOf(c Credentials) string {
 	if !ok {
 		return ""
 	}
-	cfg, err := certificates.current()
+	cfg, err := certificates.currentConfig()
 	if err != nil || len(cfg.Certificates) == 0 {
 		return ""
 	}

@@ -44,7 +44,7 @@ func TestSecrets_ClientCannotImpersonateAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	renamed := own
-	renamed.name = "billing" // text computes a valid checksum
+	renamed.name = "billing" // the method text recomputes the checksum, so the secret still parses
 	further := own.deriveFor(Client, "billing")
 	further.nodeKeyHash = own.nodeKeyHash
 	elsewhere := namedSecret(t, "billing", fixedSecret(2))
@@ -91,7 +91,7 @@ func TestPEM_Names(t *testing.T) {
 	}
 }
 
-// A process that gets the secret of another name calls under that name from then on.
+// After Set gives a client the secret of another client name, its calls authenticate with the new name.
 func TestSecrets_SetAnotherName(t *testing.T) {
 	from, to := callerCredentials(t, namedSecret(t, "reports", fixedSecret(1)).text()), nodeCredentials(t, fixedSecret(1))
 	old := handshake(t, from, to)

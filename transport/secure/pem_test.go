@@ -28,8 +28,8 @@ func writeClientPEM(t testing.TB) (name, path string) {
 	return name, path
 }
 
-// serveRole serves HTTP on the connections that c accepts, and responds with the caller's role.
-func serveRole(t testing.TB, c Credentials) (addr string) {
+// startRoleEchoServer serves HTTP on the connections that c accepts, and responds with the caller's role.
+func startRoleEchoServer(t testing.TB, c Credentials) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -84,12 +84,12 @@ func TestPEM_Curl(t *testing.T) {
 			"--connect-to", "::"+addr, "https://"+name+"/").CombinedOutput()
 		return string(out), err
 	}
-	if out, err := call(serveRole(t, nodeCredentials(t, fixedSecret(1)))); err != nil || out != "client" {
+	if out, err := call(startRoleEchoServer(t, nodeCredentials(t, fixedSecret(1)))); err != nil || out != "client" {
 		t.Errorf("curl is a %q, %v", out, err)
 	}
-	// The same file cannot impersonate the node, whatever certificate its key signs.
+	// A server that has the client's PEM file cannot impersonate a node, whatever certificate it signs with that key.
 	for what, shown := range forgedCertificates(t, name) {
-		if out, err := call(serveRole(t, rogueNode{cert: shown})); err == nil {
+		if out, err := call(startRoleEchoServer(t, rogueNode{cert: shown})); err == nil {
 			t.Errorf("%s: curl accepts it as the node: %s", what, out)
 		} else if !strings.Contains(out, "certificate") {
 			t.Errorf("%s: %s", what, out)

@@ -44,7 +44,7 @@ func TestNew_ReturnsDistinctSecrets(t *testing.T) {
 	}
 }
 
-// An attacker that records a connection could guess a secret that a person chose.
+// Only generated secrets are accepted, because an attacker that records a connection could guess a password offline.
 func TestParseSecret_RejectsMalformedText(t *testing.T) {
 	member, client := fixedSecret(1), secretFor(t, Client, fixedSecret(1))
 	for _, text := range []string{

@@ -21,9 +21,9 @@ import (
 type Secrets struct {
 	forNode bool // the credentials can also accept connections
 
-	mu   sync.Mutex
-	keys []*keySet         // not the text of the secrets, which fmt could print
-	open map[*Conn]*keySet // the keys that authenticated each connection
+	mu        sync.Mutex
+	keys      []*keySet         // the text of the secrets is not kept, because fmt could print it
+	openConns map[*Conn]*keySet // the keys that authenticated each connection
 }
 
 var _ Credentials = (*Secrets)(nil)
@@ -37,7 +37,7 @@ func ForNode(text string) (*Secrets, error) { return newSecrets(text, true) }
 func ForClient(text string) (*Secrets, error) { return newSecrets(text, false) }
 
 func newSecrets(text string, forNode bool) (*Secrets, error) {
-	s := &Secrets{forNode: forNode, open: map[*Conn]*keySet{}}
+	s := &Secrets{forNode: forNode, openConns: map[*Conn]*keySet{}}
 	return s, s.Set(text)
 }
 
@@ -47,10 +47,10 @@ func newSecrets(text string, forNode bool) (*Secrets, error) {
 func (s *Secrets) Set(text string) error {
 	fields := input.List(text)
 	if len(fields) == 0 {
-		return &ConfigError{"Secret", "empty", wantSecret}
+		return &ConfigError{"Secret", "empty", validSecretHint}
 	}
 	if strings.Contains(text, "-----BEGIN ") {
-		return &ConfigError{"Secret", "in PEM format (meant for curl and other TLS clients)", wantSecret}
+		return &ConfigError{"Secret", "in PEM format (meant for curl and other TLS clients)", validSecretHint}
 	}
 	if len(fields) > maxSecrets {
 		return &ConfigError{"Secret", Description(fmt.Sprintf("%d secrets", len(fields))), "one, or two during a rotation"}
@@ -75,16 +75,16 @@ func (s *Secrets) Set(text string) error {
 		updated = append(updated, k)
 	}
 	s.keys = updated
-	for c, k := range s.open {
+	for c, k := range s.openConns {
 		if !slices.Contains(updated, k) {
-			delete(s.open, c)
+			delete(s.openConns, c)
 			c.raw.Close()
 		}
 	}
 	return nil
 }
 
-func (s *Secrets) current() []*keySet {
+func (s *Secrets) currentKeys() []*keySet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.keys
@@ -94,7 +94,7 @@ func (s *Secrets) current() []*keySet {
 // authenticated as a node of the cluster.
 func (s *Secrets) Connect(ctx context.Context, conn net.Conn) (*Conn, error) {
 	var matched *keySet
-	all := s.current()
+	all := s.currentKeys()
 	cfg := baseTLSConfig()
 	for _, k := range all {
 		cfg.ServerName += k.sniLabel + "."
@@ -130,7 +130,7 @@ func (s *Secrets) Accept(conn net.Conn) (*Conn, error) {
 	cfg := baseTLSConfig()
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		names := strings.Split(strings.TrimSuffix(hello.ServerName, domainSuffix), ".")
-		for _, k := range s.current() {
+		for _, k := range s.currentKeys() {
 			if slices.Contains(names, k.sniLabel) {
 				matched = k
 				return k.serverConfig, nil
@@ -152,7 +152,7 @@ func (s *Secrets) track(c *Conn, k *keySet) (*Conn, error) {
 	c.onClose = func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.open, c)
+		delete(s.openConns, c)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,6 +160,6 @@ func (s *Secrets) track(c *Conn, k *keySet) (*Conn, error) {
 		c.raw.Close()
 		return nil, errors.New("the secret was replaced during the handshake")
 	}
-	s.open[c] = k
+	s.openConns[c] = k
 	return c, nil
 }

@@ -82,7 +82,7 @@ func TestSecrets_UntracksClosedConnections(t *testing.T) {
 	m.checkConnected(t, Member)
 	m.caller.Close()
 	m.node.Close()
-	if len(from.open)+len(to.open) > 0 {
-		t.Errorf("%d and %d connections are remembered", len(from.open), len(to.open))
+	if len(from.openConns)+len(to.openConns) > 0 {
+		t.Errorf("%d and %d connections are remembered", len(from.openConns), len(to.openConns))
 	}
 }

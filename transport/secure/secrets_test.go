@@ -122,7 +122,8 @@ func (p plaintextServer) Accept(conn net.Conn) (*Conn, error) {
 	return nil, errors.Join(err, errors.New("plain text"))
 }
 
-// A caller that identifies no secret gets no key to test guesses against, and causes no cryptography.
+// A caller that does not name a known secret receives no key to test guesses against, and costs the node no
+// cryptographic work.
 func TestAccept_HidesCertificateFromUnknownCallers(t *testing.T) {
 	member := nodeCredentials(t, fixedSecret(1))
 	for what, name := range map[string]string{"another name": "0123456789abcdef.raftlease", "none": "", "the domain": "raftlease"} {
@@ -230,11 +231,11 @@ func TestAccept_StandardClients(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.Write([]byte("x")); err != nil { // a ticket would come before it
+		if _, err := n.Write([]byte("x")); err != nil { // the server would send any ticket before this byte
 			t.Fatal(err)
 		}
-		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil || cache.put > 0 {
-			t.Errorf("got %d tickets, %v", cache.put, err)
+		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil || cache.ticketsReceived > 0 {
+			t.Errorf("got %d tickets, %v", cache.ticketsReceived, err)
 		}
 	})
 	t.Run("are refused with a handshake that is too long", func(t *testing.T) {
@@ -250,18 +251,18 @@ func TestAccept_StandardClients(t *testing.T) {
 }
 
 // ticketCounter counts the session tickets that a client receives.
-type ticketCounter struct{ put int }
+type ticketCounter struct{ ticketsReceived int }
 
 func (*ticketCounter) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
-func (c *ticketCounter) Put(_ string, s *tls.ClientSessionState)  { c.put++ }
+func (c *ticketCounter) Put(_ string, s *tls.ClientSessionState)  { c.ticketsReceived++ }
 
-// recorder records what is written to a connection.
-type recorder struct {
+// recordingConn records what is written to a connection.
+type recordingConn struct {
 	net.Conn
 	sent []byte
 }
 
-func (r *recorder) Write(b []byte) (int, error) {
+func (r *recordingConn) Write(b []byte) (int, error) {
 	r.sent = append(r.sent, b...)
 	return r.Conn.Write(b)
 }
@@ -269,7 +270,7 @@ func (r *recorder) Write(b []byte) (int, error) {
 func TestAccept_Replay(t *testing.T) {
 	member := nodeCredentials(t, fixedSecret(1))
 	dialed, accepted := tcpPair(t)
-	record := &recorder{Conn: dialed}
+	record := &recordingConn{Conn: dialed}
 	m := handshakeOver(t, callerCredentials(t, fixedSecret(1)), member, record, accepted)
 	m.checkConnected(t, Member)
 

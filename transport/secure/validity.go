@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Validity returns the validity period of the certificate whose expiry will first make peers reject c: its
-// own, an intermediate or the trusted CA's. It notices replaced files without a handshake, and verifies a
-// chain only when that has changed.
+// Validity returns the validity period of the certificate whose expiry will first make peers reject c. That is c's own
+// certificate, an intermediate certificate or the trusted CA's certificate. Validity notices replaced files without a
+// handshake, and verifies the chain again only when it has changed.
 //
 // Both times are zero if c does not use certificates, or takes them from a callback of [tls.Config].
 // Validity is plumbing for the status of a node.
@@ -19,7 +19,7 @@ func Validity(c Credentials) (notBefore, notAfter time.Time) {
 	if !ok {
 		return time.Time{}, time.Time{}
 	}
-	cfg, err := certificates.current()
+	cfg, err := certificates.currentConfig()
 	if err != nil || len(cfg.Certificates) == 0 {
 		return time.Time{}, time.Time{}
 	}
@@ -34,20 +34,21 @@ func Validity(c Credentials) (notBefore, notAfter time.Time) {
 		if err != nil {
 			return time.Time{}, time.Time{}
 		}
-		cached = &expiryCache{chain: der, roots: cfg.RootCAs, first: firstToExpire(chain, cfg.RootCAs)}
+		cached = &expiryCache{chain: der, roots: cfg.RootCAs, firstToExpire: firstToExpire(chain, cfg.RootCAs)}
 		certificates.expiry.Store(cached)
 	}
-	return cached.first.NotBefore, cached.first.NotAfter
+	return cached.firstToExpire.NotBefore, cached.firstToExpire.NotAfter
 }
 
 // expiryCache is the result of firstToExpire, with its arguments.
 type expiryCache struct {
-	chain []byte
-	roots *x509.CertPool
-	first *x509.Certificate
+	chain         []byte
+	roots         *x509.CertPool
+	firstToExpire *x509.Certificate
 }
 
-// firstToExpire returns the certificate that limits the longest-lived path from chain[0] to one of roots.
+// firstToExpire returns the certificate that expires first on the verification path from chain[0] to one of roots. If
+// there are several paths, it uses the path that stays valid longest.
 func firstToExpire(chain []*x509.Certificate, roots *x509.CertPool) *x509.Certificate {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	for _, c := range chain[1:] {

@@ -19,11 +19,11 @@ import (
 // slowService takes a second for each call, and counts the calls that have started.
 type slowService struct {
 	fakeService
-	begun atomic.Int32
+	startedCalls atomic.Int32
 }
 
 func respondSlowly[T any](n *slowService) (*T, error) {
-	n.begun.Add(1)
+	n.startedCalls.Add(1)
 	<-time.After(time.Second)
 	return new(T), nil
 }
@@ -59,10 +59,10 @@ func serveSlowly(t *testing.T) (*slowService, raftleasev1connect.LeaseServiceCli
 	return n, s.client(t, network.Host("b").Dial)
 }
 
-// checkStarted sends request sent times concurrently, and checks that n starts want of these calls.
+// checkStarted makes sent concurrent calls with request, and checks that the service n starts exactly want of them.
 func checkStarted[Q, A any](t *testing.T, n *slowService, call func(context.Context, Q) (A, error), request Q, sent, want int, errs chan<- error) {
 	t.Helper()
-	n.begun.Store(0)
+	n.startedCalls.Store(0)
 	for range sent {
 		go func() {
 			_, err := call(t.Context(), request)
@@ -70,7 +70,7 @@ func checkStarted[Q, A any](t *testing.T, n *slowService, call func(context.Cont
 		}()
 		synctest.Wait()
 	}
-	if got := int(n.begun.Load()); got != want {
+	if got := int(n.startedCalls.Load()); got != want {
 		t.Errorf("%d of %d %T have begun, want %d", got, sent, request, want)
 	}
 }
@@ -79,12 +79,12 @@ func checkStarted[Q, A any](t *testing.T, n *slowService, call func(context.Cont
 func TestLimiter_LargeReadsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := serveSlowly(t)
-		errs := make(chan error, 4*10+maxGets+1)
-		checkStarted(t, n, c.List, &pb.ListRequest{}, 10, maxPages, errs)
-		checkStarted(t, n, c.List, &pb.ListRequest{Stale: true}, 10, maxPages, errs)
-		checkStarted(t, n, c.History, &pb.HistoryRequest{}, 10, maxPages, errs)
-		checkStarted(t, n, c.Waiters, &pb.WaitersRequest{}, 10, maxPages, errs)
-		checkStarted(t, n, c.Get, &pb.GetRequest{}, maxGets+1, maxGets, errs)
+		errs := make(chan error, 4*10+maxConcurrentGets+1)
+		checkStarted(t, n, c.List, &pb.ListRequest{}, 10, maxConcurrentPageReads, errs)
+		checkStarted(t, n, c.List, &pb.ListRequest{Stale: true}, 10, maxConcurrentPageReads, errs)
+		checkStarted(t, n, c.History, &pb.HistoryRequest{}, 10, maxConcurrentPageReads, errs)
+		checkStarted(t, n, c.Waiters, &pb.WaitersRequest{}, 10, maxConcurrentPageReads, errs)
+		checkStarted(t, n, c.Get, &pb.GetRequest{}, maxConcurrentGets+1, maxConcurrentGets, errs)
 		for range cap(errs) {
 			if err := <-errs; err != nil {
 				t.Error(err)
@@ -110,14 +110,14 @@ func TestLimiter_BatchesCountTheirRenewals(t *testing.T) {
 	})
 }
 
-// A flood of rejected batches must not exclude a batch that fits.
+// A flood of oversized batches, which are rejected, must not cause the rejection of a batch that fits.
 func TestBulkLimiter_RejectedBatchesUseNoCapacity(t *testing.T) {
 	synctest.Test(t, testRejectedBatchesUseNoCapacity)
 }
 
 func testRejectedBatchesUseNoCapacity(t *testing.T) {
 	b := newLimiter(testTimeout).bulk
-	b.batched.Store(5 * 512)
+	b.batchedRenewals.Store(5 * 512)
 	call := b.limit(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return nil, nil })
 	var callers sync.WaitGroup
 	for _, n := range []int{512, 512, 300} {

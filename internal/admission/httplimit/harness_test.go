@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// testTimeout only ends tests that hang.
+// testTimeout is a generous limit that only a hung test reaches.
 const testTimeout = 30 * time.Second
 
 // fakeService is a lease service that calls functions supplied by the test.
@@ -43,16 +43,16 @@ func newLimiter(timeout time.Duration) *Limiter {
 	}})
 }
 
-// server uses a Limiter as the package comment describes.
-type server struct {
+// testServer is an HTTP server that uses a Limiter as the package comment describes.
+type testServer struct {
 	*Limiter
-	http  http.Server
-	addr  string
-	conns atomic.Int32 // accepted so far
+	http          http.Server
+	addr          string
+	acceptedConns atomic.Int32 // accepted so far
 }
 
-func newServer(service raftleasev1connect.LeaseServiceHandler, timeout time.Duration) *server {
-	s := &server{Limiter: newLimiter(timeout)}
+func newServer(service raftleasev1connect.LeaseServiceHandler, timeout time.Duration) *testServer {
+	s := &testServer{Limiter: newLimiter(timeout)}
 	_, handler := raftleasev1connect.NewLeaseServiceHandler(service, s.Interceptors(), connect.WithCompression("gzip", nil, nil))
 	s.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		kind := KindOf(r.URL.Path)
@@ -72,7 +72,7 @@ func newServer(service raftleasev1connect.LeaseServiceHandler, timeout time.Dura
 	s.http.Protocols.SetUnencryptedHTTP2(true)
 	s.http.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
-			s.conns.Add(1)
+			s.acceptedConns.Add(1)
 		}
 	}
 	s.Configure(&s.http)
@@ -80,14 +80,14 @@ func newServer(service raftleasev1connect.LeaseServiceHandler, timeout time.Dura
 }
 
 // start serves ln until the test ends.
-func (s *server) start(t *testing.T, ln net.Listener) {
+func (s *testServer) start(t *testing.T, ln net.Listener) {
 	s.addr = ln.Addr().String()
 	go func() { _ = s.http.Serve(Listener(ln)) }()
 	t.Cleanup(func() { s.http.Close() })
 }
 
 // serve starts a server on a loopback port.
-func serve(t *testing.T, n *fakeService, timeout time.Duration) *server {
+func serve(t *testing.T, n *fakeService, timeout time.Duration) *testServer {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -103,7 +103,7 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // client returns a client of s that uses HTTP/2.
-func (s *server) client(t *testing.T, dial func(context.Context, string) (net.Conn, error)) raftleasev1connect.LeaseServiceClient {
+func (s *testServer) client(t *testing.T, dial func(context.Context, string) (net.Conn, error)) raftleasev1connect.LeaseServiceClient {
 	transport := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(transport.CloseIdleConnections)

@@ -20,7 +20,7 @@ type Kind int
 // The kinds of calls. A link is a client's multiplexed connection.
 const (
 	Other       Kind = iota // includes waiting acquires over HTTP
-	Urgent                  // renewals, releases, status and discovery, none of which waits
+	Urgent                  // renewals, releases, status and discovery probes; none of these waits
 	Watch                   // watches and snapshots
 	Follow                  // one call for each open client
 	Link                    // the upgrade request, which lasts as long as its link
@@ -30,8 +30,8 @@ const (
 	kindCount
 )
 
-// kinds has the limit of each Kind, and its name in the status and the metrics.
-var kinds = [kindCount]struct {
+// limitsByKind has the limit of each Kind, and its name in the status and the metrics.
+var limitsByKind = [kindCount]struct {
 	name string
 	max  int
 }{
@@ -70,21 +70,21 @@ type Config struct {
 
 // Limiter holds the limits of one server. It is safe for concurrent use.
 type Limiter struct {
-	cfg        Config
-	inFlight   [kindCount]atomic.Int64
-	bulk       *bulkLimiter
-	incomplete *admission.Bytes // request bodies
-	unread     *admission.Bytes // responses
+	cfg              Config
+	inFlight         [kindCount]atomic.Int64
+	bulk             *bulkLimiter
+	incompleteBodies *admission.Bytes // memory budget for request bodies that are still arriving
+	unreadResponses  *admission.Bytes // memory budget for responses that callers have not read
 }
 
 // New returns a Limiter with no calls in flight.
 func New(cfg Config) *Limiter {
-	return &Limiter{cfg: cfg, bulk: newBulkLimiter(cfg), incomplete: admission.NewBytes(maxIncompleteBytes), unread: admission.NewBytes(maxUnread)}
+	return &Limiter{cfg: cfg, bulk: newBulkLimiter(cfg), incompleteBodies: admission.NewBytes(maxIncompleteBytes), unreadResponses: admission.NewBytes(maxUnreadBytes)}
 }
 
-// noDeadline is a timeout that never expires in practice. If net/http starts a timer for an HTTP/2 stream or
-// connection that has already ended, the timer keeps the connection in memory until it fires. That happens with the
-// idle timer and with a stream's first deadline, but not with a timer that existed from the start.
+// noDeadline is a timeout that never expires in practice. Using it instead of no timeout makes net/http create its
+// timer up front. A timer that net/http starts after an HTTP/2 stream or connection has ended keeps the connection in
+// memory until the timer fires. That can happen with the idle timer and with the first deadline of a stream.
 const noDeadline = 100 * 365 * 24 * time.Hour
 
 // Configure wraps s.Handler, and sets the ConnContext, the timeouts and the header size of s.
@@ -94,7 +94,7 @@ func (l *Limiter) Configure(s *http.Server) {
 	s.ReadTimeout = l.cfg.Timeout // for the body of a rejected request
 	s.WriteTimeout = noDeadline
 	s.IdleTimeout = -1 // see noDeadline; the connection limit evicts idle connections first
-	s.MaxHeaderBytes = maxHeader
+	s.MaxHeaderBytes = maxHeaderBytes
 }
 
 // Interceptors returns the option that applies priority and the limits of large calls to a service.
@@ -103,15 +103,15 @@ func (l *Limiter) Interceptors() connect.HandlerOption {
 }
 
 // Unread returns the budget for unread responses, which links share with HTTP.
-func (l *Limiter) Unread() *admission.Bytes { return l.unread }
+func (l *Limiter) Unread() *admission.Bytes { return l.unreadResponses }
 
 // Begin takes a slot for a call of kind k, and reports whether one was free. It does not block.
-func (l *Limiter) Begin(k Kind) bool { return reserve(&l.inFlight[k], 1, kinds[k].max-1) }
+func (l *Limiter) Begin(k Kind) bool { return reserve(&l.inFlight[k], 1, limitsByKind[k].max-1) }
 
 // End frees the slot of a successful Begin.
 func (l *Limiter) End(k Kind) { l.inFlight[k].Add(-1) }
 
-// reserve adds n to used unless that exceeds ceiling already, and reports whether it did.
+// reserve adds n to the counter used and returns true, unless the counter is already above ceiling.
 func reserve(used *atomic.Int64, n, ceiling int) bool {
 	for now := used.Load(); now <= int64(ceiling); now = used.Load() {
 		if used.CompareAndSwap(now, now+int64(n)) {
@@ -121,14 +121,15 @@ func reserve(used *atomic.Int64, n, ceiling int) bool {
 	return false
 }
 
-// BusyError returns the error for a call that Begin rejected. An urgent call gets no Fault, so that the
-// client retries at another member at once. With a Fault it reports a lease.FullError.
+// BusyError returns the error for a call that Begin rejected. The error for an urgent call has no Fault, so the client
+// retries at another member at once. The error for other calls has a Fault, which the client reports as a
+// lease.FullError.
 func (l *Limiter) BusyError(k Kind) error {
-	d, limit := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, kinds[k].max
+	d, limit := &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, limitsByKind[k].max
 	if k != Urgent {
 		d.Faults = []*pb.Fault{{Field: "calls to this member", Value: fmt.Sprint(limit), Allowed: fmt.Sprintf("at most %d at a time", limit)}}
 	}
-	return l.cfg.Error(d, fmt.Sprintf("this member has reached its limit of %d %s: retry later, or at another member", limit, kinds[k].name))
+	return l.cfg.Error(d, fmt.Sprintf("this member has reached its limit of %d %s: retry later, or at another member", limit, limitsByKind[k].name))
 }
 
 // Use is the current use of one limit.
@@ -140,9 +141,9 @@ type Use struct {
 // Use returns the use of all limits. Used is 0 for the limits on request size.
 func (l *Limiter) Use() (all []Use) {
 	for _, k := range []Kind{Urgent, Watch, Follow, Other, Link, LinkWaiter, LinkUrgent, LinkAcquire} {
-		all = append(all, Use{kinds[k].name, int(l.inFlight[k].Load()), kinds[k].max})
+		all = append(all, Use{limitsByKind[k].name, int(l.inFlight[k].Load()), limitsByKind[k].max})
 	}
-	all = append(all, Use{"bytes of a Put", 0, maxPut}, Use{"bytes of an AcquireAll", 0, maxAcquireAll},
+	all = append(all, Use{"bytes of a Put", 0, maxPutBytes}, Use{"bytes of an AcquireAll", 0, maxAcquireAllBytes},
 		Use{"bytes of a RenewMany", 0, MaxRenewMany}, Use{"bytes of any other request", 0, MaxRequest})
-	return append(all, l.bulk.use()...)
+	return append(all, l.bulk.usage()...)
 }

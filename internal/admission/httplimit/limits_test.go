@@ -18,15 +18,15 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// A caller that does not read its responses can occupy neither memory nor slots indefinitely. This one sets its
-// HTTP/2 flow-control window to 0.
+// A caller that does not read its responses can occupy neither memory nor slots indefinitely. The caller in this test
+// sets its HTTP/2 flow-control window to 0.
 func TestLimiter_EndsCallsWithUnreadResponses(t *testing.T) {
 	for _, c := range []struct {
 		name                       string
 		calls, wantEnded, wantLeft int
 		within                     time.Duration
 	}{
-		{"over the shared budget", 50, 50 - maxUnread>>20, maxUnread >> 20, 2 * testTimeout},
+		{"over the shared budget", 50, 50 - maxUnreadBytes>>20, maxUnreadBytes >> 20, 2 * testTimeout},
 		{"past the timeout", 5, 5, 0, 100 * time.Millisecond},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestLimiter_EndsCallsWithUnreadResponses(t *testing.T) {
 			}
 			defer conn.Close()
 			_ = conn.SetDeadline(time.Now().Add(testTimeout))
-			if _, err := conn.Write(zeroWindowLists(c.calls)); err != nil {
+			if _, err := conn.Write(zeroWindowListCalls(c.calls)); err != nil {
 				t.Fatal(err)
 			}
 			awaitFrames(t, conn, 3, c.wantEnded) // RST_STREAM
@@ -52,12 +52,13 @@ func TestLimiter_EndsCallsWithUnreadResponses(t *testing.T) {
 	}
 }
 
-// zeroWindowLists returns an HTTP/2 stream of List calls with a flow-control window of 0.
-func zeroWindowLists(calls int) []byte {
+// zeroWindowListCalls returns the bytes of an HTTP/2 connection that makes List calls with a flow-control window of 0.
+func zeroWindowListCalls(calls int) []byte {
 	return zeroWindowCalls(raftleasev1connect.LeaseServiceListProcedure, calls, true)
 }
 
-// zeroWindowCalls is zeroWindowLists for any path. Unless complete is true, the request bodies never end.
+// zeroWindowCalls returns the bytes of an HTTP/2 connection that calls path with a flow-control window of 0. Unless
+// complete is true, the request bodies never end.
 func zeroWindowCalls(path string, calls int, complete bool) []byte {
 	frame := func(kind, flags byte, stream int, payload string) []byte {
 		b := binary.BigEndian.AppendUint32([]byte{0, 0, byte(len(payload)), kind, flags}, uint32(stream))
@@ -74,8 +75,8 @@ func zeroWindowCalls(path string, calls int, complete bool) []byte {
 	return stream
 }
 
-// sendTo starts a server and sends it b. It returns the connection.
-func sendTo(t *testing.T, b []byte) net.Conn {
+// startServerAndSend starts a server and sends it b. It returns the connection.
+func startServerAndSend(t *testing.T, b []byte) net.Conn {
 	t.Helper()
 	n := &fakeService{}
 	s := serve(t, n, 2*testTimeout)
@@ -107,9 +108,9 @@ func awaitFrames(t *testing.T, conn net.Conn, kind byte, want int) {
 
 // Renewals whose bodies never arrive are evicted before they take all urgent slots.
 func TestLimiter_StalledRenewalsLeaveFreeSlots(t *testing.T) {
-	conn := sendTo(t, zeroWindowCalls(raftleasev1connect.LeaseServiceRenewProcedure, maxStalled+1, false))
+	conn := startServerAndSend(t, zeroWindowCalls(raftleasev1connect.LeaseServiceRenewProcedure, maxStalledUrgentCalls+1, false))
 	awaitFrames(t, conn, 1, 1) // HEADERS
-	if left := kinds[Urgent].max - maxStalled - maxStuckCalls; left < 512 {
+	if left := limitsByKind[Urgent].max - maxStalledUrgentCalls - maxStuckCalls; left < 512 {
 		t.Errorf("stalled calls and unread responses leave %d slots for a holder's new connection, want 512", left)
 	}
 }
@@ -181,7 +182,7 @@ func TestLimiter_ConnectionOutlivesWriteDeadline(t *testing.T) {
 			t.Errorf("call %d: %s %s, %v", i, res.Status, body, err)
 		}
 	}
-	if n := s.conns.Load(); n != 1 {
+	if n := s.acceptedConns.Load(); n != 1 {
 		t.Errorf("%d connections, want one", n)
 	}
 }
@@ -189,8 +190,8 @@ func TestLimiter_ConnectionOutlivesWriteDeadline(t *testing.T) {
 // Unread small responses cannot accumulate.
 func TestLimiter_LimitsUnreadSmallResponses(t *testing.T) {
 	defer func(was int) { maxSmallResponses = was }(maxSmallResponses)
-	maxSmallResponses = sampleEvery
-	if _, err := io.Copy(io.Discard, sendTo(t, zeroWindowCalls("/none", 30*sampleEvery, true))); os.IsTimeout(err) {
+	maxSmallResponses = responsesPerSample
+	if _, err := io.Copy(io.Discard, startServerAndSend(t, zeroWindowCalls("/none", 30*responsesPerSample, true))); os.IsTimeout(err) {
 		t.Error("the connection stays open")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
 
-// Paced is a connection that yields to holders and members, as admission.Conn does.
+// Paced is a connection whose reads are delayed in favor of holders and members. admission.Conn implements it.
 type Paced interface {
 	Wait()
 	IsQueued() bool
@@ -28,8 +28,8 @@ func PacedOf(ctx context.Context) Paced {
 // priorityInterceptor gives the connections of holders and members priority.
 type priorityInterceptor struct{}
 
-// WrapUnary implements connect.Interceptor. A request is unknown until it is read, so priority goes to
-// the connection on which a grant, a renewal or a member's discovery probe has just succeeded.
+// WrapUnary implements connect.Interceptor. The server cannot classify a request before reading it. So it gives
+// priority to a connection on which a grant, a renewal or a member's discovery probe has just succeeded.
 func (priorityInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, r)
@@ -69,7 +69,7 @@ func (priorityInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFun
 	}
 }
 
-// pacedStream waits for idle time before it encodes a message, because one event wakes all watchers.
+// pacedStream waits for a free processor before it encodes each message, because one event wakes all watchers.
 type pacedStream struct {
 	connect.StreamingHandlerConn
 	conn Paced

@@ -9,37 +9,37 @@ import (
 )
 
 const (
-	// Above maxUnread bytes or maxUnreadCalls responses that callers do not read, the oldest call ends.
-	maxUnread      = 32 << 20
+	// When unread responses exceed maxUnreadBytes in size or maxUnreadCalls in number, the oldest call is ended.
+	maxUnreadBytes = 32 << 20
 	maxUnreadCalls = 1024
-	// An HTTP/2 stream ends only when its reset is written, which a blocked connection prevents.
-	// Above these limits, the connection of the oldest response is closed.
-	maxStuck      = 2 * maxUnread
+	// Ending an HTTP/2 call requires writing a stream reset, which is impossible on a blocked connection. When unread
+	// responses exceed these higher limits, the connection of the oldest response is closed.
+	maxStuckBytes = 2 * maxUnreadBytes
 	maxStuckCalls = maxUnreadCalls * 3 / 2
-	// net/http buffers a response below smallResponse bytes, so its handler never blocks.
-	smallResponse = 4 << 10
-	sampleEvery   = 64 // one in this many small responses is counted
+	// net/http buffers a response below smallResponseSize bytes, so its handler never blocks.
+	smallResponseSize  = 4 << 10
+	responsesPerSample = 64 // one in this many small responses is counted
 )
 
-var maxSmallResponses = 1 << 14 // unread at a time, approximately; tests lower it
+var maxSmallResponses = 1 << 14 // approximate limit on unread small responses; tests lower it
 
-// limitResponses ends the calls whose responses are not read. It also covers rejections, which can be
-// long because they quote the request.
+// limitResponses wraps next to end the calls whose callers do not read the response. This includes error responses,
+// which can be long because they quote the request.
 func (l *Limiter) limitResponses(next http.Handler) http.Handler {
-	stuck := admission.NewBytes(maxStuck)
+	stuck := admission.NewBytes(maxStuckBytes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(&timedWriter{ResponseWriter: w, limiter: l, request: r, control: http.NewResponseController(w), stuck: stuck}, r)
+		next.ServeHTTP(&timedWriter{ResponseWriter: w, limiter: l, request: r, control: http.NewResponseController(w), stuckResponses: stuck}, r)
 	})
 }
 
-// timedWriter gives each write a deadline, and counts it as unread while it blocks.
+// timedWriter gives each write a deadline, and charges a blocked write to the budget for unread responses.
 type timedWriter struct {
 	http.ResponseWriter
-	limiter  *Limiter
-	request  *http.Request
-	control  *http.ResponseController
-	stuck    *admission.Bytes
-	buffered int // bytes since the last flush
+	limiter        *Limiter
+	request        *http.Request
+	control        *http.ResponseController
+	stuckResponses *admission.Bytes
+	bufferedBytes  int // bytes since the last flush
 }
 
 // Unwrap is for http.ResponseController.
@@ -48,35 +48,36 @@ func (w *timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // Write implements http.ResponseWriter.
 func (w *timedWriter) Write(b []byte) (int, error) {
 	_ = w.control.SetWriteDeadline(time.Now().Add(w.limiter.cfg.Timeout)) // a writer without deadlines cannot stall
-	w.buffered += len(b)
-	if w.buffered < smallResponse {
+	w.bufferedBytes += len(b)
+	if w.bufferedBytes < smallResponseSize {
 		return w.ResponseWriter.Write(b)
 	}
-	unread := w.limiter.unread.Begin(func() { _ = w.control.SetWriteDeadline(time.Unix(1, 0)) })
+	unread := w.limiter.unreadResponses.Begin(func() { _ = w.control.SetWriteDeadline(time.Unix(1, 0)) })
 	defer unread.Done()
-	unread.Add(max(len(b), maxUnread/maxUnreadCalls))
+	unread.Add(max(len(b), maxUnreadBytes/maxUnreadCalls))
 	if conn := Conn(w.request.Context()); conn != nil {
-		stuck := w.stuck.Begin(func() { conn.Close() })
+		stuck := w.stuckResponses.Begin(func() { conn.Close() })
 		defer stuck.Done()
-		stuck.Add(max(len(b), maxStuck/maxStuckCalls))
+		stuck.Add(max(len(b), maxStuckBytes/maxStuckCalls))
 	}
 	return w.ResponseWriter.Write(b)
 }
 
-// Flush implements http.Flusher. gRPC also flushes unary responses, which would keep their slots until
-// they are read. Over HTTP/2 that flush is unnecessary and is skipped.
+// Flush implements http.Flusher. gRPC flushes even unary responses, so such a call would keep its concurrency slot
+// until the caller reads the response. Over HTTP/2 that flush is unnecessary and is skipped.
 func (w *timedWriter) Flush() {
 	if w.request.ProtoMajor == 2 && KindOf(w.request.URL.Path) != Watch {
 		return
 	}
-	_ = w.control.Flush()                                      // an error shows at the next Write
-	_ = w.control.SetWriteDeadline(time.Now().Add(noDeadline)) // a watch may be silent for long
-	w.buffered = 0
+	_ = w.control.Flush()                                      // the next Write reports any error
+	_ = w.control.SetWriteDeadline(time.Now().Add(noDeadline)) // a watch may have no events for a long time
+	w.bufferedBytes = 0
 }
 
-// limitSmallResponses bounds what net/http keeps after next has returned: over HTTP/2, one goroutine for
-// each response until the caller reads it. Only a flush reveals when that is, and it costs a write. So a
-// random sample is flushed, and when too many of those block, the connection of the oldest is closed.
+// limitSmallResponses limits the unread responses that net/http buffers after next has returned. Over HTTP/2, each
+// keeps a goroutine until the caller reads it. Only a flush reveals whether a response is unread, and a flush costs a
+// write. So this function flushes a random sample of the responses. When too many flushes are blocked, it closes the
+// connection of the oldest.
 func limitSmallResponses(next http.Handler) http.Handler {
 	unread := admission.NewBytes(maxSmallResponses)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -86,26 +87,26 @@ func limitSmallResponses(next http.Handler) http.Handler {
 			return
 		}
 		w.Header()["Content-Length"] = nil
-		next.ServeHTTP(withoutLength{w}, r)
-		if rand.N(sampleEvery) != 0 {
+		next.ServeHTTP(noContentLengthWriter{w}, r)
+		if rand.N(responsesPerSample) != 0 {
 			return
 		}
 		response := unread.Begin(func() { conn.Close() })
 		defer response.Done()
-		response.Add(sampleEvery)
+		response.Add(responsesPerSample)
 		_ = http.NewResponseController(w).Flush() // fails only if the caller is gone
 	})
 }
 
-// withoutLength keeps net/http from adding a Content-Length. A flushed response has none, so a caller
-// could otherwise recognize the sample and read only that.
-type withoutLength struct{ http.ResponseWriter }
+// noContentLengthWriter keeps net/http from adding a Content-Length header. A flushed response never has this header,
+// so a caller could otherwise recognize the sampled responses and read only those.
+type noContentLengthWriter struct{ http.ResponseWriter }
 
 // Unwrap is for http.ResponseController.
-func (w withoutLength) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w noContentLengthWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.
-func (w withoutLength) WriteHeader(status int) {
-	w.Header()["Content-Length"] = nil // errors delete the key
+func (w noContentLengthWriter) WriteHeader(status int) {
+	w.Header()["Content-Length"] = nil // writing an error response deletes this key, so set it again
 	w.ResponseWriter.WriteHeader(status)
 }

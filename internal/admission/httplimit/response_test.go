@@ -27,25 +27,25 @@ func (c *blockedConn) Close() error {
 	return nil
 }
 
-// blockedStream blocks when net/http would: at a flush, and when its buffer is full.
+// blockedStream is a ResponseWriter that blocks where net/http would: at a flush, and when its buffer is full.
 type blockedStream struct {
 	*httptest.ResponseRecorder
-	conn    *blockedConn
-	written int
+	conn         *blockedConn
+	bytesWritten int
 }
 
 func (w *blockedStream) SetWriteDeadline(time.Time) error { return nil }
 func (w *blockedStream) Flush()                           { <-w.conn.closed }
 
 func (w *blockedStream) Write(b []byte) (int, error) {
-	w.written += len(b)
-	if w.written > smallResponse {
+	w.bytesWritten += len(b)
+	if w.bytesWritten > smallResponseSize {
 		w.Flush()
 	}
 	return len(b), nil
 }
 
-// No form of response lets a caller that never reads occupy unlimited slots or handlers.
+// Whatever the size or protocol of the response, a caller that never reads cannot occupy unlimited slots or handlers.
 func TestLimiter_BlockedConnection(t *testing.T) {
 	const calls, list, empty = 1600, raftleasev1connect.LeaseServiceListProcedure, "\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
@@ -53,9 +53,9 @@ func TestLimiter_BlockedConnection(t *testing.T) {
 		data                          int
 	}{
 		{"gRPC flushes", list, "application/grpc", empty, 1},
-		{"small writes add up", list, "application/grpc", empty, smallResponse - 8},
-		{"a large response", list, "application/proto", "", smallResponse},
-		{"a long refusal", list, "application/json", `{"stale":"` + strings.Repeat("x", smallResponse) + `"}`, 0},
+		{"small writes add up", list, "application/grpc", empty, smallResponseSize - 8},
+		{"a large response", list, "application/proto", "", smallResponseSize},
+		{"a long refusal", list, "application/json", `{"stale":"` + strings.Repeat("x", smallResponseSize) + `"}`, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -9,29 +9,31 @@ import (
 	"github.com/raftlease/raftlease/internal/admission"
 )
 
-// maxUnhandled limits the HTTP/2 requests of all connections that have not reached the handler. Each
-// can take 200 kB.
-const maxUnhandled = 2048
+// maxUnhandledRequests limits the HTTP/2 requests, across all connections, that have not reached the handler. Each
+// request can take 200 kB.
+const maxUnhandledRequests = 2048
 
 // See RFC 9113, sections 3.4, 4.1 and 6.2.
 const (
-	h2Preface   = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	h2FrameHead = 9 // payload length (3 bytes), type (1), flags (1), stream (4)
-	h2Headers   = 1
+	h2Preface          = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	h2FrameHeaderSize  = 9 // payload length (3 bytes), type (1), flags (1), stream (4)
+	h2HeadersFrameType = 1
 )
 
-// Listener wraps ln to limit the HTTP/2 requests that never reach the handler. net/http rejects some
-// requests itself, such as one with a forbidden header, and keeps a goroutine until the rejection is
-// read. When there are too many, the connection of the oldest is closed.
-func Listener(ln net.Listener) net.Listener { return listener{ln, admission.NewBytes(maxUnhandled)} }
+// Listener wraps ln to limit the HTTP/2 requests that never reach the handler. net/http rejects some requests itself,
+// such as a request with a forbidden header, and keeps a goroutine until the caller reads the rejection. When there are
+// too many such requests, the connection of the oldest is closed.
+func Listener(ln net.Listener) net.Listener {
+	return requestCountingListener{ln, admission.NewBytes(maxUnhandledRequests)}
+}
 
-type listener struct {
+type requestCountingListener struct {
 	net.Listener
 	budget *admission.Bytes
 }
 
 // Accept implements net.Listener.
-func (l listener) Accept() (net.Conn, error) {
+func (l requestCountingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
@@ -68,53 +70,53 @@ func countHandled(next http.Handler) http.Handler {
 	})
 }
 
-// requestCountingConn is a connection that counts the HEADERS frames that it reads, and never alters the stream.
-// Trailers and dropped frames count too, until the connection closes, because a peer could defeat any guess at what
-// net/http has done with a frame.
+// requestCountingConn is a connection that counts the HTTP/2 HEADERS frames that it reads, without altering the stream.
+// Trailers and frames that net/http drops stay counted until the connection closes. Guessing which frames net/http has
+// dropped would let a peer evade the limit.
 type requestCountingConn struct {
 	net.Conn
 	budget *admission.Bytes
 
-	// Only Read uses these.
-	preface int // bytes of the preface read so far; -1 if the protocol is not HTTP/2
-	head    [h2FrameHead]byte
-	filled  int // bytes of head
-	payload int // bytes until the next head
+	// Parser state, used only by Read.
+	prefaceBytesRead int // bytes of the preface read so far; -1 if the protocol is not HTTP/2
+	frameHeader      [h2FrameHeaderSize]byte
+	headerBytesRead  int // bytes of the frame header read so far
+	payloadBytesLeft int // payload bytes before the next frame header
 
-	mu       sync.Mutex
-	requests []*admission.Message // oldest first
-	closed   bool
+	mu                sync.Mutex
+	unhandledRequests []*admission.Message // oldest first
+	closed            bool
 }
 
 // Read implements net.Conn.
 func (c *requestCountingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	for b = b[:n]; len(b) > 0 && c.preface >= 0; {
+	for b = b[:n]; len(b) > 0 && c.prefaceBytesRead >= 0; {
 		b = b[c.scan(b):]
 	}
 	return n, err
 }
 
-// scan consumes b up to the end of a frame's head or payload, and returns the number of bytes.
+// scan consumes b up to the end of the current frame's header or payload, and returns the number of bytes consumed.
 func (c *requestCountingConn) scan(b []byte) (n int) {
 	switch {
-	case c.preface < len(h2Preface):
-		c.preface++
-		if b[0] != h2Preface[c.preface-1] {
-			c.preface = -1
+	case c.prefaceBytesRead < len(h2Preface):
+		c.prefaceBytesRead++
+		if b[0] != h2Preface[c.prefaceBytesRead-1] {
+			c.prefaceBytesRead = -1
 		}
 		return 1
-	case c.payload > 0:
-		n = min(c.payload, len(b))
-		c.payload -= n
+	case c.payloadBytesLeft > 0:
+		n = min(c.payloadBytesLeft, len(b))
+		c.payloadBytesLeft -= n
 	default:
-		n = copy(c.head[c.filled:], b)
-		c.filled += n
-		if c.filled == h2FrameHead {
-			c.filled, c.payload = 0, int(c.head[0])<<16|int(c.head[1])<<8|int(c.head[2])
+		n = copy(c.frameHeader[c.headerBytesRead:], b)
+		c.headerBytesRead += n
+		if c.headerBytesRead == h2FrameHeaderSize {
+			c.headerBytesRead, c.payloadBytesLeft = 0, int(c.frameHeader[0])<<16|int(c.frameHeader[1])<<8|int(c.frameHeader[2])
 		}
 	}
-	if c.filled == 0 && c.payload == 0 && c.head[3] == h2Headers { // not earlier: reading the payload may wait for idle time
+	if c.headerBytesRead == 0 && c.payloadBytesLeft == 0 && c.frameHeader[3] == h2HeadersFrameType { // count only complete frames: reading the payload may be delayed
 		c.requestArrived()
 	}
 	return n
@@ -126,19 +128,20 @@ func (c *requestCountingConn) requestArrived() {
 		c.mu.Unlock()
 		return
 	}
-	request := c.budget.Begin(func() { c.Conn.Close() }) // net/http then closes c
-	c.requests = append(c.requests, request)
+	request := c.budget.Begin(func() { c.Conn.Close() }) // closing the inner connection makes net/http close c
+	c.unhandledRequests = append(c.unhandledRequests, request)
 	c.mu.Unlock()
 	request.Add(1)
 }
 
-// requestHandled removes the oldest request from the count, so that a busy connection has only recent ones.
+// requestHandled removes the oldest request from the count. A busy connection thus has only recent requests counted,
+// and is not evicted first.
 func (c *requestCountingConn) requestHandled() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.requests) > 0 {
-		c.requests[0].Done()
-		c.requests = c.requests[1:]
+	if len(c.unhandledRequests) > 0 {
+		c.unhandledRequests[0].Done()
+		c.unhandledRequests = c.unhandledRequests[1:]
 	}
 }
 
@@ -147,9 +150,9 @@ func (c *requestCountingConn) Close() error {
 	err := c.Conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, request := range c.requests {
+	for _, request := range c.unhandledRequests {
 		request.Done()
 	}
-	c.requests, c.closed = nil, true
+	c.unhandledRequests, c.closed = nil, true
 	return err
 }

@@ -27,8 +27,8 @@ type Fault struct {
 	Twice bool
 }
 
-// InjectFaults makes the server call fault for every later request, after reading its body. Nil stops that. fault
-// may be called concurrently.
+// InjectFaults makes the server call fault for every later request, after reading the request's body. A nil function
+// turns fault injection off. fault may be called concurrently.
 func (s *Server) InjectFaults(fault func(r *http.Request) Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -33,7 +33,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 		writeStatus(w, http.StatusNotFound, "NotFound", "the server could not find the requested resource", Object{})
 		return
 	}
-	k := target{key{resource: path[4]}, group}
+	k := requestTarget{objectKey{resource: path[4]}, group}
 	if len(path) > 5 {
 		k.name = path[5]
 	}
@@ -41,11 +41,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	if verb == "get" && k.name == "" {
 		verb = "list"
 	}
-	s.used[Permission{Group: group, Resource: k.resource, Verb: verb}] = true
+	s.usedPermissions[Permission{Group: group, Resource: k.resource, Verb: verb}] = true
 	if !s.allows(Permission{group, k.resource, verb, k.name}) { // the path of a create has no name
 		writeStatus(w, http.StatusForbidden, "Forbidden", fmt.Sprintf(
 			"%s is forbidden: User %q cannot %s resource %q in API group %q in the namespace %q",
-			strings.TrimSpace(k.qualifiedResource()+" "+quoted(k.name)), "system:serviceaccount:"+Namespace+":"+ServiceAccount, verb, k.resource, group, Namespace), k.details())
+			strings.TrimSpace(k.qualifiedResource()+" "+quoteIfNotEmpty(k.name)), "system:serviceaccount:"+Namespace+":"+ServiceAccount, verb, k.resource, group, Namespace), k.details())
 		return
 	}
 	switch verb {
@@ -58,26 +58,26 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	}
 }
 
-func (s *Server) get(w http.ResponseWriter, k target, cached bool) {
+func (s *Server) get(w http.ResponseWriter, k requestTarget, cached bool) {
 	objects := s.objects
 	if cached && s.cache != nil {
 		objects = s.cache
 	}
-	if o := objects[k.key]; o != nil {
+	if o := objects[k.objectKey]; o != nil {
 		writeJSON(w, http.StatusOK, o)
 		return
 	}
 	writeStatus(w, http.StatusNotFound, "NotFound", fmt.Sprintf("%s %q not found", k.qualifiedResource(), k.name), k.details())
 }
 
-func (s *Server) write(w http.ResponseWriter, k target, verb string, body []byte) {
+func (s *Server) write(w http.ResponseWriter, k requestTarget, verb string, body []byte) {
 	var o Object
 	if err := json.Unmarshal(body, &o); err != nil || metadataOf(o)["name"] == nil {
 		writeStatus(w, http.StatusBadRequest, "BadRequest", fmt.Sprintf("the object provided is unrecognized: %v", err), nil)
 		return
 	}
 	k.name = metadataOf(o)["name"].(string)
-	old := s.objects[k.key]
+	old := s.objects[k.objectKey]
 	switch {
 	case verb == "create" && old != nil:
 		writeStatus(w, http.StatusConflict, "AlreadyExists", fmt.Sprintf("%s %q already exists", k.qualifiedResource(), k.name), k.details())
@@ -98,10 +98,10 @@ func (s *Server) write(w http.ResponseWriter, k target, verb string, body []byte
 	if verb == "create" {
 		status = http.StatusCreated
 	}
-	writeJSON(w, status, s.objects[k.key])
+	writeJSON(w, status, s.objects[k.objectKey])
 }
 
-// list responds in pages, except from the cache, which does not support paging.
+// list serves a list request. The response is paginated unless it comes from the cache, which does not support paging.
 func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) {
 	objects := s.objects
 	from, version := query.Get("continue"), query.Get("resourceVersion")
@@ -116,7 +116,7 @@ func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) 
 	}
 	limit, _ := strconv.Atoi(query.Get("limit"))
 	items, next := []Object{}, ""
-	for _, k := range slices.SortedFunc(maps.Keys(objects), func(a, b key) int { return strings.Compare(a.name, b.name) }) {
+	for _, k := range slices.SortedFunc(maps.Keys(objects), func(a, b objectKey) int { return strings.Compare(a.name, b.name) }) {
 		labels, _ := metadataOf(objects[k])["labels"].(Object)
 		switch {
 		case k.resource != resource || k.name < from || label != "" && labels[label] != value:
@@ -126,7 +126,7 @@ func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) 
 			}
 		default:
 			o := maps.Clone(objects[k])
-			delete(o, "kind") // the kind of the list implies it
+			delete(o, "kind") // list items omit their kind, as in the real API
 			delete(o, "apiVersion")
 			items = append(items, o)
 		}
@@ -160,16 +160,16 @@ func (s *Server) hasValidToken(r *http.Request) bool {
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	var claims struct{ Rotation int }
-	return err == nil && json.Unmarshal(payload, &claims) == nil && claims.Rotation == s.rotation
+	return err == nil && json.Unmarshal(payload, &claims) == nil && claims.Rotation == s.tokenRotation
 }
 
-// target is the object, or the list of objects, that a request is about.
-type target struct {
-	key
+// requestTarget is the object, or the list of objects, that a request is about.
+type requestTarget struct {
+	objectKey
 	group string
 }
 
-func (k target) details() Object {
+func (k requestTarget) details() Object {
 	d := Object{"kind": k.resource}
 	if k.name != "" {
 		d["name"] = k.name
@@ -181,9 +181,11 @@ func (k target) details() Object {
 }
 
 // qualifiedResource returns the resource with its group, as error messages name it.
-func (k target) qualifiedResource() string { return strings.TrimSuffix(k.resource+"."+k.group, ".") }
+func (k requestTarget) qualifiedResource() string {
+	return strings.TrimSuffix(k.resource+"."+k.group, ".")
+}
 
-func quoted(name string) string {
+func quoteIfNotEmpty(name string) string {
 	if name == "" {
 		return ""
 	}

@@ -41,19 +41,19 @@ type Server struct {
 	http        *httptest.Server
 	connections atomic.Int64
 
-	mu          sync.Mutex // guards everything below
-	version     int        // resourceVersion of the latest change
-	objects     map[key]Object
-	cache       map[key]Object      // what requests with resourceVersion=0 see
-	permissions map[Permission]bool // nil allows everything
-	used        map[Permission]bool
-	rotation    int // tokens of earlier rotations are rejected
-	fault       func(r *http.Request) Fault
+	mu              sync.Mutex // guards everything below
+	version         int        // resourceVersion of the latest change
+	objects         map[objectKey]Object
+	cache           map[objectKey]Object // what requests with resourceVersion=0 see
+	permissions     map[Permission]bool  // nil allows everything
+	usedPermissions map[Permission]bool
+	tokenRotation   int // tokens of earlier rotations are rejected
+	fault           func(r *http.Request) Fault
 }
 
-type key struct{ resource, name string }
+type objectKey struct{ resource, name string }
 
-// Permission is what a rule of a Role allows. A Name limits it to one object, as resourceNames does.
+// Permission is one action that an RBAC rule allows. A non-empty Name limits it to one object, as resourceNames does.
 type Permission struct{ Group, Resource, Verb, Name string }
 
 // allows reports whether the service account has a permission. s.mu must be held.
@@ -67,7 +67,7 @@ func (s *Server) Connections() int { return int(s.connections.Load()) }
 // New starts a server that stops at the end of the test.
 func New(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{objects: map[key]Object{}, used: map[Permission]bool{}}
+	s := &Server{objects: map[objectKey]Object{}, usedPermissions: map[Permission]bool{}}
 	s.http = httptest.NewUnstartedServer(s)
 	// Virtual-time tests make a handshake per request, and this curve costs least under the race detector.
 	s.http.TLS = &tls.Config{Certificates: []tls.Certificate{newCertificate(t)}, CurvePreferences: []tls.CurveID{tls.CurveP256}}
@@ -121,14 +121,14 @@ func (s *Server) put(resource string, o Object) {
 	m["namespace"], m["resourceVersion"] = Namespace, fmt.Sprint(s.version)
 	o = maps.Clone(o)
 	o["metadata"] = m
-	s.objects[key{resource, m["name"].(string)}] = o
+	s.objects[objectKey{resource, m["name"].(string)}] = o
 }
 
 // Get returns an object, or nil if it does not exist.
 func (s *Server) Get(resource, name string) Object {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.objects[key{resource, name}]
+	return s.objects[objectKey{resource, name}]
 }
 
 // Delete removes an object immediately, as if it had no finalizers.
@@ -136,10 +136,11 @@ func (s *Server) Delete(resource, name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.version++
-	delete(s.objects, key{resource, name})
+	delete(s.objects, objectKey{resource, name})
 }
 
-// FreezeCache makes the server respond with the current objects to all later requests that allow a cache.
+// FreezeCache takes a snapshot of the current objects. Later requests that allow a cached response are served from that
+// snapshot.
 func (s *Server) FreezeCache() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +161,7 @@ func (s *Server) Allow(permissions ...Permission) {
 func (s *Server) UsedPermissions() map[Permission]bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.used)
+	return maps.Clone(s.usedPermissions)
 }
 
 // WriteCredentials writes the credentials of a pod as the kubelet mounts them, and returns their directory. The
@@ -188,7 +189,7 @@ func (s *Server) WriteToken(t testing.TB, dir, pod string) {
 		claims["pod"] = Object{"name": pod, "uid": metadataOf(o)["uid"]}
 	}
 	s.mu.Lock()
-	payload, err := json.Marshal(Object{"kubernetes.io": claims, "rotation": s.rotation})
+	payload, err := json.Marshal(Object{"kubernetes.io": claims, "rotation": s.tokenRotation})
 	s.mu.Unlock()
 	if err == nil {
 		token := "e30." + base64.RawURLEncoding.EncodeToString(payload) + ".c2ln\n"
@@ -203,7 +204,7 @@ func (s *Server) WriteToken(t testing.TB, dir, pod string) {
 func (s *Server) RotateTokens() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rotation++
+	s.tokenRotation++
 }
 
 func metadataOf(o Object) Object {
