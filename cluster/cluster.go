@@ -25,14 +25,14 @@ type Cluster struct {
 // with the same list joins without a vote. An argument may itself be a list that is separated
 // by commas, spaces or line ends, such as the value of an environment variable.
 //
-// Each address must lead to the same node from everywhere, including that node. A node that
-// finds several nodes behind one address, such as the name of a service, refuses to start. It
-// cannot detect that during a network partition, and each of them would then form a cluster.
+// Each address must lead to the same node from everywhere, including from that node itself. A node that finds several
+// nodes behind one address, such as the name of a service, refuses to start. During a network partition it cannot
+// detect this, and each of those nodes would then form a cluster.
 //
-// The list may change once the cluster has formed: any number of addresses may be added,
-// and fewer than half taken out or replaced. The next change may begin when all nodes
-// have the new list and all its addresses vote. To go back to an earlier list is such a
-// change, too. After any other one, a second cluster may form when disks are lost.
+// The list may change once the cluster has formed: any number of addresses may be added, and fewer than half may be
+// removed or replaced. The next change may begin when all nodes have the new list and the nodes at all its addresses
+// are voters. Going back to an earlier list also counts as a change. If a change breaks these rules, a second cluster
+// may form when disks are lost.
 func Founders(addresses ...string) Cluster {
 	return Cluster{founders: slices.Sorted(slices.Values(input.Addresses(addresses...)))}
 }
@@ -99,10 +99,10 @@ type Replica struct {
 	Node    string // node ID, a display name
 	Server  string // server ID, which identifies the data directory
 	Dir     string // path of the data directory
-	Address string // host:port at which other nodes reach it, as far as it knows
+	Address string // host:port at which other nodes reach this node, as far as it knows
 
-	// Following is true while the replica is a member that follows another node. It learns the
-	// members from that leader, so Registry.Find may return only Address and save the request.
+	// Following is true while the replica is a member that follows a leader. The replica learns the members from that
+	// leader, so Registry.Find may skip its lookup and return only Address.
 	Following bool
 }
 
@@ -177,9 +177,9 @@ type Record struct {
 	// before it grants a lease. In JSON it is in nanoseconds.
 	TTL time.Duration `json:"ttl"`
 
-	// Token is above every token that this cluster has granted, and the cluster that follows starts
-	// at no less. If it is 0, that cluster starts above Generation × 2^40, which can be months ahead
-	// of the clock; a Registry should therefore store it.
+	// Token is higher than every token that this cluster has granted. A replacement cluster starts its tokens at Token
+	// or above. If Token is 0, the replacement starts above Generation × 2^40, which can be months ahead of the clock,
+	// so a Registry should store this field.
 	Token uint64 `json:"token,omitempty"`
 }
 

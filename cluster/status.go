@@ -70,8 +70,8 @@ type Status struct {
 	// RulesFault says why the current content of the rules file is not in force; empty if it is.
 	RulesFault string `json:"rulesFault,omitempty"`
 
-	// Warnings lists what endangers the cluster, as reported by this node and by the members that it
-	// probes. A voter probes all members, and a standby only the voters.
+	// Warnings lists the conditions that endanger the cluster, as reported by this node and by the members that it
+	// probes. A voter probes all members, and a standby probes only the voters.
 	Warnings []Warning `json:"warnings"`
 	// CertificateExpiry is when peers stop accepting the node's certificate, because it or one of its
 	// CA certificates expires. It is zero without TLS, and if a callback supplies the certificate.

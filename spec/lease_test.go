@@ -7,23 +7,23 @@ import (
 	"testing"
 )
 
-var wide = flag.Bool("spec.wide", false, "also search within wider bounds")
+var searchWideBounds = flag.Bool("spec.wide", false, "also search within wider bounds")
 
-// bounds configures a search that must find no violation.
-type bounds struct {
-	name string
-	defs []string
+// searchBounds configures a search that must find no violation.
+type searchBounds struct {
+	name    string
+	defines []string
 }
 
 var (
-	defaultBounds = []bounds{
+	defaultBounds = []searchBounds{
 		{"two leaders that apply late", []string{"-DLAZY"}},
 		{"three leaders", []string{"-DTERMS=3", "-DENTRIES=4"}},
 		{"late and stray messages", []string{"-DSLOW", "-DLAZY", "-DTERMS=1", "-DENTRIES=4"}},
 		{"two TTLs", []string{"-DTTLS", "-DENTRIES=4"}},
 		{"an operator breaks the lease", []string{"-DBREAK", "-DENTRIES=4"}},
 	}
-	wideBounds = []bounds{
+	wideBounds = []searchBounds{
 		{"two leaders, longer logs", []string{"-DENTRIES=6"}},
 		{"three leaders, longer logs", []string{"-DTERMS=3"}},
 		{"two leaders, late and stray messages", []string{"-DSLOW", "-DLAZY", "-DENTRIES=4"}},
@@ -31,7 +31,7 @@ var (
 		{"two TTLs, longer logs", []string{"-DTTLS"}},
 		{"an operator breaks the lease, longer logs", []string{"-DBREAK"}},
 		{"a finer clock", []string{"-DTTL=3"}},
-		// README.md explains which other rules make these redundant.
+		// These searches leave out a redundant rule. README.md explains which other rules cover for it.
 		{"no recheck after a quorum check, and no operator", []string{"-DMUTANT=5"}},
 		{"a refresh that moves the deadline when it is applied", []string{"-DMUTANT=19", "-DTTLS", "-DLAZY", "-DENTRIES=4"}},
 		{"an expiry that names the revision and no token", []string{"-DMUTANT=20"}},
@@ -45,13 +45,13 @@ func TestModel_Holds(t *testing.T) {
 	requireSpin(t)
 	t.Parallel()
 	all := defaultBounds
-	if *wide {
+	if *searchWideBounds {
 		all = append(all[:len(all):len(all)], wideBounds...)
 	}
 	for _, b := range all {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
-			r := search{defs: b.defs}.run(t)
+			r := spinSearch{defines: b.defines}.run(t)
 			switch {
 			case r.Violated != "":
 				t.Fatalf("%s\n%s", r.Violated, strings.Join(r.Trail, "\n"))
@@ -61,7 +61,7 @@ func TestModel_Holds(t *testing.T) {
 			for _, step := range r.Unreached {
 				t.Errorf("the search never took this step, so it says nothing about it: %s", step)
 			}
-			t.Logf("%v: %d states, depth %d, %.1f s", b.defs, r.States, r.Depth, r.Took.Seconds())
+			t.Logf("%v: %d states, depth %d, %.1f s", b.defines, r.States, r.Depth, r.Took.Seconds())
 		})
 	}
 }
@@ -111,7 +111,7 @@ func TestModel_NeedsEveryRule(t *testing.T) {
 			if m.broken == twoHolders {
 				defs = append(defs, "-DTWO")
 			}
-			r := search{defs: defs, shortest: true}.run(t)
+			r := spinSearch{defines: defs, findShortest: true}.run(t)
 			if !strings.Contains(r.Violated, m.broken) || len(r.Trail) == 0 {
 				t.Fatalf("%q was violated after %d events, want %q\n%s", r.Violated, len(r.Trail), m.broken, r.Output)
 			}

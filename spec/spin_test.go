@@ -16,24 +16,24 @@ import (
 )
 
 const (
-	searchLimit = 5 * time.Minute // for one search on a busy machine
-	memoryLimit = 1500            // in MB, for one search
-	depthLimit  = 20000           // in steps; a longer path makes a search incomplete
+	searchTimeout = 5 * time.Minute // time limit for one search, long enough for a busy machine
+	memoryLimitMB = 1500            // memory limit for one search, in MB
+	depthLimit    = 20000           // in steps; a longer path makes a search incomplete
 )
 
 const modelFile = "lease.pml"
 
-// search describes one run of spin on the model.
-type search struct {
-	defs     []string // such as -DTERMS=3
-	shortest bool     // search breadth-first, to find the shortest counterexample
+// spinSearch describes one run of spin on the model.
+type spinSearch struct {
+	defines      []string // preprocessor definitions, such as -DTERMS=3
+	findShortest bool     // search breadth-first, to find the shortest counterexample
 }
 
-// report is the result of a search.
-type report struct {
+// spinReport is the result of a search.
+type spinReport struct {
 	Complete  bool // every state was visited
 	States    int
-	Depth     int           // of the longest path
+	Depth     int           // number of steps in the longest path
 	Took      time.Duration // processor time, including compilation
 	Violated  string        // the assertion that failed; "" if none did
 	Trail     []string      // the events that lead to the violation, as text
@@ -42,15 +42,15 @@ type report struct {
 }
 
 var (
-	errorsLine    = regexp.MustCompile(`depth reached (\d+), errors: (\d+)`)
-	statesLine    = regexp.MustCompile(`(\d+) states, stored`)
-	violatedLine  = regexp.MustCompile(`pan:\d+: (.*)`)
-	incomplete    = regexp.MustCompile(`Search not completed|max search depth too small|reached -DMEMLIM`)
-	unreachedHead = regexp.MustCompile(`^unreached in (proctype \w+|init)`)
+	errorsLine           = regexp.MustCompile(`depth reached (\d+), errors: (\d+)`)
+	statesLine           = regexp.MustCompile(`(\d+) states, stored`)
+	violatedLine         = regexp.MustCompile(`pan:\d+: (.*)`)
+	incompleteSearchLine = regexp.MustCompile(`Search not completed|max search depth too small|reached -DMEMLIM`)
+	unreachedHeading     = regexp.MustCompile(`^unreached in (proctype \w+|init)`)
 )
 
 // run searches lease.pml. It fails t if spin or the compiler fails.
-func (s search) run(t *testing.T) report {
+func (s spinSearch) run(t *testing.T) spinReport {
 	t.Helper()
 	dir := t.TempDir()
 	parts, err := filepath.Glob("*.pml")
@@ -66,17 +66,17 @@ func (s search) run(t *testing.T) report {
 			t.Fatal(err)
 		}
 	}
-	cc := []string{"gcc", "-O0", "-w", "-DSAFETY", "-DNOFAIR", "-DNOREDUCE", fmt.Sprintf("-DMEMLIM=%d", memoryLimit), "-o", "pan", "pan.c"}
-	if s.shortest {
+	cc := []string{"gcc", "-O0", "-w", "-DSAFETY", "-DNOFAIR", "-DNOREDUCE", fmt.Sprintf("-DMEMLIM=%d", memoryLimitMB), "-o", "pan", "pan.c"}
+	if s.findShortest {
 		cc = append(cc, "-DBFS")
 	}
-	_, generateTime := runTool(t, dir, append(append([]string{"spin"}, s.defs...), "-a", modelFile)...)
+	_, generateTime := runTool(t, dir, append(append([]string{"spin"}, s.defines...), "-a", modelFile)...)
 	_, compileTime := runTool(t, dir, cc...)
 	out, searchTime := runTool(t, dir, "./pan", fmt.Sprintf("-m%d", depthLimit), "-w22")
 	r := parseReport(out)
 	r.Took = generateTime + compileTime + searchTime
 	if r.Violated != "" {
-		out, _ := runTool(t, dir, append(append([]string{"spin"}, s.defs...), "-t", modelFile)...)
+		out, _ := runTool(t, dir, append(append([]string{"spin"}, s.defines...), "-t", modelFile)...)
 		r.Trail = parseTrail(out)
 		r.Output += out
 	}
@@ -87,7 +87,7 @@ func (s search) run(t *testing.T) report {
 // load.
 func runTool(t *testing.T, dir string, args ...string) (string, time.Duration) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), searchLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), searchTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = dir
@@ -101,11 +101,11 @@ func runTool(t *testing.T, dir string, args ...string) (string, time.Duration) {
 }
 
 // parseReport parses the output of pan, the verifier that spin generates.
-func parseReport(out string) report {
-	r := report{Output: out}
+func parseReport(out string) spinReport {
+	r := spinReport{Output: out}
 	if m := errorsLine.FindStringSubmatch(out); m != nil {
 		r.Depth, _ = strconv.Atoi(m[1])
-		r.Complete = m[2] == "0" && !incomplete.MatchString(out)
+		r.Complete = m[2] == "0" && !incompleteSearchLine.MatchString(out)
 	}
 	if m := statesLine.FindStringSubmatch(out); m != nil {
 		r.States, _ = strconv.Atoi(m[1])
@@ -116,7 +116,7 @@ func parseReport(out string) report {
 	section := ""
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
-		if m := unreachedHead.FindStringSubmatch(line); m != nil {
+		if m := unreachedHeading.FindStringSubmatch(line); m != nil {
 			section = m[1]
 		}
 		if section != "" && section != "init" && strings.Contains(line, ", state ") && !strings.Contains(line, "-end-") {
@@ -132,7 +132,7 @@ func parseTrail(out string) []string {
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "spin: warning") {
-			continue // for example that the model seems newer than the trail, because file times are coarse
+			continue // such as "the model is newer than the trail", caused by coarse file times
 		}
 		if strings.HasPrefix(line, "spin:") || strings.HasPrefix(line, "#processes") {
 			break

@@ -20,13 +20,13 @@ import (
 // brokenRegistry is a registry in which some calls are replaced by incorrect ones.
 type brokenRegistry struct {
 	cluster.Registry
-	memory  *Memory
-	load    func(ctx context.Context) (cluster.Record, error)
-	swap    func(ctx context.Context, from, to cluster.Record) error
-	find    func(port string) []string
-	place   func() string
-	gone    bool
-	leaving bool
+	memory        *Memory
+	load          func(ctx context.Context) (cluster.Record, error)
+	swap          func(ctx context.Context, from, to cluster.Record) error
+	find          func(port string) []string
+	place         func() string
+	alwaysGone    bool
+	alwaysLeaving bool
 }
 
 func (b *brokenRegistry) Load(ctx context.Context) (cluster.Record, error) {
@@ -60,27 +60,27 @@ func (b *brokenRegistry) Place(ctx context.Context, self cluster.Replica) (strin
 
 func (b *brokenRegistry) Gone(ctx context.Context, place string) (bool, error) {
 	gone, err := b.Registry.Gone(ctx, place)
-	return gone || b.gone, err
+	return gone || b.alwaysGone, err
 }
 
 func (b *brokenRegistry) Leaving(ctx context.Context, self cluster.Replica) (bool, error) {
 	leaving, err := b.Registry.Leaving(ctx, self)
-	return leaving || b.leaving, err
+	return leaving || b.alwaysLeaving, err
 }
 
 // alterRecord returns a defect that alters each record before it is written.
 func alterRecord(change func(r *cluster.Record)) func(b *brokenRegistry) {
 	return func(b *brokenRegistry) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
-			to = clone(to)
+			to = cloneRecord(to)
 			change(&to)
 			return b.Registry.Swap(ctx, from, to)
 		}
 	}
 }
 
-// mutants are registries with one defect each, and the name of the case that must detect it.
-var mutants = []struct {
+// registryDefects lists defects to inject into a registry, each with the name of the contract case that must detect it.
+var registryDefects = []struct {
 	name, detectedBy string
 	addDefect        func(b *brokenRegistry)
 }{
@@ -111,15 +111,15 @@ var mutants = []struct {
 			return b.Registry.Swap(ctx, from, to)
 		}
 	}},
-	{"checks and writes non-atomically", "exactly one of several concurrent first swaps succeeds", checkThenWrite},
-	{"checks and writes non-atomically, with an existing record", "no swap is lost and ErrChanged means no effect", checkThenWrite},
+	{"checks and writes non-atomically", "exactly one of several concurrent first swaps succeeds", makeSwapNonAtomic},
+	{"checks and writes non-atomically, with an existing record", "no swap is lost and ErrChanged means no effect", makeSwapNonAtomic},
 	{"retries a swap with an unknown outcome", "a swap with an unknown outcome is safe to retry", func(b *brokenRegistry) {
 		b.swap = func(ctx context.Context, from, to cluster.Record) error {
 			err := b.Registry.Swap(ctx, from, to)
 			if err != nil && !errors.Is(err, cluster.ErrChanged) {
-				latest, _ := b.Registry.Load(bg)
+				latest, _ := b.Registry.Load(backgroundCtx)
 				to.Voters = append(slices.Clone(latest.Voters), to.Voters[0][len(to.Voters[0])-1:])
-				b.Registry.Swap(bg, latest, to)
+				b.Registry.Swap(backgroundCtx, latest, to)
 			}
 			return err
 		}
@@ -135,7 +135,7 @@ var mutants = []struct {
 		}
 	}},
 	{"ignores contexts", "calls end with their context", func(b *brokenRegistry) {
-		b.load = func(context.Context) (cluster.Record, error) { return b.Registry.Load(bg) }
+		b.load = func(context.Context) (cluster.Record, error) { return b.Registry.Load(backgroundCtx) }
 	}},
 	{"returns a different place each time", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		n := 0
@@ -147,8 +147,8 @@ var mutants = []struct {
 	{"returns the same place for all replicas", "every replica has a unique and stable place", func(b *brokenRegistry) {
 		b.place = func() string { return "here" }
 	}},
-	{"reports a running replica as gone", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.gone = true }},
-	{"is always leaving", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.leaving = true }},
+	{"reports a running replica as gone", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.alwaysGone = true }},
+	{"is always leaving", "a running replica is neither gone nor leaving", func(b *brokenRegistry) { b.alwaysLeaving = true }},
 	{"finds only itself", "Find returns all replicas with the port of the caller", func(b *brokenRegistry) {
 		b.find = func(port string) []string { return []string{"10.0.0.1:" + port} }
 	}},
@@ -157,7 +157,7 @@ var mutants = []struct {
 	}},
 }
 
-func checkThenWrite(b *brokenRegistry) {
+func makeSwapNonAtomic(b *brokenRegistry) {
 	b.swap = func(ctx context.Context, from, to cluster.Record) error {
 		latest, err := b.Registry.Load(ctx)
 		if err == nil && !latest.Equal(from) {
@@ -184,16 +184,16 @@ func (h *errorRecorder) Errorf(format string, args ...any) {
 
 func TestRun_RejectsBrokenRegistry(t *testing.T) {
 	detects := map[string]bool{}
-	for _, m := range mutants {
+	for _, m := range registryDefects {
 		detects[m.detectedBy] = true
 		t.Run(m.name, func(t *testing.T) {
-			i := slices.IndexFunc(cases, func(c contractCase) bool { return c.name == m.detectedBy })
+			i := slices.IndexFunc(contractCases, func(c contractCase) bool { return c.name == m.detectedBy })
 			if i < 0 {
 				t.Fatalf("no case is called %q", m.detectedBy)
 			}
 			h := &errorRecorder{TB: t}
 			synctest.Test(t, func(t *testing.T) {
-				cases[i].runIn(newEnv(h, "/data", func(t testing.TB) (replicas []cluster.Registry) {
+				contractCases[i].runIn(newCaseEnv(h, "/data", func(t testing.TB) (replicas []cluster.Registry) {
 					for _, r := range openMemory(1, Link{Delay: time.Millisecond})(t) {
 						b := &brokenRegistry{Registry: r, memory: r.(*Place).memory}
 						m.addDefect(b)
@@ -208,7 +208,7 @@ func TestRun_RejectsBrokenRegistry(t *testing.T) {
 			t.Logf("%.500s", strings.Join(h.errors, "\n"))
 		})
 	}
-	for _, c := range cases {
+	for _, c := range contractCases {
 		if !detects[c.name] {
 			t.Errorf("no broken registry is rejected by the case %q, so it may be vacuous", c.name)
 		}

@@ -25,7 +25,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// waitTimeout bounds the wait for anything that must happen.
+// waitTimeout is how long a test retries a call, or waits for it to return, before it fails.
 const waitTimeout = 30 * time.Second
 
 // Run runs the contract tests for a [cluster.Registry] as subtests of t.
@@ -35,19 +35,19 @@ const waitTimeout = 30 * time.Second
 // data directory in every replica; Run passes it as [cluster.Replica.Dir] and does not access it.
 func Run(t *testing.T, dir string, open func(t testing.TB) []cluster.Registry) {
 	t.Helper()
-	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) { c.runIn(newEnv(t, dir, open)) })
+	for _, c := range contractCases {
+		t.Run(c.name, func(t *testing.T) { c.runIn(newCaseEnv(t, dir, open)) })
 	}
 }
 
 // contractCase is one test of the contract.
 type contractCase struct {
 	name string
-	run  func(e *env)
+	run  func(e *caseEnv)
 }
 
-// runIn runs the case on its own goroutine, which env.Fatalf can end without ending the test's goroutine.
-func (c contractCase) runIn(e *env) {
+// runIn runs the case on its own goroutine, which caseEnv.Fatalf can end without ending the test's goroutine.
+func (c contractCase) runIn(e *caseEnv) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -56,7 +56,7 @@ func (c contractCase) runIn(e *env) {
 	<-done
 }
 
-var cases = []contractCase{
+var contractCases = []contractCase{
 	{"there is no record before the first swap", testNoInitialRecord},
 	{"every replica sees a swap at once", testSwapIsVisibleAtOnce},
 	{"a record is read as it was written", testRecordRoundTrip},
@@ -70,24 +70,24 @@ var cases = []contractCase{
 	{"Find returns all replicas with the port of the caller", testFindReturnsAllReplicas},
 }
 
-// env holds the test and the registries of one case.
-type env struct {
+// caseEnv holds the test and the registries of one case.
+type caseEnv struct {
 	testing.TB
 	dir      string
 	replicas []cluster.Registry
 }
 
-func newEnv(t testing.TB, dir string, open func(t testing.TB) []cluster.Registry) *env {
+func newCaseEnv(t testing.TB, dir string, open func(t testing.TB) []cluster.Registry) *caseEnv {
 	t.Helper()
 	replicas := open(t)
 	if len(replicas) < 2 {
 		t.Fatalf("open returned %d replicas, want two or more", len(replicas))
 	}
-	return &env{TB: t, dir: dir, replicas: replicas}
+	return &caseEnv{TB: t, dir: dir, replicas: replicas}
 }
 
 // Fatalf fails the test and ends the calling goroutine. Unlike testing.T.Fatalf, any goroutine may call it.
-func (e *env) Fatalf(format string, args ...any) {
+func (e *caseEnv) Fatalf(format string, args ...any) {
 	e.Helper()
 	e.Errorf(format, args...)
 	runtime.Goexit()
@@ -95,10 +95,10 @@ func (e *env) Fatalf(format string, args ...any) {
 
 // replica returns the registry of replica i, modulo the number of replicas. Calls that are meant to conflict use
 // different replicas.
-func (e *env) replica(i int) cluster.Registry { return e.replicas[i%len(e.replicas)] }
+func (e *caseEnv) replica(i int) cluster.Registry { return e.replicas[i%len(e.replicas)] }
 
 // retry repeats a call until it succeeds, as a node does.
-func retry[T any](e *env, operation string, do func(ctx context.Context) (T, error)) T {
+func retry[T any](e *caseEnv, operation string, do func(ctx context.Context) (T, error)) T {
 	e.Helper()
 	for end := time.Now().Add(waitTimeout); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout/30)
@@ -113,14 +113,14 @@ func retry[T any](e *env, operation string, do func(ctx context.Context) (T, err
 	}
 }
 
-func (e *env) load(r cluster.Registry) cluster.Record {
+func (e *caseEnv) load(r cluster.Registry) cluster.Record {
 	e.Helper()
 	return retry(e, "load the record", r.Load)
 }
 
-// swap retries a swap until its outcome is known, and reports whether it took effect. isOwn recognizes a record that
-// this swap wrote, or that was derived from it since.
-func (e *env) swap(r cluster.Registry, from, to cluster.Record, isOwn func(cluster.Record) bool) bool {
+// swap retries a swap until its outcome is known, and reports whether it took effect. isOwn reports whether a record
+// was written by this swap, or derived from the record that this swap wrote.
+func (e *caseEnv) swap(r cluster.Registry, from, to cluster.Record, isOwn func(cluster.Record) bool) bool {
 	e.Helper()
 	unknown := false
 	return retry(e, "swap the record", func(ctx context.Context) (bool, error) {
@@ -137,7 +137,7 @@ func (e *env) swap(r cluster.Registry, from, to cluster.Record, isOwn func(clust
 }
 
 // mustSwap replaces from with to, and fails the test on ErrChanged. There must be no concurrent writer.
-func (e *env) mustSwap(r cluster.Registry, from, to cluster.Record) {
+func (e *caseEnv) mustSwap(r cluster.Registry, from, to cluster.Record) {
 	e.Helper()
 	if !e.swap(r, from, to, to.Equal) {
 		e.Fatalf("Swap from the latest record %+v returned ErrChanged, want success; Load returns %+v", from, e.load(r))

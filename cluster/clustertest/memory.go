@@ -47,11 +47,11 @@ type Place struct {
 	name   string
 
 	// Guarded by memory.mu.
-	rand    *rand.Rand
-	host    string
-	link    Link
-	leaving bool
-	ended   bool
+	rand       *rand.Rand
+	host       string
+	link       Link
+	leaving    bool
+	volumeLost bool
 }
 
 var _ cluster.Registry = (*Place)(nil)
@@ -74,7 +74,7 @@ func (m *Memory) Start(host string) *Place {
 func (m *Memory) Record() cluster.Record {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return clone(m.record)
+	return cloneRecord(m.record)
 }
 
 // SetRecord overwrites the cluster record. Use it to simulate an operator who deletes the record (pass
@@ -82,7 +82,7 @@ func (m *Memory) Record() cluster.Record {
 func (m *Memory) SetRecord(r cluster.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.record = clone(r)
+	m.record = cloneRecord(r)
 }
 
 // SetLink sets the network conditions between this replica and the registry. Cut also applies to
@@ -98,7 +98,7 @@ func (p *Place) SetLeaving(leaving bool) { p.withLock(func() { p.leaving = leavi
 // End marks the volume as permanently lost: Gone and Leaving report true, and Find omits the replica.
 // It does not stop the replica. Leave it running to simulate a platform that wrongly reports a volume
 // as lost.
-func (p *Place) End() { p.withLock(func() { p.ended, p.leaving = true, true }) }
+func (p *Place) End() { p.withLock(func() { p.volumeLost, p.leaving = true, true }) }
 
 func (p *Place) withLock(f func()) {
 	p.memory.mu.Lock()
@@ -112,7 +112,7 @@ func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error
 	_, port, _ := net.SplitHostPort(self.Address)
 	return roundTrip(ctx, p, "find replicas", func() (addresses []string, err error) {
 		for _, other := range p.memory.places {
-			if !other.ended {
+			if !other.volumeLost {
 				addresses = append(addresses, net.JoinHostPort(other.host, port))
 			}
 		}
@@ -122,12 +122,12 @@ func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error
 
 // Load implements [cluster.Registry]. It returns a copy of the record.
 func (p *Place) Load(ctx context.Context) (cluster.Record, error) {
-	return roundTrip(ctx, p, "load the record", func() (cluster.Record, error) { return clone(p.memory.record), nil })
+	return roundTrip(ctx, p, "load the record", func() (cluster.Record, error) { return cloneRecord(p.memory.record), nil })
 }
 
 // Swap implements [cluster.Registry]. A request that is in flight when ctx ends may still take effect.
 func (p *Place) Swap(ctx context.Context, from, to cluster.Record) error {
-	from, to = clone(from), clone(to)
+	from, to = cloneRecord(from), cloneRecord(to)
 	_, err := roundTrip(ctx, p, "swap the record", func() (struct{}, error) {
 		if !p.memory.record.Equal(from) {
 			return struct{}{}, cluster.ErrChanged
@@ -151,7 +151,7 @@ func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
 		if i < 0 {
 			return false, fmt.Errorf("unknown place %q", place)
 		}
-		return p.memory.places[i].ended, nil
+		return p.memory.places[i].volumeLost, nil
 	})
 }
 
@@ -212,8 +212,8 @@ func (p *Place) send(arrive func()) {
 	}
 }
 
-// clone returns a copy that shares no voters with r.
-func clone(r cluster.Record) cluster.Record {
+// cloneRecord returns a copy that shares no voters with r.
+func cloneRecord(r cluster.Record) cluster.Record {
 	r.Voters = slices.Clone(r.Voters)
 	for i, set := range r.Voters {
 		r.Voters[i] = slices.Clone(set)

@@ -12,9 +12,9 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-var bg = context.Background()
+var backgroundCtx = context.Background()
 
-// openMemory returns the open function for Run: it creates three replicas with the link l.
+// openMemory returns an open function for Run. It creates three replicas whose network conditions are l.
 func openMemory(seed uint64, l Link) func(t testing.TB) []cluster.Registry {
 	return func(testing.TB) (replicas []cluster.Registry) {
 		m := NewMemory(seed)
@@ -30,11 +30,11 @@ func openMemory(seed uint64, l Link) func(t testing.TB) []cluster.Registry {
 func TestMemory(t *testing.T) { Run(t, "/data", openMemory(1, Link{})) }
 
 func TestMemory_WithLinksThatDelayAndLose(t *testing.T) {
-	for _, c := range cases {
+	for _, c := range contractCases {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := range uint64(6) {
 				synctest.Test(t, func(t *testing.T) {
-					c.runIn(newEnv(t, "/data", openMemory(seed, Link{Delay: 20 * time.Millisecond, Lose: 0.1})))
+					c.runIn(newCaseEnv(t, "/data", openMemory(seed, Link{Delay: 20 * time.Millisecond, Lose: 0.1})))
 				})
 			}
 		})
@@ -47,7 +47,7 @@ func TestMemory_IsDeterministicPerSeed(t *testing.T) {
 			begun := time.Now()
 			r := openMemory(seed, Link{Delay: time.Second, Lose: 0.2})(t)
 			for i := range 50 {
-				ctx, cancel := context.WithTimeout(bg, 5*time.Second)
+				ctx, cancel := context.WithTimeout(backgroundCtx, 5*time.Second)
 				_, err := r[i%3].Load(ctx)
 				cancel()
 				events = append(events, fmt.Sprint(time.Since(begun), err))
@@ -70,7 +70,7 @@ func TestMemory_SwapInFlightMayArriveLate(t *testing.T) {
 			m := NewMemory(seed)
 			p := m.Start("a")
 			p.SetLink(Link{Delay: time.Minute})
-			ctx, cancel := context.WithTimeout(bg, time.Second)
+			ctx, cancel := context.WithTimeout(backgroundCtx, time.Second)
 			err := p.Swap(ctx, cluster.Record{}, newRecord("a"))
 			cancel()
 			before := m.Record()
@@ -89,22 +89,22 @@ func TestMemory_PlaceLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(1)
 		a, b, self := m.Start("a"), m.Start("b"), cluster.Replica{Address: "a:1"}
-		place, _ := a.Place(bg, self)
+		place, _ := a.Place(backgroundCtx, self)
 		gone := func(want bool) {
 			t.Helper()
-			if got, err := b.Gone(bg, place); got != want || err != nil {
+			if got, err := b.Gone(backgroundCtx, place); got != want || err != nil {
 				t.Errorf("gone %v, error %v, want %v", got, err, want)
 			}
 		}
 		leaving := func(want bool) {
 			t.Helper()
-			if got, err := a.Leaving(bg, self); got != want || err != nil {
+			if got, err := a.Leaving(backgroundCtx, self); got != want || err != nil {
 				t.Errorf("leaving %v, error %v, want %v", got, err, want)
 			}
 		}
 		found := func(want ...string) {
 			t.Helper()
-			if got, err := b.Find(bg, self); !slices.Equal(got, want) || err != nil {
+			if got, err := b.Find(backgroundCtx, self); !slices.Equal(got, want) || err != nil {
 				t.Errorf("found %q, error %v, want %q", got, err, want)
 			}
 		}
@@ -117,10 +117,10 @@ func TestMemory_PlaceLifecycle(t *testing.T) {
 		a.End()
 		gone(true)
 		found("b:1")
-		if again, _ := m.Start("a").Place(bg, self); again == place {
+		if again, _ := m.Start("a").Place(backgroundCtx, self); again == place {
 			t.Errorf("a new disk is at the place %q of a lost one", place)
 		}
-		if _, err := b.Gone(bg, "nowhere"); err == nil {
+		if _, err := b.Gone(backgroundCtx, "nowhere"); err == nil {
 			t.Errorf("no error for an unknown place")
 		}
 	})
@@ -132,16 +132,16 @@ func TestMemory_CutPlaceWaitsForItsContext(t *testing.T) {
 		a, b := m.Start("a"), m.Start("b")
 		a.SetLink(Link{Cut: true})
 		begun := time.Now()
-		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		ctx, cancel := context.WithTimeout(backgroundCtx, time.Minute)
 		defer cancel()
 		if _, err := a.Load(ctx); !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) != time.Minute {
 			t.Errorf("error %v after %v, want the context's after a minute", err, time.Since(begun))
 		}
-		if _, err := b.Load(bg); err != nil {
+		if _, err := b.Load(backgroundCtx); err != nil {
 			t.Errorf("another place: %v", err)
 		}
 		a.SetLink(Link{})
-		if _, err := a.Load(bg); err != nil {
+		if _, err := a.Load(backgroundCtx); err != nil {
 			t.Errorf("after the cut: %v", err)
 		}
 	})
@@ -150,11 +150,11 @@ func TestMemory_CutPlaceWaitsForItsContext(t *testing.T) {
 func TestMemory_SetRecordOverwrites(t *testing.T) {
 	m := NewMemory(1)
 	p := m.Start("a")
-	if err := p.Swap(bg, cluster.Record{}, newRecord("a")); err != nil {
+	if err := p.Swap(backgroundCtx, cluster.Record{}, newRecord("a")); err != nil {
 		t.Fatal(err)
 	}
 	m.SetRecord(cluster.Record{})
-	if got, err := p.Load(bg); !got.Equal(cluster.Record{}) || err != nil {
+	if got, err := p.Load(backgroundCtx); !got.Equal(cluster.Record{}) || err != nil {
 		t.Errorf("got %+v, error %v, want no record", got, err)
 	}
 }

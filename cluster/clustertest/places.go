@@ -11,11 +11,11 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-func testCallsHonorContext(e *env) {
+func testCallsHonorContext(e *caseEnv) {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	r := e.replica(0)
-	self, place := e.describeReplica(0, "7400"), retry(e, "get the place", e.placeRequest(0))
+	self, place := e.describeReplica(0, "7400"), retry(e, "get the place", e.placeGetter(0))
 	for name, do := range map[string]func(ctx context.Context) error{
 		"Find": func(ctx context.Context) error {
 			_, err := r.Find(ctx, self)
@@ -50,35 +50,35 @@ func testCallsHonorContext(e *env) {
 }
 
 // describeReplica returns the description of replica i, which listens at port.
-func (e *env) describeReplica(i int, port string) cluster.Replica {
+func (e *caseEnv) describeReplica(i int, port string) cluster.Replica {
 	return cluster.Replica{Node: fmt.Sprint("node ", i), Server: fmt.Sprint("server", i), Dir: e.dir, Address: fmt.Sprintf("10.0.0.%d:%s", i+1, port)}
 }
 
-func (e *env) placeRequest(i int) func(ctx context.Context) (string, error) {
+func (e *caseEnv) placeGetter(i int) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		return e.replicas[i].Place(ctx, e.describeReplica(i, "7400"))
 	}
 }
 
-func testPlacesAreUniqueAndStable(e *env) {
+func testPlacesAreUniqueAndStable(e *caseEnv) {
 	var places []string
 	for i := range e.replicas {
-		place := retry(e, "get the place", e.placeRequest(i))
+		place := retry(e, "get the place", e.placeGetter(i))
 		if place == "" || slices.Contains(places, place) {
 			e.Errorf("Place of replica %d returned %q, want a non-empty value that differs from the other replicas' %q", i, place, places)
 		}
 		places = append(places, place)
 	}
 	for i := range e.replicas {
-		if again := retry(e, "get the place", e.placeRequest(i)); again != places[i] {
+		if again := retry(e, "get the place", e.placeGetter(i)); again != places[i] {
 			e.Errorf("Place of replica %d returned %q, want its earlier result %q", i, again, places[i])
 		}
 	}
 }
 
-func testRunningReplicaIsNotGone(e *env) {
+func testRunningReplicaIsNotGone(e *caseEnv) {
 	for i, r := range e.replicas {
-		place := retry(e, "get the place", e.placeRequest(i))
+		place := retry(e, "get the place", e.placeGetter(i))
 		for j, other := range e.replicas {
 			if retry(e, "check whether a place is gone", func(ctx context.Context) (bool, error) { return other.Gone(ctx, place) }) {
 				e.Errorf("replica %d is running at place %q, but Gone returned true for it on replica %d", i, place, j)
@@ -90,7 +90,7 @@ func testRunningReplicaIsNotGone(e *env) {
 	}
 }
 
-func testFindReturnsAllReplicas(e *env) {
+func testFindReturnsAllReplicas(e *caseEnv) {
 	const port = "80"
 	find := func(i int) []string {
 		return retry(e, "find replicas", func(ctx context.Context) ([]string, error) {

@@ -17,7 +17,7 @@ func newRecord(server string) cluster.Record {
 	return cluster.Record{Cluster: "cluster of " + server, Generation: 1, Voters: [][]cluster.Voter{{{Server: server, Place: "place of " + server}}}}
 }
 
-func testNoInitialRecord(e *env) {
+func testNoInitialRecord(e *caseEnv) {
 	for _, r := range e.replicas {
 		if got := e.load(r); !got.Equal(cluster.Record{}) {
 			e.Errorf("Load before the first Swap returned %+v, want the zero Record", got)
@@ -25,7 +25,7 @@ func testNoInitialRecord(e *env) {
 	}
 }
 
-func testSwapIsVisibleAtOnce(e *env) {
+func testSwapIsVisibleAtOnce(e *caseEnv) {
 	record := cluster.Record{}
 	for i := range 6 {
 		next := newRecord("a")
@@ -40,7 +40,7 @@ func testSwapIsVisibleAtOnce(e *env) {
 	}
 }
 
-func testRecordRoundTrip(e *env) {
+func testRecordRoundTrip(e *caseEnv) {
 	set := func(voters, length int) (set []cluster.Voter) {
 		for i := range voters {
 			set = append(set, cluster.Voter{Server: fmt.Sprint("server ", i), Place: strings.Repeat("p", length)})
@@ -66,7 +66,7 @@ func testRecordRoundTrip(e *env) {
 	}
 }
 
-func testStaleSwap(e *env) {
+func testStaleSwap(e *caseEnv) {
 	first, second := newRecord("a"), newRecord("a")
 	second.Term, second.TTL = 1, time.Second
 	e.mustSwap(e.replica(0), cluster.Record{}, first)
@@ -83,7 +83,7 @@ func testStaleSwap(e *env) {
 		"a record with a different Place":      func(r *cluster.Record) { r.Voters[0][0].Place = "b" },
 		"a record with an extra set of voters": func(r *cluster.Record) { r.Voters = append(r.Voters, r.Voters[0]) },
 	} {
-		r := clone(second)
+		r := cloneRecord(second)
 		change(&r)
 		stale[name] = r
 	}
@@ -97,7 +97,7 @@ func testStaleSwap(e *env) {
 	}
 }
 
-func testConcurrentFirstSwaps(e *env) {
+func testConcurrentFirstSwaps(e *caseEnv) {
 	const contenders = 8
 	var wg sync.WaitGroup
 	won := make([]bool, contenders)
@@ -116,24 +116,26 @@ func testConcurrentFirstSwaps(e *env) {
 	}
 }
 
-func testNoSwapIsLost(e *env) { appendConcurrently(e, func(int) time.Duration { return waitTimeout }) }
+func testNoSwapIsLost(e *caseEnv) {
+	appendConcurrently(e, func(int) time.Duration { return waitTimeout })
+}
 
-// testUnknownSwapIsRetried raises the timeout of the attempts from almost zero, so that swaps are interrupted at every
-// stage.
-func testUnknownSwapIsRetried(e *env) {
+// testUnknownSwapIsRetried starts with a timeout of almost zero and doubles it on each attempt, so that swaps are
+// interrupted at every stage.
+func testUnknownSwapIsRetried(e *caseEnv) {
 	appendConcurrently(e, func(attempt int) time.Duration {
 		return 100 * time.Microsecond << min(attempt, 18)
 	})
 }
 
-// appendConcurrently makes several writers append to the record, which therefore keeps a mark of every swap that took
-// effect. timeout returns the time limit for each attempt of a swap.
-func appendConcurrently(e *env, timeout func(attempt int) time.Duration) {
+// appendConcurrently runs several writers that each append unique marks to the record. It checks that the record holds
+// a mark for exactly the swaps that reported success. timeout returns the time limit for each attempt of a swap.
+func appendConcurrently(e *caseEnv, timeout func(attempt int) time.Duration) {
 	const writers, swaps = 4, 3
 	var (
 		wg       sync.WaitGroup
 		mu       sync.Mutex
-		reported = map[string]bool{} // by the mark of a swap, whether it reported success
+		reported = map[string]bool{} // maps each swap's mark to whether the swap reported success
 	)
 	for w := range writers {
 		wg.Go(func() {
@@ -158,11 +160,12 @@ func appendConcurrently(e *env, timeout func(attempt int) time.Duration) {
 	}
 }
 
-// appendMark makes one swap, and retries it until it knows whether the swap took effect.
-func (e *env) appendMark(r cluster.Registry, mark string, timeout func(attempt int) time.Duration) (done bool) {
+// appendMark tries to append mark to the record with one swap, and reports whether the swap took effect. It retries
+// while the outcome is unknown.
+func (e *caseEnv) appendMark(r cluster.Registry, mark string, timeout func(attempt int) time.Duration) (done bool) {
 	e.Helper()
 	from := e.load(r)
-	to := clone(from)
+	to := cloneRecord(from)
 	to.Cluster = "a"
 	if len(to.Voters) == 0 {
 		to.Voters = [][]cluster.Voter{nil}

@@ -17,15 +17,15 @@ func (n *localNode) recordOwnAddress(addr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case slices.Contains(n.cfg.Cluster.Founders(), addr), !n.addressVerified && slices.Contains(n.listed, addr):
+	case slices.Contains(n.cfg.Cluster.Founders(), addr), !n.addressVerified && slices.Contains(n.listedAddresses, addr):
 		n.address, n.addressVerified = addr, true
 	case n.address == "":
 		n.address = addr
 	}
 }
 
-// recordSeenAddress records where the node at the address peer sees this node. seen is either the founder's address at
-// which the peer reaches this node, or only the source host of this node's connection.
+// recordSeenAddress records this node's address as the node at peer reported it. seen is either a full address from the
+// list of founders, or only the source host of this node's connection.
 func (n *localNode) recordSeenAddress(peer, seen string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -59,11 +59,11 @@ func (n *localNode) knownAddresses() (listed []string, own string) {
 	if slices.Contains(founders, n.address) || len(founders) == 0 && n.addressVerified {
 		own = n.address
 	}
-	return n.listed, own
+	return n.listedAddresses, own
 }
 
-// isProxyAddress reports whether source, as the node at the address peer saw it, belongs to a proxy beside that node.
-// An inbound sidecar connects from loopback or from the peer's own address.
+// isProxyAddress reports whether source, the origin of a connection as the node at peer saw it, belongs to a sidecar
+// proxy of that node. An inbound sidecar connects from loopback or from the peer's own address.
 func isProxyAddress(source, peer string) bool {
 	return source == peer || isLoopback(source) && !isLoopback(peer)
 }

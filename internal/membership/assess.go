@@ -18,38 +18,39 @@ const (
 	// silenceLimit is how long a voter may be silent before a standby replaces it. It is also how long a problem has to
 	// last before it is reported.
 	silenceLimit = 10 * time.Second
-	// absenceLimit is how long a standby may be silent before it is removed, because its volume may never be declared
-	// gone. If it returns, it joins again.
-	absenceLimit = time.Hour
+	// maxStandbySilence is how long a standby may be silent before it is removed. The limit exists because a standby's
+	// volume may never be declared gone. A removed standby that returns joins again.
+	maxStandbySilence = time.Hour
 )
 
-// assessMembers gathers an assessment, and returns the members in the form that package votes needs.
+// assessMembers returns the current state of every member, as input for package votes.
 func (rc *reconciler) assessMembers(
 	ctx context.Context, r *replica.Replica, founders []string, responses map[string]ProbeResponse,
 ) []votes.Member {
 	a := assessment{
 		self: rc.local.describe(), clusterID: rc.ids.clusterID(), founders: founders, hasRegistry: rc.cfg.hasRegistry(),
-		responses: responses, gone: map[string]bool{}, silentFor: rc.roster.silentFor, isVoter: voterCheck(r),
+		responses: responses, volumeGone: map[string]bool{}, silentFor: rc.roster.silentFor, isVoter: isVoterFunc(r),
 	}
 	members := rc.roster.members()
 	if a.hasRegistry {
-		// A leaving voter has little time. A lost standby does no harm, so its registry request can wait.
+		// A leaving voter has little time, so while one waits, the registry is queried only about voters. A lost
+		// standby does no harm in the meantime.
 		onlyVoters := rc.anyVoterLeaving(responses) && len(rc.roster.voters()) > 1
 		var absent []cluster.Voter
-		for _, s := range unresponsive(members, a.self.ID, responses) {
+		for _, s := range unresponsiveMembers(members, a.self.ID, responses) {
 			if s.Voter || !onlyVoters {
-				absent = append(absent, recordEntry(s))
+				absent = append(absent, toRecordVoter(s))
 			}
 		}
-		for i, gone := range rc.local.goneChecker(ctx, responses).each(absent) {
-			a.gone[absent[i].Server] = gone
+		for i, gone := range rc.local.goneChecker(ctx, responses).checkAll(absent) {
+			a.volumeGone[absent[i].Server] = gone
 		}
 	}
 	return a.assess(members)
 }
 
-// voterCheck returns a function that reports whether a server votes in the latest configuration of r.
-func voterCheck(r *replica.Replica) func(serverID string) bool {
+// isVoterFunc returns a function that reports whether a server votes in the latest configuration of r.
+func isVoterFunc(r *replica.Replica) func(serverID string) bool {
 	return func(serverID string) bool {
 		_, voter := r.Members().Has(serverID)
 		return voter
@@ -60,10 +61,10 @@ func voterCheck(r *replica.Replica) func(serverID string) bool {
 type assessment struct {
 	self        Server
 	clusterID   string
-	founders    []string // the list that the voters agree on
+	founders    []string // the founders' addresses, from the list that the voters agree on
 	hasRegistry bool
 	responses   map[string]ProbeResponse
-	gone        map[string]bool // by server ID, whether the volume of an unresponsive member is permanently lost
+	volumeGone  map[string]bool // by server ID, whether the volume of an unresponsive member is permanently lost
 	silentFor   func(serverID string) time.Duration
 	isVoter     func(serverID string) bool
 }
@@ -105,13 +106,13 @@ func (a assessment) founderAddress(addr string) string {
 	return ""
 }
 
-// isLost reports whether the data directory of the unresponsive member s is lost. A registry reports that itself.
-// Without one, a directory is lost if a server without a vote responds at its address, because the node was then
-// restarted with an empty directory.
+// isLost reports whether the data directory of the unresponsive member s is lost. If the cluster has a registry, the
+// registry reports lost directories. Otherwise, a directory is lost if a non-voter responds at the address of s, which
+// means that the node was restarted with an empty directory.
 func (a assessment) isLost(s Member, silent bool) bool {
 	atAddress, ok := a.responses[s.Address]
 	if a.hasRegistry {
-		return a.gone[s.ID] || silent && isSuperseded(s, atAddress, a.clusterID)
+		return a.volumeGone[s.ID] || silent && isSuperseded(s, atAddress, a.clusterID)
 	}
 	return ok && atAddress.Cluster == a.clusterID && !a.isVoter(atAddress.From.ID)
 }
@@ -124,5 +125,5 @@ func isSuperseded(s Member, resp ProbeResponse, clusterID string) bool {
 
 // isAbandoned reports whether s is a standby that has been silent long enough to be removed.
 func isAbandoned(s Member, silentFor time.Duration) bool {
-	return !s.Voter && silentFor >= absenceLimit
+	return !s.Voter && silentFor >= maxStandbySilence
 }

@@ -38,7 +38,7 @@ func TestAssessment_Assess(t *testing.T) {
 		{name: "caught up", responses: at("b", maxPromotionLag), want: votes.Member{CaughtUp: true}},
 		{name: "lagging", responses: at("b", maxPromotionLag+1), want: votes.Member{Lagging: true}},
 		{name: "briefly silent", voter: true, silentFor: silenceLimit - 1},
-		{name: "silent", voter: true, silentFor: absenceLimit, want: votes.Member{Silent: true}},
+		{name: "silent", voter: true, silentFor: maxStandbySilence, want: votes.Member{Silent: true}},
 		{name: "an empty directory at its address", voter: true, responses: at("new", 0), want: votes.Member{Lost: true}},
 		{name: "another voter at its address", voter: true, responses: at("voter", 0)},
 		{name: "its volume is gone", voter: true, registry: true, gone: true, want: votes.Member{Lost: true}},
@@ -50,13 +50,13 @@ func TestAssessment_Assess(t *testing.T) {
 	} {
 		a := assessment{
 			self: Server{ID: "a", Committed: committed}, clusterID: "x", hasRegistry: c.registry,
-			responses: c.responses, gone: map[string]bool{"b": c.gone},
+			responses: c.responses, volumeGone: map[string]bool{"b": c.gone},
 			silentFor: func(string) time.Duration { return c.silentFor },
 			isVoter:   func(serverID string) bool { return serverID == "voter" },
 		}
 		c.want.ID, c.want.Voter = "b", c.voter
 		want := []votes.Member{{ID: "a", Voter: true, CaughtUp: true}, c.want}
-		if got := a.assess([]Member{{running("b"), c.voter}, {running("a"), true}}); !slices.Equal(got, want) {
+		if got := a.assess([]Member{{runningServer("b"), c.voter}, {runningServer("a"), true}}); !slices.Equal(got, want) {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, want)
 		}
 	}
@@ -70,14 +70,14 @@ func TestIsAbandoned_OnlyStandbysAfterAnHour(t *testing.T) {
 		check := func(want bool) {
 			t.Helper()
 			m.roster.recordFullRound(time.Now())
-			if got := isAbandoned(Member{Server: running("b")}, m.SilentFor("b")); got != want {
+			if got := isAbandoned(Member{Server: runningServer("b")}, m.SilentFor("b")); got != want {
 				t.Errorf("after %v the standby is abandoned: %t, want %t", time.Since(began), got, want)
 			}
-			if isAbandoned(Member{running("b"), true}, m.SilentFor("b")) {
+			if isAbandoned(Member{runningServer("b"), true}, m.SilentFor("b")) {
 				t.Errorf("after %v of silence a voter is abandoned", time.Since(began))
 			}
 		}
-		time.Sleep(absenceLimit - time.Second)
+		time.Sleep(maxStandbySilence - time.Second)
 		check(false)
 		time.Sleep(time.Second)
 		check(true)

@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// leaderConfig is a committed configuration, and a term in which this server led it. The record is written in that
-// term. The current term may belong to a later leader, whose changes the write would then undo.
+// leaderConfig is a committed Raft configuration, with a term in which this server was its leader. Writes of the
+// cluster record use this term and not the current one. The current term may belong to a later leader, whose changes
+// the write would then undo.
 type leaderConfig struct {
 	replica.Members
 	term uint64
@@ -40,14 +41,14 @@ func (rc *reconciler) votersAfter(step votes.Step) []Member {
 func (rc *reconciler) applyStep(ctx context.Context, r *replica.Replica, step votes.Step, basis leaderConfig) error {
 	before, after := rc.roster.voters(), rc.votersAfter(step)
 	if step.ID == rc.ids.serverID() {
-		// A leader that removes its own vote may leave no server that can be elected.
+		// If a leader removed its own vote, possibly none of the remaining servers could win an election.
 		if err := r.Yield(ctx, basis.term, ""); err != nil {
 			return err
 		}
 		return granter.ErrNotExecuted
 	}
 	if len(after) != len(before) {
-		if err := rc.record.writeVoters(ctx, basis.term, before, after); err != nil {
+		if err := rc.recordKeeper.writeVoters(ctx, basis.term, before, after); err != nil {
 			return err
 		}
 	}
@@ -73,12 +74,12 @@ func (rc *reconciler) logChange(s Server, role votes.Role, err error) {
 	rc.cfg.Logger.Info("member changed", "id", s.Node, "addr", s.Address, "now", role)
 }
 
-// checkMajority rejects a change that results in these voters, unless a majority of them is running. Raft uses a
-// configuration before it is committed, and could otherwise neither commit nor undo it.
+// checkMajority returns an error unless a majority of voters, the set that a change would produce, is running. Raft
+// uses a configuration before it is committed, so without that majority it could neither commit nor undo the change.
 func checkMajority(voters []Member, self string, responses map[string]ProbeResponse) error {
 	running := map[string]bool{self: true}
 	for _, resp := range responses {
-		if resp.From.Incarnation > 0 { // otherwise it has not started Raft
+		if resp.From.Incarnation > 0 { // incarnation 0 means that the sender has not started Raft
 			running[resp.From.ID] = true
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// condition tracks a problem and the time since which it has lasted. The zero value means that there is no problem.
+// condition tracks a problem and the time at which it began. The zero value means that there is no problem.
 type condition struct {
 	err   error
 	since time.Time
@@ -13,7 +13,8 @@ type condition struct {
 // observe records the result of the latest check. A nil error clears the condition.
 func (c *condition) observe(err error) { c.observeSince(err, time.Now()) }
 
-// observeSince is observe for a check that began earlier, and may have waited for a timeout.
+// observeSince is like observe, but a new problem counts from began. It suits a check that may have waited for a
+// timeout.
 func (c *condition) observeSince(err error, began time.Time) {
 	if err == nil {
 		*c = condition{}

@@ -51,9 +51,9 @@ type Calls interface {
 
 func (c *Config) hasRegistry() bool { return c.Cluster.Registry() != nil }
 
-func (c *Config) certified() bool { return c.NodeIDsCertified != nil && c.NodeIDsCertified() }
+func (c *Config) nodeIDsAreCertified() bool { return c.NodeIDsCertified != nil && c.NodeIDsCertified() }
 
-// extendTimeout adds to timeout the allowance for the scheduling delay of this process or its peers.
+// extendTimeout returns timeout plus an allowance for the scheduling delay of this process or its peers.
 func (c *Config) extendTimeout(timeout time.Duration) time.Duration { return timeout + c.Lag.Extra() }
 
 // logRetryable logs err, unless it is nil, for an operation that will be retried.

@@ -12,12 +12,12 @@ import (
 // checkOtherClusters returns a fatal error if a node of another cluster shows that this server must not continue.
 func (rs *resolver) checkOtherClusters(responses map[string]ProbeResponse) error {
 	conflict := checkSingleNodeConflict(rs.ids.identity(), len(rs.roster.members()), rs.cfg.Cluster.Founders(), responses)
-	replaced := rs.checkReplaced(responses)
+	replaced := rs.checkClusterNotReplaced(responses)
 	return cmp.Or(conflict, replaced)
 }
 
-// checkSingleNodeConflict rejects the data directory of a single-node cluster that is now configured with the founders
-// of another cluster. Both clusters have granted the same leases.
+// checkSingleNodeConflict returns an error if the data directory holds a single-node cluster, but its configured
+// founders are in another cluster. Both clusters have granted the same leases.
 func checkSingleNodeConflict(id raftstore.Identity, members int, founders []string, responses map[string]ProbeResponse) error {
 	if members != 1 || !slices.Equal(id.Founders, []string{id.ServerID}) {
 		return nil
@@ -33,9 +33,10 @@ func checkSingleNodeConflict(id raftstore.Identity, members int, founders []stri
 	return nil
 }
 
-// checkReplaced resets the data directory if another cluster has started from the state of this one, which means that
-// an operator has declared this one lost. With a registry, the cluster record decides that instead.
-func (rs *resolver) checkReplaced(responses map[string]ProbeResponse) error {
+// checkClusterNotReplaced marks the data directory for reset and returns an error if another cluster has started from
+// this cluster's state. That means that an operator has declared this cluster lost. With a registry the check is
+// skipped, because the cluster record decides.
+func (rs *resolver) checkClusterNotReplaced(responses map[string]ProbeResponse) error {
 	if rs.cfg.hasRegistry() {
 		return nil
 	}
@@ -50,12 +51,14 @@ func (rs *resolver) checkReplaced(responses map[string]ProbeResponse) error {
 	return nil
 }
 
-// checkCopy rejects a data directory that was copied or rolled back, as far as the other nodes can detect that. It may
-// lack votes and entries that the server had acknowledged, so two servers could lead, or a grant could be lost. Two
-// processes must not start as one server either, from copies of a directory that was in no cluster yet.
+// checkDirectoryNotCopied returns an error if the responses show that this data directory was copied or rolled back.
+// Such a directory may lack votes and entries that the server had acknowledged, so two servers could lead, or a grant
+// could be lost. The check also stops two processes that share a server ID because their directory was copied before it
+// joined a cluster.
 //
-// It also rejects the directory of a different node than the certificate names, which the members would not accept.
-func (rs *resolver) checkCopy(ctx context.Context, responses map[string]ProbeResponse) error {
+// It also rejects a directory that belongs to a different node than the certificate names, because the members would
+// not accept it.
+func (rs *resolver) checkDirectoryNotCopied(ctx context.Context, responses map[string]ProbeResponse) error {
 	id := rs.ids.identity()
 	_, lastIndex := rs.cfg.Store.LastEntry()
 	for addr, resp := range responses {
@@ -66,7 +69,8 @@ func (rs *resolver) checkCopy(ctx context.Context, responses map[string]ProbeRes
 			if s.ID != id.ServerID {
 				continue
 			}
-			// This process has not announced its incarnation yet, so a peer can know it only from another process.
+			// This process has not announced its incarnation yet. If a peer already knows that incarnation, another
+			// process must have used it.
 			if s.Incarnation >= id.Incarnation || s.Committed > lastIndex {
 				return directoryError("data directory is an outdated copy of the directory of node %q, "+
 					"according to node %q: start this node with an empty directory", id.Node, resp.From.Node)
@@ -75,7 +79,7 @@ func (rs *resolver) checkCopy(ctx context.Context, responses map[string]ProbeRes
 			if running && original.From.ID == id.ServerID {
 				return duplicateServerError(s.Address)
 			}
-			if nodeKnown := s.Node != s.ID; nodeKnown && s.Node != id.Node && rs.cfg.certified() {
+			if nodeKnown := s.Node != s.ID; nodeKnown && s.Node != id.Node && rs.cfg.nodeIDsAreCertified() {
 				return directoryError("data directory belongs to node %q, according to node %q, "+
 					"but the certificate names node %q: start this node with its own directory or an empty one",
 					s.Node, resp.From.Node, id.Node)
@@ -85,9 +89,10 @@ func (rs *resolver) checkCopy(ctx context.Context, responses map[string]ProbeRes
 	return nil
 }
 
-// checkDuplicate stops a running server if another process uses its server ID with a later incarnation, or with the
-// same one. The latter means that both started from copies of one directory, and could not reach each other.
-func checkDuplicate(self Server, clusterID string, responses map[string]ProbeResponse) error {
+// checkServerIDUnique returns a fatal error if another process uses this server's ID with the same or a later
+// incarnation. The same incarnation means that both processes started from copies of one directory, and could not reach
+// each other at the time.
+func checkServerIDUnique(self Server, clusterID string, responses map[string]ProbeResponse) error {
 	for addr, resp := range responses {
 		if resp.From.ID == self.ID && resp.From.Incarnation >= self.Incarnation {
 			return duplicateServerError(addr)
@@ -101,10 +106,11 @@ func checkDuplicate(self Server, clusterID string, responses map[string]ProbeRes
 	return nil
 }
 
-// checkRemoved resets the data directory if a current leader of its cluster does not list this server. That is always
-// safe, because to the other servers it looks like a lost disk. Only the leader knows the members: this server's own
-// log may show a membership that was never committed, or a removal from before it joined again.
-func (rs *resolver) checkRemoved(responses map[string]ProbeResponse) error {
+// checkStillMember marks the data directory for reset and returns an error if a current leader of its cluster does not
+// list this server. A reset is always safe, because to the other servers it looks like a lost disk. Only the leader's
+// list is reliable: this server's own log may show a membership that was never committed, or a removal from before it
+// joined again.
+func (rs *resolver) checkStillMember(responses map[string]ProbeResponse) error {
 	id := rs.ids.identity()
 	if !id.Member {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// G5: a deposed leader that has not noticed it may not know that this server is a member. Only a leader of the current
-// term counts.
+// G5: a deposed leader that still believes it leads may not know that this server is a member. So only the member list
+// of a leader of the current term counts.
 func TestCheckRemoved_IgnoresDeposedLeader(t *testing.T) {
 	m := newTestMembership(t, cluster.Alone(), nil)
 	assertResolves(t, m)
@@ -17,11 +17,11 @@ func TestCheckRemoved_IgnoresDeposedLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	resp := ProbeResponse{From: Server{Node: "b"}, Cluster: m.Cluster(), IsLeader: true, Term: 4}
-	if err := m.resolver.checkRemoved(fakePeers{"b:7400": resp}); err != nil || m.Identity().ResetOnStart {
+	if err := m.resolver.checkStillMember(fakePeers{"b:7400": resp}); err != nil || m.Identity().ResetOnStart {
 		t.Errorf("a deposed leader does not list this server: %v", err)
 	}
 	resp.Term = 5
-	err := m.resolver.checkRemoved(fakePeers{"b:7400": resp})
+	err := m.resolver.checkStillMember(fakePeers{"b:7400": resp})
 	if !errors.Is(err, ErrRemoved) || !m.Identity().ResetOnStart {
 		t.Errorf("the leader does not list this server: %v, want %v", err, ErrRemoved)
 	}
@@ -48,8 +48,8 @@ func TestCheckCopy(t *testing.T) {
 		{"the certificate names another node", Server{Node: "z", Incarnation: 2}, `belongs to node "z"`},
 	} {
 		c.known.ID = self
-		err := m.resolver.checkCopy(t.Context(), fakePeers{"b:7400": {Members: []Member{{Server: c.known}}}})
-		if !matches(errorText(err), c.want) || err != nil && !errors.Is(err, raftstore.ErrDirectory) {
+		err := m.resolver.checkDirectoryNotCopied(t.Context(), fakePeers{"b:7400": {Members: []Member{{Server: c.known}}}})
+		if !containsOrBothEmpty(errorText(err), c.want) || err != nil && !errors.Is(err, raftstore.ErrDirectory) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
@@ -68,7 +68,7 @@ func TestCheckDuplicate(t *testing.T) {
 		{"a member knows a later process", ProbeResponse{Cluster: "x", Members: []Member{{Server: a(3)}}}, true},
 		{"another cluster knows a later process", ProbeResponse{Cluster: "y", Members: []Member{{Server: a(3)}}}, false},
 	} {
-		if err := checkDuplicate(a(2), "x", fakePeers{"b:7400": c.resp}); (err != nil) != c.stops {
+		if err := checkServerIDUnique(a(2), "x", fakePeers{"b:7400": c.resp}); (err != nil) != c.stops {
 			t.Errorf("%s: got %v, want an error: %t", c.name, err, c.stops)
 		}
 	}
@@ -88,7 +88,7 @@ func TestCheckOtherClusters(t *testing.T) {
 		if err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {Cluster: "y", Predecessors: []string{"x"}}}); err != nil {
 			t.Errorf("before it runs: %v", err)
 		}
-		err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {From: running("b"), Cluster: "y", Predecessors: []string{"x"}}})
+		err := m.resolver.checkOtherClusters(fakePeers{"b:7400": {From: runningServer("b"), Cluster: "y", Predecessors: []string{"x"}}})
 		if !errors.Is(err, ErrRemoved) || !m.cfg.Store.Identity().ResetOnStart {
 			t.Errorf("got %v, want %v and a stored reset", err, ErrRemoved)
 		}

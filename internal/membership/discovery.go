@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	callerRetention = 10 * time.Second // how long an address that was learned from a probe is probed in turn
-	maxCallers      = 64               // limits the number of such addresses, because any peer can supply them
+	learnedAddressTTL   = 10 * time.Second // how long an address that was learned from a probe remains a probe target
+	maxLearnedAddresses = 64               // limits the learned addresses in each set, because any peer can supply them
 )
 
 // discovery probes the other nodes. It decides which addresses to probe, passes the servers' reports to the roster, and
 // keeps the rest of the responses. It is safe for concurrent use, except for the rounds (probeAll, probeAllUntil),
 // which only ResolveCluster and Run may start.
 type discovery struct {
-	cfg    *Config
-	ids    *identityStore
-	local  *localNode
-	roster *roster
-	wait   *waitStatus
+	cfg        *Config
+	ids        *identityStore
+	local      *localNode
+	roster     *roster
+	waitStatus *waitStatus
 
 	// Only rounds use these fields, so they need no lock.
 	lookupThrottle throttle
@@ -31,10 +31,10 @@ type discovery struct {
 
 	mu                    sync.Mutex
 	lastRound             roundSummary
-	callers               addressSet              // unknown addresses from which servers of this cluster sent probes
-	hints                 addressSet              // such addresses and those of unknown voters, from other members
+	senderAddresses       addressSet              // unknown addresses from which servers of this cluster sent probes
+	hintedAddresses       addressSet              // other members' unknown senders, and the addresses of unknown voters
 	warnings              map[string]peerWarnings // by server ID, from the server's last response
-	standby               bool                    // a leader has confirmed that this server needs no vote
+	standbyConfirmed      bool                    // a leader has confirmed that this server needs no vote
 	leaderReportsStandbys bool                    // the last leader that responded sends ProbeResponse.Outages
 }
 
@@ -46,15 +46,16 @@ type peerWarnings struct {
 
 func newDiscovery(cfg *Config, ids *identityStore, local *localNode, roster *roster, wait *waitStatus) *discovery {
 	return &discovery{
-		cfg: cfg, ids: ids, local: local, roster: roster, wait: wait,
-		callers: addressSet{}, hints: addressSet{}, warnings: map[string]peerWarnings{},
+		cfg: cfg, ids: ids, local: local, roster: roster, waitStatus: wait,
+		senderAddresses: addressSet{}, hintedAddresses: addressSet{}, warnings: map[string]peerWarnings{},
 	}
 }
 
 // probeTargets returns all addresses at which other nodes may be, in sorted order.
 func (d *discovery) probeTargets() []string { return d.probeTargetsExcept(nil) }
 
-// probeTargetsExcept is probeTargets without the addresses of skipped, unless another server may be at one of them.
+// probeTargetsExcept is like probeTargets, but leaves out the addresses of the skipped members. It keeps such an
+// address if another server may be there.
 func (d *discovery) probeTargetsExcept(skipped []Member) []string {
 	targets := map[string]bool{}
 	for _, s := range d.ids.identity().Servers {
@@ -67,9 +68,9 @@ func (d *discovery) probeTargetsExcept(skipped []Member) []string {
 	for _, s := range skipped {
 		delete(targets, s.Address)
 	}
-	// A server that restarts at a new address waits until it is probed there.
+	// A server that restarts at a new address waits until it is probed there, so learned addresses are never skipped.
 	d.mu.Lock()
-	learned := slices.Concat(d.callers.recent(), d.hints.recent())
+	learned := slices.Concat(d.senderAddresses.recent(), d.hintedAddresses.recent())
 	d.mu.Unlock()
 	for _, addr := range slices.Concat(d.cfg.Cluster.Founders(), learned) {
 		targets[addr] = true
@@ -79,25 +80,26 @@ func (d *discovery) probeTargetsExcept(skipped []Member) []string {
 	return slices.Sorted(maps.Keys(targets))
 }
 
-// recordCaller records a probe from a server of this cluster, and returns the recent callers before this one.
-// atKnownAddress means that the sender is a member, and that the roster has the address which it reports.
-func (d *discovery) recordCaller(from Server, atKnownAddress bool) (callers []string) {
+// recordProbeSender records that the server from, which is in this cluster, sent a probe. It returns the unknown
+// addresses of earlier recent senders. atKnownAddress means that the sender is a member, and that it reports the
+// address which the roster already has.
+func (d *discovery) recordProbeSender(from Server, atKnownAddress bool) (callers []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	callers = d.callers.recent()
+	callers = d.senderAddresses.recent()
 	if atKnownAddress {
-		delete(d.callers, from.Address) // otherwise all standbys would probe a new standby
+		delete(d.senderAddresses, from.Address) // otherwise all standbys would probe a new standby
 	} else {
-		d.callers.add(from.Address)
+		d.senderAddresses.add(from.Address)
 	}
 	if !from.Leaving {
-		delete(d.lastRound.doubtful, from.Address)
+		delete(d.lastRound.unlikelyToRespond, from.Address)
 	}
 	return callers
 }
 
-// probeBack learns which server of this cluster is at address. The probe names no cluster, because the receiver would
-// otherwise probe back in turn.
+// probeBack probes the address from which a probe came, to learn which server of this cluster is there. Its own probe
+// names no cluster, because the receiver would otherwise probe back in turn.
 func (d *discovery) probeBack(address string) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.cfg.extendTimeout(probeTimeout)/2)
 	defer cancel()
@@ -107,7 +109,8 @@ func (d *discovery) probeBack(address string) {
 	}
 }
 
-// learnFromResponses records the responses to a probe that named clusterID and the digest of members.
+// learnFromResponses updates the roster and this node's address from the responses to a probe. clusterID and members
+// are the cluster and the member list that the probe described.
 func (d *discovery) learnFromResponses(clusterID string, members []Member, responses map[string]ProbeResponse) {
 	isMember := map[string]bool{}
 	for _, s := range members {
@@ -138,17 +141,18 @@ func (d *discovery) learnFromResponses(clusterID string, members []Member, respo
 	d.roster.learn(reports...)
 }
 
-// recordPeerState keeps the parts of resp that the roster does not store, and the addresses of unknown voters.
+// recordPeerState stores the parts of resp that the roster does not keep, and adds unknownVoters to the addresses to
+// probe.
 func (d *discovery) recordPeerState(resp ProbeResponse, unknownVoters []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.standby = d.standby || resp.Standby
+	d.standbyConfirmed = d.standbyConfirmed || resp.Standby
 	d.warnings[resp.From.ID] = peerWarnings{resp.Warnings, time.Now()}
 	if resp.IsLeader {
 		d.leaderReportsStandbys = resp.Settings != nil
 	}
 	for _, addr := range slices.Concat(resp.Callers, unknownVoters) {
-		d.hints.add(addr)
+		d.hintedAddresses.add(addr)
 	}
 }
 
@@ -172,7 +176,7 @@ func (d *discovery) findServerID(ctx context.Context, node string) string {
 func (d *discovery) isStandby() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.standby
+	return d.standbyConfirmed
 }
 
 func (d *discovery) isLeaderless() bool {
@@ -193,7 +197,7 @@ func (d *discovery) founderAddress(serverID string) (addr string, ok bool) {
 func (d *discovery) leaderResponded(clusterID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.lastRound.ledClusters[clusterID]
+	return d.lastRound.clustersWithLeader[clusterID]
 }
 
 // levelUsedBy returns the highest format level that the servers of a cluster reported in the last round.
@@ -203,11 +207,11 @@ func (d *discovery) levelUsedBy(clusterID string) Level {
 	return d.lastRound.levelsInUse[clusterID]
 }
 
-// doubtfulAddresses returns a copy of roundSummary.doubtful.
-func (d *discovery) doubtfulAddresses() map[string]bool {
+// addressesUnlikelyToRespond returns a copy of the last round's roundSummary.unlikelyToRespond.
+func (d *discovery) addressesUnlikelyToRespond() map[string]bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return maps.Clone(d.lastRound.doubtful)
+	return maps.Clone(d.lastRound.unlikelyToRespond)
 }
 
 // recentWarnings returns the warnings that other members reported within warningRetention, in no particular order.
@@ -228,7 +232,7 @@ func (d *discovery) dropExpiredWarnings() {
 	maps.DeleteFunc(d.warnings, func(_ string, w peerWarnings) bool { return time.Since(w.receivedAt) >= warningRetention })
 }
 
-// addressSet holds up to maxCallers addresses, each with the time at which it was last added.
+// addressSet holds up to maxLearnedAddresses addresses, each with the time at which it was last added.
 type addressSet map[string]time.Time
 
 // add adds or refreshes addr. If the set is full, it evicts an arbitrary entry.
@@ -236,7 +240,7 @@ func (set addressSet) add(addr string) {
 	if addr == "" {
 		return
 	}
-	if _, known := set[addr]; !known && len(set) >= maxCallers {
+	if _, known := set[addr]; !known && len(set) >= maxLearnedAddresses {
 		for old := range set {
 			delete(set, old)
 			break
@@ -245,8 +249,8 @@ func (set addressSet) add(addr string) {
 	set[addr] = time.Now()
 }
 
-// recent drops the addresses that are older than callerRetention, and returns the rest in sorted order.
+// recent drops the addresses that are older than learnedAddressTTL, and returns the rest in sorted order.
 func (set addressSet) recent() []string {
-	maps.DeleteFunc(set, func(_ string, added time.Time) bool { return time.Since(added) > callerRetention })
+	maps.DeleteFunc(set, func(_ string, added time.Time) bool { return time.Since(added) > learnedAddressTTL })
 	return slices.Sorted(maps.Keys(set))
 }

@@ -38,5 +38,5 @@
 //   - warningReporter collects the warnings for the status.
 //
 // These types gather facts and execute decisions. The decisions themselves are plain functions of the probe responses
-// and the cluster record, such as decideFounding, findObstacle, classifyRecord and assessment.assess.
+// and the cluster record, such as decideFounding, findReplacementObstacle, classifyRecord and assessment.assess.
 package membership

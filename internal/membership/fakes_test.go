@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// blackHole is an address at which fakePeers drops every probe.
-const blackHole = "hole:7400"
+// blackHoleAddress is an address at which fakePeers drops every probe.
+const blackHoleAddress = "hole:7400"
 
 var threeFounders = cluster.Founders("a:7400", "b:7400", "c:7400")
 
@@ -24,7 +24,7 @@ var threeFounders = cluster.Founders("a:7400", "b:7400", "c:7400")
 type fakePeers map[string]ProbeResponse
 
 func (p fakePeers) Hello(ctx context.Context, address string, _ Probe) (ProbeResponse, error) {
-	if address == blackHole {
+	if address == blackHoleAddress {
 		<-ctx.Done()
 		return ProbeResponse{}, ctx.Err()
 	}
@@ -56,21 +56,21 @@ func newTestMembership(t *testing.T, in cluster.Cluster, peers fakePeers) *Membe
 	})
 }
 
-// newRegistry returns an empty registry, and the Cluster with which node "a" uses it.
+// newRegistry returns an empty in-memory registry, and the Cluster setting that connects node "a" to it.
 func newRegistry() (*clustertest.Memory, cluster.Cluster) {
 	memory := clustertest.NewMemory(1)
 	return memory, cluster.Recorded(memory.Start("a"))
 }
 
-// running describes a server that runs Raft. Its node ID, host and place are derived from its server ID.
-func running(id string) Server {
+// runningServer describes a server that runs Raft. Its node ID, host and place are derived from its server ID.
+func runningServer(id string) Server {
 	return Server{ID: id, Node: id, Address: id + ":7400", Place: "vol-" + id, Incarnation: 1}
 }
 
-// voting returns these servers as voters.
-func voting(ids ...string) (members []Member) {
+// votingMembers returns these servers as voters.
+func votingMembers(ids ...string) (members []Member) {
 	for _, id := range ids {
-		members = append(members, Member{running(id), true})
+		members = append(members, Member{runningServer(id), true})
 	}
 	return members
 }
@@ -79,7 +79,7 @@ func voting(ids ...string) (members []Member) {
 func responsesFrom(ids ...string) fakePeers {
 	responses := fakePeers{}
 	for _, id := range ids {
-		responses[id+":7400"] = ProbeResponse{From: running(id), Cluster: "x"}
+		responses[id+":7400"] = ProbeResponse{From: runningServer(id), Cluster: "x"}
 	}
 	return responses
 }
@@ -94,8 +94,8 @@ func goneServers(ids ...string) goneFunc {
 	return func(v cluster.Voter) bool { return slices.Contains(ids, v.Server) }
 }
 
-// matches reports whether text contains want. An empty want matches only an empty text.
-func matches(text, want string) bool {
+// containsOrBothEmpty reports whether text contains want. An empty want matches only an empty text.
+func containsOrBothEmpty(text, want string) bool {
 	return strings.Contains(text, want) && (text == "") == (want == "")
 }
 

@@ -20,7 +20,7 @@ func (ro *roster) requireFormatLevel(ctx context.Context, level Level) error {
 	}
 	members := ro.members()
 	if !hasMember(members, ro.ids.serverID()) {
-		members = nil // the log of a joining server names no members yet, or former ones
+		members = nil // a joining server's log lists no members yet, or only former members
 		for _, s := range ro.ids.identity().Servers {
 			members = append(members, Member{Server: s})
 		}
@@ -47,8 +47,8 @@ func (ro *roster) requireFormatLevel(ctx context.Context, level Level) error {
 	return nil
 }
 
-// allSupport reports whether every member is known to read level.
-func (ro *roster) allSupport(level Level) bool {
+// allSupportLevel reports whether every member is known to read level.
+func (ro *roster) allSupportLevel(level Level) bool {
 	return !slices.ContainsFunc(ro.members(), func(s Member) bool { return s.MaxFormatLevel < level })
 }
 

@@ -39,8 +39,8 @@ func TestRequireFormatLevel(t *testing.T) {
 
 func TestRequireFormatLevel_HonorsContextWhileDiskHangs(t *testing.T) {
 	m := newTestMembership(t, cluster.Alone(), nil)
-	m.ids.writing <- struct{}{}
-	defer func() { <-m.ids.writing }()
+	m.ids.writeSemaphore <- struct{}{}
+	defer func() { <-m.ids.writeSemaphore }()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := m.RequireFormatLevel(ctx, 1); !errors.Is(err, context.Canceled) {

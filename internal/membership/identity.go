@@ -20,8 +20,8 @@ type Ancestry struct {
 // AncestryOf returns the ancestry of the state in the data directory with this identity.
 func AncestryOf(id raftstore.Identity) Ancestry { return Ancestry{lineage(id), id.Generation} }
 
-// NewSuccessorIdentity returns the identity of a new server that starts a cluster alone, from the state of an earlier
-// cluster at index. Grants of the earlier cluster may still be held for wait after the node has started.
+// NewSuccessorIdentity returns the identity of a new server that starts a cluster alone, from an earlier cluster's
+// state at the log index index. wait is how long after the node's start the earlier cluster's grants may still be held.
 func NewSuccessorIdentity(of Ancestry, index uint64, wait time.Duration) raftstore.Identity {
 	id := raftstore.NewIdentity("")
 	id = asFounder(id, id.ServerID)
@@ -48,14 +48,14 @@ func clusterID(founders []string) string {
 	return hex.EncodeToString(h[:8])
 }
 
-// asFounder returns id as a founder of the cluster that these servers form.
+// asFounder returns id, updated to be a founder of the cluster that the servers serverIDs form.
 func asFounder(id raftstore.Identity, serverIDs ...string) raftstore.Identity {
 	id.Founders = slices.Sorted(slices.Values(serverIDs))
 	id.Cluster, id.Member = clusterID(id.Founders), true
 	return id
 }
 
-// asJoiner returns id as a server in the cluster of the node that sent resp.
+// asJoiner returns id, updated to join the cluster of the node that sent resp.
 func asJoiner(id raftstore.Identity, resp ProbeResponse) raftstore.Identity {
 	id.Cluster, id.Predecessors, id.Servers = resp.Cluster, resp.Predecessors, map[string]Server{resp.From.ID: resp.From}
 	for _, s := range resp.Members {

@@ -16,19 +16,19 @@ var ErrRemoved = errors.New("was removed from its cluster")
 // Server describes one Raft identity and the process that last ran with it.
 type Server = raftstore.Server
 
-// identityStore holds this server's identity and its knowledge of other servers. Both are stored on disk, for a start
-// at which no other node responds. It is safe for concurrent use.
+// identityStore holds this server's identity and its descriptions of other servers. Both are stored on disk, so that
+// they are available after a restart even if no other node responds. It is safe for concurrent use.
 type identityStore struct {
-	store   *raftstore.Store
-	writing chan struct{} // serializes updates; a semaphore and not a mutex, because a disk write may be slow
+	store          *raftstore.Store
+	writeSemaphore chan struct{} // serializes updates; a semaphore and not a mutex, because a disk write may be slow
 
-	mu     sync.Mutex
-	id     raftstore.Identity
-	active bool // updates go to disk; false until the cluster is resolved, because the directory may be a copy
+	mu            sync.Mutex
+	id            raftstore.Identity
+	writesEnabled bool // false until the cluster is resolved, because the directory may be a copy
 }
 
 func newIdentityStore(store *raftstore.Store) *identityStore {
-	return &identityStore{store: store, id: store.Identity(), writing: make(chan struct{}, 1)}
+	return &identityStore{store: store, id: store.Identity(), writeSemaphore: make(chan struct{}, 1)}
 }
 
 // identity returns the current identity. The caller must not modify its map.
@@ -44,15 +44,15 @@ func (s *identityStore) clusterID() string { return s.identity().Cluster }
 
 // update changes the identity, first on disk and then in memory. change reports whether it modified its argument.
 func (s *identityStore) update(change func(*raftstore.Identity) bool) error {
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
+	s.writeSemaphore <- struct{}{}
+	defer func() { <-s.writeSemaphore }()
 	id := s.identity()
 	id.Servers = maps.Clone(id.Servers)
 	if !change(&id) {
 		return nil
 	}
 	s.mu.Lock()
-	active := s.active
+	active := s.writesEnabled
 	s.mu.Unlock()
 	if active {
 		if err := s.store.SetIdentity(id); err != nil {
@@ -68,10 +68,11 @@ func (s *identityStore) update(change func(*raftstore.Identity) bool) error {
 func (s *identityStore) enableWrites() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.active = true
+	s.writesEnabled = true
 }
 
-// activate stores id as the identity from now on, merged with the addresses that were learned in the meantime.
+// activate enables disk writes and stores id as the identity. It keeps the descriptions of other servers that were
+// learned since id was read.
 func (s *identityStore) activate(id raftstore.Identity) error {
 	s.enableWrites()
 	return s.update(func(current *raftstore.Identity) bool {
@@ -135,5 +136,6 @@ func (r serverReport) supersedes(known Server) bool {
 		return r.Address != known.Address || r.Place != known.Place || r.Machine != known.Machine ||
 			r.Zone != known.Zone || r.MaxFormatLevel != known.MaxFormatLevel
 	}
-	return r.MaxFormatLevel > known.MaxFormatLevel || known.Address == "" && r.Address != "" // a build of level 0 relays no levels
+	// A build of format level 0 omits the level when it relays a report.
+	return r.MaxFormatLevel > known.MaxFormatLevel || known.Address == "" && r.Address != ""
 }

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// voteHandoverTimeout is how long a server that will restart tries to hand over its vote, while the voters stay the
-	// same. Servers that stop together take turns.
+	// voteHandoverTimeout is how long a server that will restart tries to hand over its vote. The timeout restarts when
+	// the voters change, because servers that stop together hand over their votes one at a time.
 	voteHandoverTimeout = 5 * time.Second
 	// maxLeaveExtensions is how many changes of the members extend the wait of a leaving voter. Without a limit, a
 	// crash loop elsewhere could extend it forever.
 	maxLeaveExtensions = 32
-	// fateRetryInterval is the time between two registry requests for the volumeFate.
+	// fateRetryInterval is the time between two attempts to learn the volumeFate from the registry.
 	fateRetryInterval = time.Second
 )
 
-var errStalled = errors.New("the members have stopped changing")
+var errHandoverStalled = errors.New("the members have stopped changing")
 
 // volumeFate is the registry's statement on whether a stopping node will restart with its data directory.
 type volumeFate int
@@ -32,9 +32,9 @@ const (
 	fateLost
 )
 
-// leaveTimeout returns how long a stopping voter waits for the next change of the members. A volume of unknown fate
-// counts as lost: waiting in vain costs seconds, and stopping too early can cost the cluster. With the default drain
-// timeout the result is 25 s, which fits a pod's grace period.
+// leaveTimeout returns how long a stopping voter waits for the next membership change. An unknown fate is treated as a
+// lost volume: a needless wait costs only seconds, but stopping too early can cost the cluster its majority. With the
+// default drain timeout the result is 25 s, which fits a pod's grace period.
 func leaveTimeout(fate volumeFate, drainTimeout time.Duration) time.Duration {
 	if fate == fateReturns {
 		return min(drainTimeout, voteHandoverTimeout)
@@ -61,13 +61,13 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	defer polling.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stallTimer := time.AfterFunc(leaveTimeout(fateUnknown, drainTimeout), func() { cancel(errStalled) })
+	stallTimer := time.AfterFunc(leaveTimeout(fateUnknown, drainTimeout), func() { cancel(errHandoverStalled) })
 	defer stallTimer.Stop()
 	// A standby announces at once that it is stopping, or it could get a vote while it waits for its jobs.
 	self := d.ids.serverID()
 	_, wasVoter := r.Members().Has(self)
 	leaving := !wasVoter
-	d.announce(leaving, false)
+	d.announceLeaving(leaving, false)
 	fates := make(chan volumeFate)
 	polling.Go(func() { d.pollFate(ctx, fates) })
 
@@ -102,14 +102,14 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 			if !leaving && fate == fateReturns {
 				return
 			}
-			d.announce(leaving, fate == fateLost)
+			d.announceLeaving(leaving, fate == fateLost)
 			if fate != fateUnknown {
 				stallTimer.Reset(leaveTimeout(fate, drainTimeout))
 			}
 		case <-ticker.C:
 		case <-raftChanged:
 		case <-ctx.Done():
-			if fate != fateReturns && voter && context.Cause(ctx) == errStalled && len(members.All()) > 1 {
+			if fate != fateReturns && voter && context.Cause(ctx) == errHandoverStalled && len(members.All()) > 1 {
 				d.cfg.Logger.Warn("stopping with a vote that could not be passed on; " +
 					"the cluster loses it if this data directory does not return")
 			}
@@ -118,8 +118,8 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	}
 }
 
-// announce sets the state that this server reports in probes, and wakes Run to act on it.
-func (d *departure) announce(leaving, forGood bool) {
+// announceLeaving sets whether this server reports itself as leaving in probes, and wakes Run to act on the change.
+func (d *departure) announceLeaving(leaving, forGood bool) {
 	d.local.setLeaving(leaving, forGood)
 	d.reconciler.wakeIfDue()
 }
@@ -156,7 +156,7 @@ func (d *departure) pollFate(ctx context.Context, fates chan<- volumeFate) {
 
 // requestFate sends one request to the registry.
 func (d *departure) requestFate(ctx context.Context) volumeFate {
-	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*actionTimeout)
 	defer cancel()
 	lost, err := d.cfg.Cluster.Registry().Leaving(ctx, d.local.describeForRegistry())
 	switch {

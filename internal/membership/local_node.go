@@ -23,16 +23,16 @@ type localNode struct {
 	replica           *replica.Replica // nil until this node is in a cluster
 	leaderSeenAt      time.Time        // when this node last knew a leader; initially startedAt
 	leaderUnreachable condition        // set while this follower cannot reach its leader
-	leaving           bool             // this server requests to have no vote
+	leaving           bool             // this server asks to give up its vote, or not to receive one
 	leavingForGood    bool             // the registry reports that this data directory will not return
 	address           string           // where other nodes reach this one; "" while unknown
-	addressVerified   bool             // address is configured, or is a listed one that leads to this process
+	addressVerified   bool             // address was configured, or is in a list and was seen to reach this process
 
 	// The results of registry lookups. The node finds its own address among the listed ones.
-	listed    []string          // the addresses of the service's replicas
-	lookupErr error             // why the last lookup of those addresses failed
-	place     string            // "" until the registry has reported it
-	location  *cluster.Location // nil until the registry has reported it
+	listedAddresses []string          // the addresses of the service's replicas
+	lookupErr       error             // why the last lookup of those addresses failed
+	place           string            // "" until the registry has reported it
+	location        *cluster.Location // nil until the registry has reported it
 }
 
 func newLocalNode(cfg *Config, ids *identityStore) *localNode {
@@ -47,9 +47,9 @@ func newLocalNode(cfg *Config, ids *identityStore) *localNode {
 	return n
 }
 
-// describe returns this server's description of itself. Until Raft has started, its address may be wrong and its
-// directory may be a copy, so no peer must mistake it for the real server. It therefore reports incarnation 0, whose
-// address peers never store.
+// describe returns this server's description of itself. Until Raft has started, the address may be wrong and the
+// directory may be a copy, so peers must not mistake this process for the real server. Until then, describe reports
+// incarnation 0, and peers never store an address with that incarnation.
 func (n *localNode) describe() Server {
 	id := n.ids.identity()
 	n.mu.Lock()
@@ -121,8 +121,8 @@ func (n *localNode) timeWithoutLeader() time.Duration {
 	return time.Since(n.leaderSeenAt)
 }
 
-// recordLeaderLink records why this follower cannot reach its leader. err is nil if it can.
-func (n *localNode) recordLeaderLink(err error) {
+// recordLeaderReachability records why this follower cannot reach its leader. err is nil if it can.
+func (n *localNode) recordLeaderReachability(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.leaderUnreachable.observe(err)

@@ -17,14 +17,14 @@ const (
 
 // throttle limits one kind of registry request to one per registryInterval. Without it, all nodes would query the
 // registry continuously while there is no leader. It is not safe for concurrent use.
-type throttle struct{ last time.Time }
+type throttle struct{ lastRequestAt time.Time }
 
 // allow reports whether a request may be sent now, and if so counts it.
 func (t *throttle) allow() bool {
-	if !t.last.IsZero() && time.Since(t.last) < registryInterval {
+	if !t.lastRequestAt.IsZero() && time.Since(t.lastRequestAt) < registryInterval {
 		return false
 	}
-	t.last = time.Now()
+	t.lastRequestAt = time.Now()
 	return true
 }
 
@@ -36,7 +36,7 @@ type lookupResult struct {
 
 // queryRegistry fetches this node's place and location, unless they are known, and the addresses of the replicas.
 func (n *localNode) queryRegistry(ctx context.Context) lookupResult {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	_, err := n.fetchPlace(ctx)
 	n.cfg.logRetryable("get the volume identity from the registry", err)
@@ -52,7 +52,7 @@ func (n *localNode) recordLookup(result lookupResult) {
 	defer n.mu.Unlock()
 	n.lookupErr = result.err
 	if result.err == nil || len(result.addresses) > 0 {
-		n.listed = result.addresses
+		n.listedAddresses = result.addresses
 	}
 }
 
@@ -61,7 +61,7 @@ func (n *localNode) recordLookup(result lookupResult) {
 func (n *localNode) silentReplicas(responses map[string]ProbeResponse) (silent []string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	silent = slices.DeleteFunc(slices.Clone(n.listed), func(addr string) bool {
+	silent = slices.DeleteFunc(slices.Clone(n.listedAddresses), func(addr string) bool {
 		_, responded := responses[addr]
 		return responded || addr == n.address
 	})
@@ -109,8 +109,9 @@ func (n *localNode) fetchPlace(ctx context.Context) (string, error) {
 	return place, err
 }
 
-// goneChecker returns a goneFunc that consults responses first, then this node's own place, and then the registry. A
-// server is gone if another server runs on its volume. A server whose place is unknown never counts as gone.
+// goneChecker returns a goneFunc that checks whether a voter's volume is lost. It consults responses first, then this
+// node's own place, and then the registry. A server is gone if another server runs on its volume. A server whose place
+// is unknown never counts as gone.
 func (n *localNode) goneChecker(ctx context.Context, responses map[string]ProbeResponse) goneFunc {
 	return func(v cluster.Voter) bool {
 		if v.Place == "" {

@@ -6,8 +6,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// G1: two servers with unknown places do not share a volume. If a voter wrongly counted as lost, a second cluster could
-// replace its cluster.
+// G1: two servers whose places are both unknown must not be assumed to share a volume. If a voter wrongly counted as
+// lost, a second cluster could replace the first.
 func TestIsGone_FalseWithoutPlace(t *testing.T) {
 	_, recorded := newRegistry()
 	m := newTestMembership(t, recorded, nil)

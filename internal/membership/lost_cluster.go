@@ -33,15 +33,16 @@ func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]P
 		return nil
 	}
 	if record.Cluster != id.Cluster {
-		return rs.record.check(record)
+		return rs.recordKeeper.checkRecord(record)
 	}
 	isGone := rs.local.goneChecker(ctx, responses)
 	if canElect(rs.roster.members(), isGone) {
 		return nil
 	}
-	// The record may still have a majority, in a set of voters that was recorded but never took effect. That set does
-	// not help if this server's own configuration has no majority left, and no server can have a newer log.
-	if obstacle, _ := findObstacle(id.ServerID, record, responses, isGone); obstacle != "" {
+	// The cluster record may list a set of voters that still has a majority, but that never took effect. The cluster is
+	// lost all the same if this server's own configuration has no majority left, and no other server can have a newer
+	// log.
+	if obstacle, _ := findReplacementObstacle(id.ServerID, record, responses, isGone); obstacle != "" {
 		if majorityRemains(rs.roster.voters(), isGone) || newerLogPossible(rs.local.describe(), record, responses, isGone) {
 			return nil
 		}
@@ -64,8 +65,8 @@ func foundersLost(founders []string, ownAddress string, responses map[string]Pro
 // may query the registry, and is safe for concurrent use.
 type goneFunc func(v cluster.Voter) bool
 
-// each checks all voters concurrently, because a registry may be slow.
-func (isGone goneFunc) each(voters []cluster.Voter) []bool {
+// checkAll reports for each voter whether it is gone. The checks run concurrently, because a registry may be slow.
+func (isGone goneFunc) checkAll(voters []cluster.Voter) []bool {
 	gone := make([]bool, len(voters))
 	var checks sync.WaitGroup
 	for i, v := range voters {
@@ -75,20 +76,22 @@ func (isGone goneFunc) each(voters []cluster.Voter) []bool {
 	return gone
 }
 
-// canElect reports whether a majority of the voters among members have a known place and can return. Their cluster is
-// then not lost, whatever the record says: the record was rolled back to voters that are all gone, and the next leader
-// rewrites it. When a cluster is lost, the member with the latest configuration finds no such majority and resets its
-// directory, after which the other members find none either.
+// canElect reports whether a majority of the voters among members have a known place and are not gone. If so, their
+// cluster is not lost, even if the cluster record lists only lost voters: that record was rolled back, and the next
+// leader rewrites it.
+//
+// When a cluster really is lost, the member with the latest configuration finds no such majority and resets its
+// directory. After that, the other members find no majority either.
 func canElect(members []Member, isGone goneFunc) bool {
 	voters := votersOf(members)
 	var located []cluster.Voter
 	for _, s := range voters {
 		if s.Place != "" {
-			located = append(located, recordEntry(s))
+			located = append(located, toRecordVoter(s))
 		}
 	}
 	remaining := 0
-	for _, gone := range isGone.each(located) {
+	for _, gone := range isGone.checkAll(located) {
 		if !gone {
 			remaining++
 		}
@@ -101,15 +104,15 @@ func canElect(members []Member, isGone goneFunc) bool {
 func majorityRemains(voters []Member, isGone goneFunc) bool {
 	remaining := 0
 	for _, s := range voters {
-		if !isGone(recordEntry(s)) {
+		if !isGone(toRecordVoter(s)) {
 			remaining++
 		}
 	}
 	return 2*remaining > len(voters)
 }
 
-// newerLogPossible reports whether a voter in record that can return has a newer log than self, or may have one because
-// it did not respond.
+// newerLogPossible reports whether any other voter in record may have a newer log than self. Voters that are gone do
+// not count. A voter that did not respond is assumed to have a newer log.
 func newerLogPossible(self Server, record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc) bool {
 	responders := map[string]Server{}
 	for _, resp := range responses {
@@ -125,10 +128,10 @@ func newerLogPossible(self Server, record cluster.Record, responses map[string]P
 	return false
 }
 
-// findObstacle returns why the server self must not replace the cluster in record with a new one. It returns "" if no
-// majority of any recorded set of voters can ever return, and no unrecorded cluster is in the way. absentPlaces are the
-// places of the voters that the cluster waits for.
-func findObstacle(
+// findReplacementObstacle returns the reason why the server self must not replace the cluster in record with a new one.
+// It returns "" if no recorded set of voters can ever regain a majority, and no response shows a cluster that the
+// record should name instead. absentPlaces are the places of the missing voters that the cluster waits for.
+func findReplacementObstacle(
 	self string, record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc,
 ) (obstacle string, absentPlaces []string) {
 	for addr, resp := range responses {
@@ -141,7 +144,7 @@ func findObstacle(
 	for _, set := range record.Voters {
 		running := 0
 		var absent []string
-		for i, gone := range isGone.each(set) {
+		for i, gone := range isGone.checkAll(set) {
 			switch {
 			case gone:
 			case responded(set[i].Server, self, responses):
@@ -161,9 +164,9 @@ func findObstacle(
 	return "", nil
 }
 
-// findSurvivors returns a reason to wait if a member of the cluster in record knows a majority of voters that can
-// return, and "" otherwise. It protects a cluster whose record was rolled back to voters that are all gone.
-func findSurvivors(record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc) string {
+// findSurvivingMajority returns a reason to wait if a member of the cluster in record lists voters of which a majority
+// can return. Otherwise it returns "". It protects a cluster whose record was rolled back to voters that are all gone.
+func findSurvivingMajority(record cluster.Record, responses map[string]ProbeResponse, isGone goneFunc) string {
 	for addr, resp := range responses {
 		if resp.Cluster != "" && resp.Cluster == record.Cluster && canElect(resp.Members, isGone) {
 			return fmt.Sprintf("the cluster record lists only lost voters for cluster %s, "+

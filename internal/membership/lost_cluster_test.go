@@ -12,8 +12,8 @@ import (
 
 // G1: a cluster is replaced only if no recorded set of voters has a majority that can return.
 func TestFindObstacle(t *testing.T) {
-	abc := recordWith(voting("a", "b", "c"))
-	changing := recordWith(voting("a", "b", "c"), voting("b", "c", "d", "e", "f"))
+	abc := recordWith(votingMembers("a", "b", "c"))
+	changing := recordWith(votingMembers("a", "b", "c"), votingMembers("b", "c", "d", "e", "f"))
 	for _, c := range []struct {
 		name      string
 		record    cluster.Record
@@ -28,15 +28,15 @@ func TestFindObstacle(t *testing.T) {
 		{"all are silent", abc, nil, nil, "3 of 3 voters", []string{"vol-a", "vol-b", "vol-c"}},
 		{"a majority can return", abc, responsesFrom("a"), []string{"c"}, "1 of 3 voters", []string{"vol-b"}},
 		{"a majority is gone", abc, responsesFrom("a"), []string{"b", "c"}, "", nil},
-		{"half is gone", recordWith(voting("a", "b")), nil, []string{"b"}, "", nil},
+		{"half is gone", recordWith(votingMembers("a", "b")), nil, []string{"b"}, "", nil},
 		{"only the new set can return", changing, responsesFrom("d"), []string{"b", "c"}, "2 of 5", []string{"vol-e", "vol-f"}},
 		{"neither set can return", changing, nil, []string{"b", "c", "d"}, "", nil},
 		{"an unrecorded cluster has a leader", abc, fakePeers{"z": {Cluster: "y", IsLeader: true}}, []string{"b", "c"},
 			"does not name", nil},
 		{"an unrecorded cluster has none", abc, fakePeers{"z": {Cluster: "y"}}, []string{"b", "c"}, "", nil},
 	} {
-		got, absent := findObstacle("self", c.record, c.responses, goneServers(c.gone...))
-		if !matches(got, c.want) || !slices.Equal(absent, c.absent) {
+		got, absent := findReplacementObstacle("self", c.record, c.responses, goneServers(c.gone...))
+		if !containsOrBothEmpty(got, c.want) || !slices.Equal(absent, c.absent) {
 			t.Errorf("%s: got %q, %v; want %q, %v", c.name, got, absent, c.want, c.absent)
 		}
 	}
@@ -50,11 +50,11 @@ func TestCanElect(t *testing.T) {
 		gone          []string
 		want, remains bool // the results of canElect and majorityRemains
 	}{
-		{"one of three is gone", voting("a", "b", "c"), []string{"a"}, true, true},
-		{"two of three are gone", voting("a", "b", "c"), []string{"a", "b"}, false, false},
-		{"one of two is gone", voting("a", "b"), []string{"a"}, false, false},
-		{"a standby does not count", append(voting("a", "b"), Member{Server: running("c")}), []string{"a"}, false, false},
-		{"a voter's place is unknown", append(voting("a", "b"), unlocated), []string{"a"}, false, true},
+		{"one of three is gone", votingMembers("a", "b", "c"), []string{"a"}, true, true},
+		{"two of three are gone", votingMembers("a", "b", "c"), []string{"a", "b"}, false, false},
+		{"one of two is gone", votingMembers("a", "b"), []string{"a"}, false, false},
+		{"a standby does not count", append(votingMembers("a", "b"), Member{Server: runningServer("c")}), []string{"a"}, false, false},
+		{"a voter's place is unknown", append(votingMembers("a", "b"), unlocated), []string{"a"}, false, true},
 	} {
 		isGone := goneServers(c.gone...)
 		got, remains := canElect(c.members, isGone), majorityRemains(votersOf(c.members), isGone)
@@ -82,7 +82,7 @@ func TestNewerLogPossible(t *testing.T) {
 		{"a later term", logOfB(3, 1), nil, true},
 		{"a longer log of an earlier term", logOfB(1, 9), nil, false},
 	} {
-		record := recordWith(voting("a"), voting("a", "b"))
+		record := recordWith(votingMembers("a"), votingMembers("a", "b"))
 		if got := newerLogPossible(self, record, c.responses, goneServers(c.gone...)); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
 		}
@@ -91,11 +91,11 @@ func TestNewerLogPossible(t *testing.T) {
 
 // G1: the record may have been rolled back to voters that were replaced long ago.
 func TestFindSurvivors(t *testing.T) {
-	record, responses := recordWith(voting("old")), fakePeers{"b:7400": {Cluster: "x", Members: voting("b", "c", "d")}}
-	if got := findSurvivors(record, responses, goneServers("old", "d")); !matches(got, "the node at b:7400") {
+	record, responses := recordWith(votingMembers("old")), fakePeers{"b:7400": {Cluster: "x", Members: votingMembers("b", "c", "d")}}
+	if got := findSurvivingMajority(record, responses, goneServers("old", "d")); !containsOrBothEmpty(got, "the node at b:7400") {
 		t.Errorf("a majority can return: got %q", got)
 	}
-	if got := findSurvivors(record, responses, goneServers("old", "c", "d")); got != "" {
+	if got := findSurvivingMajority(record, responses, goneServers("old", "c", "d")); got != "" {
 		t.Errorf("no majority can return: got %q", got)
 	}
 }

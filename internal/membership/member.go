@@ -23,8 +23,8 @@ func hasMember(members []Member, serverID string) bool {
 	return slices.ContainsFunc(members, func(s Member) bool { return s.ID == serverID })
 }
 
-// recordEntry returns s in the form that the cluster record stores.
-func recordEntry(s Member) cluster.Voter { return cluster.Voter{Server: s.ID, Place: s.Place} }
+// toRecordVoter converts s to a voter of the cluster record.
+func toRecordVoter(s Member) cluster.Voter { return cluster.Voter{Server: s.ID, Place: s.Place} }
 
 // responded reports whether the server with this ID is self or sent one of responses.
 func responded(serverID, self string, responses map[string]ProbeResponse) bool {
@@ -36,8 +36,8 @@ func responded(serverID, self string, responses map[string]ProbeResponse) bool {
 	return serverID == self
 }
 
-// unresponsive returns the members other than self that sent none of responses.
-func unresponsive(members []Member, self string, responses map[string]ProbeResponse) []Member {
+// unresponsiveMembers returns the members, other than self, that have no response in responses.
+func unresponsiveMembers(members []Member, self string, responses map[string]ProbeResponse) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool { return responded(s.ID, self, responses) })
 }
 

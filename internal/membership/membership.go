@@ -13,17 +13,17 @@ import (
 // Membership tracks the cluster's servers and manages this node's joining, vote and departure. It is safe for
 // concurrent use, except that calls of ResolveCluster and Run must not overlap.
 type Membership struct {
-	cfg        *Config
-	ids        *identityStore
-	local      *localNode
-	roster     *roster
-	wait       *waitStatus
-	discovery  *discovery
-	record     *recordKeeper
-	resolver   *resolver
-	reconciler *reconciler
-	departure  *departure
-	warnings   *warningReporter
+	cfg          *Config
+	ids          *identityStore
+	local        *localNode
+	roster       *roster
+	waitStatus   *waitStatus
+	discovery    *discovery
+	recordKeeper *recordKeeper
+	resolver     *resolver
+	reconciler   *reconciler
+	departure    *departure
+	warnings     *warningReporter
 }
 
 // New returns the membership of the node whose data directory is cfg.Store.
@@ -40,23 +40,23 @@ func New(cfg Config) *Membership {
 	m := &Membership{cfg: &cfg, ids: newIdentityStore(cfg.Store)}
 	m.local = newLocalNode(m.cfg, m.ids)
 	m.roster = newRoster(m.cfg, m.ids, m.local)
-	m.wait = newWaitStatus(m.cfg)
-	m.discovery = newDiscovery(m.cfg, m.ids, m.local, m.roster, m.wait)
-	m.record = &recordKeeper{
-		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, wait: m.wait, discovery: m.discovery,
+	m.waitStatus = newWaitStatus(m.cfg)
+	m.discovery = newDiscovery(m.cfg, m.ids, m.local, m.roster, m.waitStatus)
+	m.recordKeeper = &recordKeeper{
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, waitStatus: m.waitStatus, discovery: m.discovery,
 	}
 	m.resolver = &resolver{
-		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, wait: m.wait, discovery: m.discovery, record: m.record,
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, waitStatus: m.waitStatus, discovery: m.discovery, recordKeeper: m.recordKeeper,
 		wakeups: make(chan struct{}, 1),
 	}
 	m.reconciler = &reconciler{
-		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, discovery: m.discovery, record: m.record,
-		changing: make(chan struct{}, 1), wakeups: make(chan struct{}, 1),
+		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, discovery: m.discovery, recordKeeper: m.recordKeeper,
+		changeSemaphore: make(chan struct{}, 1), wakeups: make(chan struct{}, 1),
 	}
 	m.departure = &departure{
 		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, discovery: m.discovery, reconciler: m.reconciler,
 	}
-	m.warnings = &warningReporter{cfg: m.cfg, ids: m.ids, discovery: m.discovery, record: m.record}
+	m.warnings = &warningReporter{cfg: m.cfg, ids: m.ids, discovery: m.discovery, recordKeeper: m.recordKeeper}
 	return m
 }
 
@@ -70,13 +70,13 @@ func (m *Membership) ResolveCluster(ctx context.Context) (done bool, err error) 
 // need not wait for their next periodic attempt.
 func (m *Membership) Wakeups() <-chan struct{} { return m.resolver.wakeups }
 
-// Leave gives up this server's vote while the process is stopping, to another server if one is available. Otherwise
-// the server keeps the vote for its restart, unless it will not return with its data directory: then the remaining
-// servers must stop counting on it.
+// Leave hands this server's vote to another server while the process is stopping. If no other server is available, this
+// server keeps the vote for its restart. However, a server that will not return with its data directory always gives up
+// its vote, so that the remaining servers stop counting on it.
 //
 // Leave returns when the vote has moved or has to stay, when ctx ends, or when the members have not changed for
-// leaveTimeout. It waits while they change because the leader moves one vote at a time, and a voter that stops before
-// its turn may take the majority with it.
+// leaveTimeout. It keeps waiting while the members change, because the leader moves one vote at a time. A voter that
+// stops before its turn could cost the cluster its majority.
 func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration) {
 	m.departure.leave(ctx, r, drainTimeout)
 }
@@ -84,7 +84,7 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 // Retire records the end of the cluster if this server was its only voter and leaves permanently. The next cluster
 // then waits only for the leases that are still live, and not at all if there are none. r must be closed, so that it
 // grants nothing more.
-func (m *Membership) Retire(r *replica.Replica) { m.record.retire(r) }
+func (m *Membership) Retire(r *replica.Replica) { m.recordKeeper.retire(r) }
 
 // Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
 // node that is not a member succeeds.
@@ -101,24 +101,24 @@ func (m *Membership) RemoveIfLeader(ctx context.Context, node string) error {
 // RelayRecord is the receiver's side of Calls.Record. It returns only a record that names this cluster, so that a
 // member with a wrong registry setting cannot make the leader neglect the real record.
 func (m *Membership) RelayRecord(ctx context.Context, swap *Swap) (cluster.Record, error) {
-	return m.record.relay(ctx, swap)
+	return m.recordKeeper.relay(ctx, swap)
 }
 
 // Predecessor returns what the first leader of this server's cluster must know about any earlier cluster.
-func (m *Membership) Predecessor() replica.Predecessor { return m.record.predecessor() }
+func (m *Membership) Predecessor() replica.Predecessor { return m.recordKeeper.predecessor() }
 
 // TTLBound returns the hook with which a leader records long TTLs, so that a replacement cluster waits for its grants.
 func (m *Membership) TTLBound() replica.TTLBound {
 	if !m.cfg.hasRegistry() {
 		return replica.TTLBound{}
 	}
-	return replica.TTLBound{Exempt: minRecordedTTL, Raise: m.record.raiseRecordedTTL}
+	return replica.TTLBound{Exempt: minRecordedTTL, Raise: m.recordKeeper.raiseRecordedTTL}
 }
 
-// RequireFormatLevel returns nil if this server may write or send data of level. That is the case if the cluster
-// already uses the level, or if every member reads it, and then the level is in use from now on. Otherwise the error
-// is a *lease.FullError that names the older members. It is granter.ErrNotExecuted if storing the level fails, or ctx
-// ends first.
+// RequireFormatLevel returns nil if this server may write or send data in the format level. That is the case if the
+// cluster already uses the level. It is also the case if every member can read the level, and the call then marks the
+// level as in use. Otherwise it returns a *lease.FullError that names the older members. It returns
+// granter.ErrNotExecuted if storing the level fails, or if ctx ends first.
 //
 // A member that is down counts with the level that it last reported. A member that this server has never heard of does
 // not count: its address is unknown too, so this server sends it nothing.
@@ -151,9 +151,9 @@ func (m *Membership) NodeID(serverID string) string { return m.roster.nodeID(ser
 // Address returns the address of a server, and whether it is known.
 func (m *Membership) Address(serverID string) (string, bool) { return m.roster.address(serverID) }
 
-// FindServerID returns the server ID of the member with this node ID. If the node is unknown, it first probes the
-// other members, because this node may have been down when that one joined. It returns the ID of a non-member
-// unchanged, for the leader to reject.
+// FindServerID returns the server ID of the member with this node ID. If the node ID is unknown, it first probes the
+// other members, because this node may have been down when that member joined. If no member has the node ID, it returns
+// the argument unchanged, and the leader rejects it.
 func (m *Membership) FindServerID(ctx context.Context, node string) string {
 	return m.discovery.findServerID(ctx, node)
 }
@@ -178,11 +178,11 @@ func (m *Membership) Leaderless() bool { return m.discovery.isLeaderless() }
 
 // WaitReason explains why the node is not in a cluster yet.
 func (m *Membership) WaitReason() string {
-	return cmp.Or(m.wait.current(), "the node is not in a cluster yet")
+	return cmp.Or(m.waitStatus.currentReason(), "the node is not in a cluster yet")
 }
 
 // StallReason explains what a member without a serving leader waits for. It returns "" if the reason is unknown.
-func (m *Membership) StallReason() string { return m.wait.current() }
+func (m *Membership) StallReason() string { return m.waitStatus.currentReason() }
 
 // Warnings returns this node's warnings, followed by those of the members that it probes.
-func (m *Membership) Warnings() []cluster.Warning { return m.warnings.all() }
+func (m *Membership) Warnings() []cluster.Warning { return m.warnings.allWarnings() }

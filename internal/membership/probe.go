@@ -11,7 +11,7 @@ import (
 type Probe struct {
 	From    Server
 	Cluster string // the sender's cluster ID; "" while it has none
-	Digest  uint64 // digestMembers of the sender's members; 0 requests the member list unconditionally
+	Digest  uint64 // hash of the sender's member list (digestMembers); 0 always requests the responder's list
 }
 
 // ProbeResponse is a node's description of itself and its cluster.
@@ -26,16 +26,16 @@ type ProbeResponse struct {
 	IsLeader         bool     // the responder serves as leader
 	KnowsLeader      bool     // the responder knows a leader
 	Term             uint64
-	Callers          []string // source addresses of recent probes that are not the known address of their sender
+	Callers          []string // addresses of recent probe senders that the responder's member list does not have
 	ProcessID        uint64   // random, so that a node recognizes its own response at any address
 	SeenAddress      string   // where the probe came from: a founder's address, or only a host
-	Standby          bool     // the responder leads, and has no vote to give to the member that sent the probe
+	Standby          bool     // the responder leads, and confirms that the probe's sender is not about to get a vote
 	FormatLevel      Level    // the highest format level that the responder knows its cluster to use
 
 	// SameMembers means that the responder's members match Probe.Digest. They are not transmitted, and the receiver
 	// fills Members with its own.
 	SameMembers bool
-	Settings    *Settings         // nil from a version that sends none of these four fields
+	Settings    *Settings         // nil from an older version, which also sends no SameMembers, Warnings or Outages
 	Warnings    []cluster.Warning // the responder's own warnings
 	Outages     []Outage          // sent only by a leader
 }
@@ -49,7 +49,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 	resp := ProbeResponse{
 		From: m.local.describe(), Cluster: id.Cluster, FounderAddresses: m.cfg.Cluster.Founders(), FounderIDs: id.Founders,
 		Predecessors: id.Predecessors, Members: members, Joining: id.Cluster != "" && !id.Member, ProcessID: m.local.processID,
-		FormatLevel: id.FormatLevel, Settings: &settings, Warnings: m.warnings.own(),
+		FormatLevel: id.FormatLevel, Settings: &settings, Warnings: m.warnings.ownWarnings(),
 	}
 	if r := m.local.currentReplica(); r != nil {
 		resp.IsLeader, resp.KnowsLeader, resp.Term = r.Serves(), r.Leader() != "", r.Stats().Term
@@ -59,7 +59,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 	if id.Cluster == "" {
 		m.resolver.noticeFounder(probe)
 	}
-	if probe.Cluster == "" { // only before the sender is in a cluster: a restarted member may have moved
+	if probe.Cluster == "" { // a sender that is in a cluster gets no SeenAddress, because it may have moved at a restart
 		resp.SeenAddress, _ = m.discovery.founderAddress(from.ID)
 		return resp
 	}
@@ -79,7 +79,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 		resp.Outages = m.roster.outages(members)
 	}
 	// The address is recorded before the change is requested, so that the resulting round probes the sender.
-	resp.Callers = m.discovery.recordCaller(from, isMember && members[i].Address == from.Address)
+	resp.Callers = m.discovery.recordProbeSender(from, isMember && members[i].Address == from.Address)
 	m.reconciler.noticeProbe(from.Leaving || !isMember, isStandby)
 	if resp.IsLeader {
 		m.reconciler.wakeIfDue()
@@ -87,7 +87,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 	return resp
 }
 
-// selfReport returns the description that the sender of resp, which responded at addr, gives of itself.
+// selfReport returns the first-hand description of the server that sent resp from addr.
 func selfReport(resp ProbeResponse, addr string) serverReport {
 	resp.From.Address = cmp.Or(resp.From.Address, addr)
 	return serverReport{Server: resp.From, firstHand: true}

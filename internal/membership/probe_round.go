@@ -10,7 +10,7 @@ import (
 
 const (
 	probeTimeout  = time.Second           // bounds a round of probes
-	stragglerWait = 50 * time.Millisecond // how long a round waits for a response that it does not need
+	stragglerWait = 50 * time.Millisecond // extra wait for slow responses once a round has all that it needs
 
 	// A round sends probeBurst probes at once, and then one per probeGap. Opening a hundred connections at once would
 	// delay renewals (G8).
@@ -18,15 +18,15 @@ const (
 	probeGap   = time.Millisecond
 )
 
-// enoughFunc reports whether a round has the responses that it needs. pending holds the addresses that have neither
-// responded nor failed.
+// roundDoneFunc reports whether a round of probes has the responses that it needs, and may end early. pending holds the
+// addresses that have neither responded nor failed.
 //
-// The address of a deleted pod drops packets, so during a rollout every round that waits for all addresses takes
-// probeTimeout, and a new replica needs several rounds.
-type enoughFunc func(responses map[string]ProbeResponse, pending map[string]bool) bool
+// Ending early matters during a rollout. The address of a deleted pod drops packets, so a round that waits for all
+// addresses takes probeTimeout, and a new replica needs several rounds.
+type roundDoneFunc func(responses map[string]ProbeResponse, pending map[string]bool) bool
 
-// untilLeaderOf returns an enoughFunc that needs only the response of a cluster's leader.
-func untilLeaderOf(clusterID string) enoughFunc {
+// untilLeaderResponds returns a roundDoneFunc that ends a round once the leader of the cluster has responded.
+func untilLeaderResponds(clusterID string) roundDoneFunc {
 	return func(responses map[string]ProbeResponse, _ map[string]bool) bool {
 		for _, resp := range responses {
 			if resp.IsLeader && resp.Cluster == clusterID {
@@ -37,8 +37,9 @@ func untilLeaderOf(clusterID string) enoughFunc {
 	}
 }
 
-// untilExpected returns the enoughFunc of a leader. It needs every voter, and every other address that is not doubtful.
-func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
+// untilExpectedRespond returns the roundDoneFunc that a leader uses. It waits for every voter, and for every other
+// address that is not marked in doubtful.
+func untilExpectedRespond(voters []Member, doubtful map[string]bool) roundDoneFunc {
 	return func(_ map[string]ProbeResponse, pending map[string]bool) bool {
 		for addr := range pending {
 			if !doubtful[addr] || slices.ContainsFunc(voters, func(s Member) bool { return s.Address == addr }) {
@@ -51,18 +52,18 @@ func untilExpected(voters []Member, doubtful map[string]bool) enoughFunc {
 
 // roundSummary holds the conclusions from one round of probes.
 type roundSummary struct {
-	founderAddresses map[string]string // by server ID, the founder's address at which the server responded
-	ledClusters      map[string]bool   // the IDs of the clusters whose leader responded
-	levelsInUse      map[string]Level  // by cluster ID, the highest format level reported
-	doubtful         map[string]bool   // addresses that were silent or leaving, and have sent no probe since
-	leaderless       bool              // see Membership.Leaderless
+	founderAddresses   map[string]string // by server ID, the founder's address at which the server responded
+	clustersWithLeader map[string]bool   // the IDs of the clusters whose leader responded
+	levelsInUse        map[string]Level  // by cluster ID, the highest format level reported
+	unlikelyToRespond  map[string]bool   // addresses that were silent or leaving, and have sent no probe since
+	leaderless         bool              // see Membership.Leaderless
 }
 
 // summarizeRound evaluates the responses to a round that probed addresses.
 func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]ProbeResponse) roundSummary {
 	summary := roundSummary{
-		founderAddresses: map[string]string{}, ledClusters: map[string]bool{},
-		levelsInUse: map[string]Level{}, doubtful: map[string]bool{},
+		founderAddresses: map[string]string{}, clustersWithLeader: map[string]bool{},
+		levelsInUse: map[string]Level{}, unlikelyToRespond: map[string]bool{},
 	}
 	hasWitness, hasLeader := false, false
 	for addr, resp := range responses {
@@ -72,7 +73,7 @@ func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]
 		// A sole member that knows a leader but does not serve may be waiting for the grants of a lost cluster.
 		hasLeader = hasLeader || resp.IsLeader || resp.KnowsLeader && len(resp.Members) > 1
 		if resp.IsLeader {
-			summary.ledClusters[resp.Cluster] = true
+			summary.clustersWithLeader[resp.Cluster] = true
 		}
 		if slices.Contains(c.Founders(), addr) {
 			summary.founderAddresses[resp.From.ID] = addr
@@ -80,7 +81,7 @@ func summarizeRound(c cluster.Cluster, addresses []string, responses map[string]
 	}
 	for _, addr := range addresses {
 		resp, ok := responses[addr]
-		summary.doubtful[addr] = !ok || resp.From.Leaving
+		summary.unlikelyToRespond[addr] = !ok || resp.From.Leaving
 	}
 	summary.leaderless = hasWitness && !hasLeader
 	return summary
@@ -91,8 +92,9 @@ func (d *discovery) probeAll(ctx context.Context) map[string]ProbeResponse {
 	return d.probeAllUntil(ctx, nil)
 }
 
-// probeAllUntil runs a round that ends stragglerWait after enough holds. If enough is nil, it waits for all addresses.
-func (d *discovery) probeAllUntil(ctx context.Context, enough enoughFunc) map[string]ProbeResponse {
+// probeAllUntil is like probeAll, but ends the round stragglerWait after enough first returns true. If enough is nil,
+// it waits for all addresses.
+func (d *discovery) probeAllUntil(ctx context.Context, enough roundDoneFunc) map[string]ProbeResponse {
 	d.lookUpReplicas(ctx)
 	began := time.Now()
 	skipped := d.skippedStandbys()
@@ -113,7 +115,7 @@ func (d *discovery) probeAllUntil(ctx context.Context, enough enoughFunc) map[st
 }
 
 // lookUpReplicas queries the registry, if there is one, for the addresses of the replicas and the location of this
-// node. It waits no longer for the registry than for a peer, and a late result counts in a later round.
+// node. It waits for the registry at most as long as for a peer. A result that arrives later is used in a later round.
 func (d *discovery) lookUpReplicas(ctx context.Context) {
 	if !d.cfg.hasRegistry() {
 		return
@@ -127,7 +129,7 @@ func (d *discovery) lookUpReplicas(ctx context.Context) {
 		go func() { result <- d.local.queryRegistry(ctx) }() // ends with ctx
 	}
 	wait := probeTimeout
-	if r := d.local.currentReplica(); r != nil && r.Leader() != "" { // the cluster is known, and votes may have to move
+	if r := d.local.currentReplica(); r != nil && r.Leader() != "" { // with a leader, keep rounds short: votes may have to move
 		wait = stragglerWait
 	}
 	timeout := time.NewTimer(wait)
@@ -147,9 +149,10 @@ func (d *discovery) probe(ctx context.Context, addresses []string) map[string]Pr
 	return responses
 }
 
-// probeUntil is probe with the early end of probeAllUntil. complete is false if it ended early.
+// probeUntil is like probe, but stops waiting stragglerWait after enough first returns true. complete is false if it
+// stopped early.
 func (d *discovery) probeUntil(
-	ctx context.Context, addresses []string, enough enoughFunc,
+	ctx context.Context, addresses []string, enough roundDoneFunc,
 ) (responses map[string]ProbeResponse, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.extendTimeout(probeTimeout))
 	defer cancel()
@@ -161,13 +164,13 @@ func (d *discovery) probeUntil(
 	results, pending := make(chan probeResult), map[string]bool{}
 	probe := Probe{From: d.local.describe(), Cluster: d.ids.clusterID()}
 	var members []Member
-	if d.local.currentReplica() != nil { // until then checkCopy needs Server.Committed, which the digest does not cover
+	if d.local.currentReplica() != nil { // before Raft runs, checkDirectoryNotCopied needs Server.Committed, which the digest omits
 		members = d.roster.members()
 		probe.Digest = digestMembers(members)
 	}
 	for i, addr := range addresses {
 		pending[addr] = true
-		go func() { // the loop below waits for it
+		go func() { // the loop below receives the result of each goroutine
 			time.Sleep(time.Duration(i+1-probeBurst) * probeGap)
 			resp, err := d.cfg.Calls.Hello(ctx, addr, probe)
 			results <- probeResult{resp, addr, err}
@@ -187,7 +190,7 @@ func (d *discovery) probeUntil(
 			remaining--
 			delete(pending, result.addr)
 			if complete {
-				d.wait.recordAuthResult(result.addr, result.err)
+				d.waitStatus.recordAuthResult(result.addr, result.err)
 			}
 			switch {
 			case result.err != nil:

@@ -25,8 +25,8 @@ func TestHandleProbe_ProbesBackBeforeLearningAddress(t *testing.T) {
 
 func TestHandleProbe_OmitsMembersThatMatchDigest(t *testing.T) {
 	m := newRestartedVoter(t, threeFounders, nil)
-	full := m.HandleProbe(Probe{From: running("b"), Cluster: "x"})
-	short := m.HandleProbe(Probe{From: running("b"), Cluster: "x", Digest: digestMembers(full.Members)})
+	full := m.HandleProbe(Probe{From: runningServer("b"), Cluster: "x"})
+	short := m.HandleProbe(Probe{From: runningServer("b"), Cluster: "x", Digest: digestMembers(full.Members)})
 	if len(full.Members) != 3 || full.SameMembers || len(short.Members) != 0 || !short.SameMembers {
 		t.Errorf("without a digest: %+v; with one: %+v", full, short)
 	}
@@ -35,12 +35,12 @@ func TestHandleProbe_OmitsMembersThatMatchDigest(t *testing.T) {
 func TestHandleProbe_RemembersCallersOfOwnClusterBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRestartedVoter(t, threeFounders, nil)
-		m.HandleProbe(Probe{From: running("joiner"), Cluster: "x"})
-		m.HandleProbe(Probe{From: running("foreign"), Cluster: "y"})
+		m.HandleProbe(Probe{From: runningServer("joiner"), Cluster: "x"})
+		m.HandleProbe(Probe{From: runningServer("foreign"), Cluster: "y"})
 		if got, want := m.discovery.probeTargets(), []string{"b:7400", "c:7400", "joiner:7400"}; !slices.Equal(got, want) {
 			t.Errorf("probes %v, want %v", got, want)
 		}
-		time.Sleep(callerRetention + 1)
+		time.Sleep(learnedAddressTTL + 1)
 		if got, want := m.discovery.probeTargets(), []string{"b:7400", "c:7400"}; !slices.Equal(got, want) {
 			t.Errorf("later probes %v, want %v", got, want)
 		}

@@ -19,15 +19,15 @@ type problemLog struct {
 
 // logState records what the log has said about one problem.
 type logState struct {
-	observedAt, began time.Time
-	loggedAt          time.Time // zero unless the log currently reports the problem
+	observedAt, beganAt time.Time
+	loggedAt            time.Time // zero unless the log currently reports the problem
 }
 
 func newProblemLog(log hclog.Logger) *problemLog {
 	return &problemLog{log: log, states: map[string]logState{}}
 }
 
-// logProblems passes the state of this node and of the members to l.
+// logProblems checks this node and the other members for problems, and reports each result to l.
 func (m *Membership) logProblems(l *problemLog) {
 	observe := func(name string, c condition, problem, recovery string) {
 		l.observe(name, c.duration(), problem, recovery, "err", c.err)
@@ -36,7 +36,7 @@ func (m *Membership) logProblems(l *problemLog) {
 		"no leader is known, so no lease is granted or renewed",
 		"a leader is known again")
 	mismatch, expiry := m.warnings.conditions()
-	observe("record", m.record.writeFailure(),
+	observe("record", m.recordKeeper.writeFailure(),
 		"cannot write the cluster record, so the set of voters cannot change",
 		"the cluster record is writable again")
 	observe("settings", mismatch,
@@ -53,7 +53,7 @@ func (m *Membership) logProblems(l *problemLog) {
 			continue
 		}
 		fields := []any{"id", s.Node, "addr", s.Address}
-		if s.Place != "" { // an operator needs it to declare the volume gone
+		if s.Place != "" { // an operator needs the place to declare the volume gone
 			fields = append(fields, "place", s.Place)
 		}
 		l.observe(s.ID, m.roster.silentFor(s.ID), "member is not responding", "member is responding again", fields...)
@@ -62,18 +62,18 @@ func (m *Membership) logProblems(l *problemLog) {
 }
 
 // observe records that the problem with this key has lasted for duration, which is 0 if there is no problem. It logs
-// the message problem or recovery when one is due.
+// the problem message when a warning or reminder is due, and the recovery message when a logged problem ends.
 func (l *problemLog) observe(key string, duration time.Duration, problem, recovery string, fields ...any) {
 	now, state := time.Now(), l.states[key]
 	suspended := now.Sub(state.observedAt) > 2*silenceLimit // this process was paused, and could not receive responses
 	state.observedAt = now
 	switch {
 	case duration < silenceLimit && !state.loggedAt.IsZero():
-		l.log.Info(recovery, append(fields, "after", now.Sub(state.began).Round(time.Second))...)
+		l.log.Info(recovery, append(fields, "after", now.Sub(state.beganAt).Round(time.Second))...)
 		state.loggedAt = time.Time{}
 	case duration >= silenceLimit && !suspended && now.Sub(state.loggedAt) >= reminderInterval:
 		l.log.Warn(problem, append(fields, "for", duration.Round(time.Second))...)
-		state.began, state.loggedAt = now.Add(-duration), now
+		state.beganAt, state.loggedAt = now.Add(-duration), now
 	}
 	l.states[key] = state
 }

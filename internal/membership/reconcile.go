@@ -17,26 +17,26 @@ const maxServers = 256
 // reconciler changes the Raft configuration while this server leads, and tracks whether a change is due. Only Run may
 // call reconcileMembers and shedLeadership. The other methods are safe for concurrent use.
 type reconciler struct {
-	cfg       *Config
-	ids       *identityStore
-	local     *localNode
-	roster    *roster
-	discovery *discovery
-	record    *recordKeeper
+	cfg          *Config
+	ids          *identityStore
+	local        *localNode
+	roster       *roster
+	discovery    *discovery
+	recordKeeper *recordKeeper
 
-	// changing is held during a change of the members and the writes of the record that belong to it. It is a semaphore
-	// and not a mutex, because the holder waits for other nodes.
-	changing   chan struct{}
-	wakeups    chan struct{} // capacity 1; see wakeIfDue
-	overloaded condition     // set while this leader is starved of CPU and another voter is not; only Run uses it
+	// changeSemaphore is held during a change of the members and the writes of the record that belong to it. It is a
+	// semaphore and not a mutex, because the holder waits for other nodes.
+	changeSemaphore chan struct{}
+	wakeups         chan struct{} // capacity 1; see wakeIfDue
+	overloaded      condition     // set while this leader is starved of CPU and another voter is not; only Run uses it
 
 	mu        sync.Mutex
-	changeDue bool // since Run last checked, a probe or a removal has suggested a change
+	changeDue bool // a probe or a removal has called for a change since Run last checked
 	converged bool // this server leads, and has no change to make
 }
 
-// noticeProbe marks a change as due if the sender of a probe needs one, or is a standby that may be about to get a
-// vote.
+// noticeProbe marks a membership change as due after a probe. It does so if the sender needs a change, or if the sender
+// is a standby that may be about to get a vote.
 func (rc *reconciler) noticeProbe(needsChange, isStandby bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -51,8 +51,8 @@ func (rc *reconciler) requestChange() {
 	signal(rc.wakeups)
 }
 
-// wakeIfDue ends an idle wait of Run if a change is due or this server is leaving. Callers set either state first, so
-// no wakeup is lost.
+// wakeIfDue wakes an idle Run if a change is due or this server is leaving. Callers set that state before they call it,
+// so no wakeup is lost.
 func (rc *reconciler) wakeIfDue() {
 	leaving := rc.local.isLeaving()
 	rc.mu.Lock()
@@ -62,7 +62,8 @@ func (rc *reconciler) wakeIfDue() {
 	}
 }
 
-// takeChangeDue reports whether a change is due, and clears the mark. One is always due while this server is leaving.
+// takeChangeDue reports whether a membership change is due, and clears the flag. It always returns true while this
+// server is leaving.
 func (rc *reconciler) takeChangeDue() bool {
 	rc.mu.Lock()
 	due := rc.changeDue
@@ -89,8 +90,8 @@ func (rc *reconciler) reconcileMembers(
 	ctx context.Context, r *replica.Replica, probed replica.Members, responses map[string]ProbeResponse,
 ) (more bool, err error) {
 	select {
-	case rc.changing <- struct{}{}:
-		defer func() { <-rc.changing }()
+	case rc.changeSemaphore <- struct{}{}:
+		defer func() { <-rc.changeSemaphore }()
 	default: // an operator is removing a member
 		return true, nil
 	}
@@ -98,8 +99,8 @@ func (rc *reconciler) reconcileMembers(
 	if !settled || basis.Index != probed.Index { // a response from before a removal would undo that removal
 		return true, nil
 	}
-	// A leaving voter has little time, and the registry may be slow. The write that announces the next change also
-	// drops the voters from before the last one, so no other request has to come first.
+	// A leaving voter has little time, and the registry may be slow, so the usual refresh of the cluster record is
+	// postponed. That is safe, because the write that announces the next change also drops the outdated set of voters.
 	if rc.anyVoterLeaving(responses) {
 		if rc.admitJoiners(ctx, r, basis, responses) || rc.moveVote(ctx, r, basis, responses) {
 			return true, nil
@@ -107,16 +108,16 @@ func (rc *reconciler) reconcileMembers(
 		if now, settled := currentLeaderConfig(r); !settled || now.Index != basis.Index { // a change may be in flight
 			return true, nil
 		}
-		return false, rc.record.refresh(ctx, basis.term)
+		return false, rc.recordKeeper.refresh(ctx, basis.term)
 	}
-	if err := rc.record.refresh(ctx, basis.term); err != nil {
+	if err := rc.recordKeeper.refresh(ctx, basis.term); err != nil {
 		return false, err
 	}
 	if rc.admitJoiners(ctx, r, basis, responses) {
 		return true, nil
 	}
 	// While the record cannot be written, no vote moves, and all leases continue.
-	return rc.record.isWritable() && rc.moveVote(ctx, r, basis, responses), nil
+	return rc.recordKeeper.isWritable() && rc.moveVote(ctx, r, basis, responses), nil
 }
 
 // anyVoterLeaving reports whether a voter, possibly this server, is waiting to give up its vote.
@@ -134,13 +135,13 @@ func (rc *reconciler) admitJoiners(
 ) (admitted bool) {
 	for addr, resp := range responses {
 		member, _ := basis.Has(resp.From.ID)
-		if member || len(basis.All()) >= maxServers || !mayAdmit(resp, rc.ids.clusterID(), rc.record.isWritable()) {
+		if member || len(basis.All()) >= maxServers || !mayAdmit(resp, rc.ids.clusterID(), rc.recordKeeper.isWritable()) {
 			continue
 		}
 		err := r.Add(ctx, resp.From.ID, basis.Members)
 		rc.logChange(resp.From, votes.Standby, err)
-		rc.roster.learn(selfReport(resp, addr)) // for callers that need the new member before the next round
-		// After any change but this one, the remaining responses may be from before a removal.
+		rc.roster.learn(selfReport(resp, addr)) // callers may need the new member's address before the next round
+		// Stop if the configuration changed in any other way, because the remaining responses may predate a removal.
 		next, settled := currentLeaderConfig(r)
 		if err != nil || !settled || !slices.Equal(next.All(), append(basis.All(), resp.From.ID)) {
 			return true
@@ -190,12 +191,12 @@ func (rc *reconciler) confirmStaying(ctx context.Context, serverID string) bool 
 	return resp.From.ID == serverID && !resp.From.Leaving
 }
 
-// awaitsVoter reports whether a voter did not respond, but has not been silent long enough to lose its vote. Until it
-// has, the leader cannot confirm to any standby that it needs no vote.
-func (rc *reconciler) awaitsVoter(responses map[string]ProbeResponse) bool {
+// isWaitingForVoter reports whether a voter did not respond, but has not yet been silent long enough to lose its vote.
+// During that time the leader cannot confirm to any standby that it needs no vote.
+func (rc *reconciler) isWaitingForVoter(responses map[string]ProbeResponse) bool {
 	if !rc.cfg.hasRegistry() {
 		return false
 	}
-	absent := unresponsive(rc.roster.voters(), rc.ids.serverID(), responses)
+	absent := unresponsiveMembers(rc.roster.voters(), rc.ids.serverID(), responses)
 	return slices.ContainsFunc(absent, func(s Member) bool { return rc.roster.silentFor(s.ID) < silenceLimit })
 }

@@ -14,11 +14,11 @@ func TestMayAdmit(t *testing.T) {
 		resp           ProbeResponse
 		writable, want bool
 	}{
-		{"a joining server", ProbeResponse{From: running("b"), Cluster: "x", Joining: true}, true, true},
-		{"a removed server", ProbeResponse{From: running("b"), Cluster: "x"}, true, false},
-		{"a server of another cluster", ProbeResponse{From: running("b"), Cluster: "y", Joining: true}, true, false},
+		{"a joining server", ProbeResponse{From: runningServer("b"), Cluster: "x", Joining: true}, true, true},
+		{"a removed server", ProbeResponse{From: runningServer("b"), Cluster: "x"}, true, false},
+		{"a server of another cluster", ProbeResponse{From: runningServer("b"), Cluster: "y", Joining: true}, true, false},
 		{"a server without Raft", ProbeResponse{Cluster: "x", Joining: true}, true, false},
-		{"no record, and it cannot relay", ProbeResponse{From: running("b"), Cluster: "x", Joining: true}, false, false},
+		{"no record, and it cannot relay", ProbeResponse{From: runningServer("b"), Cluster: "x", Joining: true}, false, false},
 		{"no record, but it can relay", ProbeResponse{From: relay, Cluster: "x", Joining: true}, false, true},
 	} {
 		if got := mayAdmit(c.resp, "x", c.writable); got != c.want {
@@ -49,7 +49,7 @@ func TestReconciler_WakesRunOnlyIfChangeIsDue(t *testing.T) {
 	check("a standby's probe to a converged leader", false)
 	rc.noticeProbe(true, false)
 	check("a joining server's probe", true)
-	m.departure.announce(true, false)
+	m.departure.announceLeaving(true, false)
 	check("this server began to leave", true)
 	check("another round while it leaves", true)
 }

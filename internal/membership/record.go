@@ -19,28 +19,28 @@ const (
 	// minRecordedTTL is the lowest TTL in the record of a running cluster. A grant of up to this length never waits for
 	// the registry.
 	minRecordedTTL = 30 * time.Second
-	// lowerTTLInterval is how often the leader checks whether the recorded TTL can fall. Until then, a job with a long
-	// TTL can run again without the registry.
+	// lowerTTLInterval is how often the leader checks whether it can lower the TTL in the cluster record. Between
+	// checks, a job with a long TTL can run again without a write to the registry.
 	lowerTTLInterval = 5 * time.Minute
 )
 
 // recordKeeper keeps the cluster record in line with the voters, TTLs and tokens of this server's cluster. It is safe
 // for concurrent use: the registry's compare-and-swap orders concurrent writes.
 type recordKeeper struct {
-	cfg       *Config
-	ids       *identityStore
-	local     *localNode
-	roster    *roster
-	wait      *waitStatus
-	discovery *discovery
+	cfg        *Config
+	ids        *identityStore
+	local      *localNode
+	roster     *roster
+	waitStatus *waitStatus
+	discovery  *discovery
 
-	mu                 sync.Mutex
-	minOwnChange       uint64         // above every Record.Change seen while the record named this cluster
-	nextChange         uint64         // above every Record.Change that this process has loaded as leader
-	lastRecord         cluster.Record // as this process last wrote or confirmed it; zero after an error
-	startToken         uint64         // the first token, if this process starts the cluster
-	recordWriteFailure condition      // set while this server leads and cannot write the record
-	fatalErr           error          // found while choosing the first token; ends Run
+	mu                   sync.Mutex
+	minValidChangeNumber uint64         // higher than every Record.Change seen while the record named this cluster
+	nextChangeNumber     uint64         // higher than every Record.Change that this process has loaded as leader
+	lastRecord           cluster.Record // the record that this process last wrote or confirmed; zero after an error
+	startToken           uint64         // the first token, if this process starts the cluster
+	recordWriteFailure   condition      // set while this server leads and cannot write the record
+	fatalErr             error          // an error from choosing the first token, which makes Run return
 }
 
 // recordRelation says how a cluster record relates to this server's cluster.
@@ -60,10 +60,10 @@ const (
 )
 
 // classifyRecord relates record to the cluster of id. Every write increases Record.Change, so a record below
-// minOwnChange was rolled back.
-func classifyRecord(record cluster.Record, id raftstore.Identity, minOwnChange uint64) recordRelation {
+// minValidChangeNumber was rolled back.
+func classifyRecord(record cluster.Record, id raftstore.Identity, minValidChangeNumber uint64) recordRelation {
 	switch {
-	case record.Change < minOwnChange:
+	case record.Change < minValidChangeNumber:
 		return recordRolledBack
 	case record.Cluster == "" || record.Cluster == id.Cluster:
 		return recordCompatible
@@ -77,15 +77,15 @@ func classifyRecord(record cluster.Record, id raftstore.Identity, minOwnChange u
 
 func (k *recordKeeper) classify(record cluster.Record) recordRelation {
 	k.mu.Lock()
-	minOwnChange := k.minOwnChange
+	minValidChangeNumber := k.minValidChangeNumber
 	k.mu.Unlock()
-	return classifyRecord(record, k.ids.identity(), minOwnChange)
+	return classifyRecord(record, k.ids.identity(), minValidChangeNumber)
 }
 
-// check returns a fatal error if this server must not run beside the cluster that record names. A server whose cluster
-// was replaced resets its data directory. If an unrelated cluster is running, both would grant the same leases, so
-// this server stops, but keeps its data.
-func (k *recordKeeper) check(record cluster.Record) error {
+// checkRecord returns a fatal error if this server must not run beside the cluster that record names. A server whose
+// cluster was replaced resets its data directory. If an unrelated cluster is running, both would grant the same leases,
+// so this server stops, but keeps its data.
+func (k *recordKeeper) checkRecord(record cluster.Record) error {
 	running := k.discovery.leaderResponded(record.Cluster)
 	switch relation := k.classify(record); {
 	case relation == recordReplaced:
@@ -100,8 +100,8 @@ func (k *recordKeeper) check(record cluster.Record) error {
 	return nil
 }
 
-// refresh writes the current voters as the leader of term, and records whether that worked. It returns only fatal
-// errors.
+// refresh writes the current voters to the cluster record as the leader of term. It returns only fatal errors, and
+// keeps any other failure for isWritable and the warnings.
 func (k *recordKeeper) refresh(ctx context.Context, term uint64) error {
 	began := time.Now()
 	err := k.writeVoters(ctx, term, k.roster.voters())
@@ -129,8 +129,9 @@ func (k *recordKeeper) clearWriteFailure() {
 	k.recordWriteFailure.observe(nil)
 }
 
-// writeVoters stores sets as the voters in the record, as the leader of term. It never overwrites the record of a later
-// leader, a later generation or another service. The errors of check are fatal, and all others are transient.
+// writeVoters stores sets as the voters in the cluster record, as the leader of term. It never overwrites the record of
+// a later leader, a later generation or another service. The errors of checkRecord are fatal, and all others are
+// transient.
 func (k *recordKeeper) writeVoters(ctx context.Context, term uint64, sets ...[]Member) error {
 	if !k.cfg.hasRegistry() {
 		return nil
@@ -139,10 +140,10 @@ func (k *recordKeeper) writeVoters(ctx context.Context, term uint64, sets ...[]M
 	last := k.lastRecord
 	k.lastRecord = cluster.Record{}
 	k.mu.Unlock()
-	// A change of the voters always swaps, and the swap fails unless last is still the record. So the load can be
-	// skipped, which matters to stopping voters that have only seconds left.
+	// A change of the voters always performs a swap, and the swap fails if the record no longer equals last. So the
+	// load can be skipped, which saves time for stopping voters that have only seconds left.
 	if len(sets) > 1 && last.Cluster == k.ids.clusterID() {
-		err := k.writeOver(ctx, last, k.directSwap(last), term, sets)
+		err := k.writeVotersOver(ctx, last, k.directSwap(last), term, sets)
 		if err == nil {
 			return nil
 		}
@@ -152,24 +153,25 @@ func (k *recordKeeper) writeVoters(ctx context.Context, term uint64, sets ...[]M
 	if err != nil {
 		return err
 	}
-	return k.writeOver(ctx, record, swap, term, sets)
+	return k.writeVotersOver(ctx, record, swap, term, sets)
 }
 
-// writeOver is writeVoters for a record that was loaded or written earlier.
-func (k *recordKeeper) writeOver(
+// writeVotersOver does the work of writeVoters. record is the expected current record, and swap replaces it.
+func (k *recordKeeper) writeVotersOver(
 	ctx context.Context, record cluster.Record, swap swapFunc, term uint64, sets [][]Member,
 ) error {
-	if err := k.check(record); err != nil {
+	if err := k.checkRecord(record); err != nil {
 		return err
 	}
 	id := k.ids.identity()
 	k.mu.Lock()
 	if record.Cluster == id.Cluster {
-		k.minOwnChange = max(k.minOwnChange, record.Change+1)
+		k.minValidChangeNumber = max(k.minValidChangeNumber, record.Change+1)
 	}
-	// The number also stays above that of a foreign record, which may be deleted and later restored.
-	k.nextChange = max(k.nextChange, k.minOwnChange, record.Change+1)
-	change, token := k.nextChange, k.startToken
+	// The change number also stays above that of a foreign record, because that record may be deleted and later
+	// restored.
+	k.nextChangeNumber = max(k.nextChangeNumber, k.minValidChangeNumber, record.Change+1)
+	change, token := k.nextChangeNumber, k.startToken
 	k.mu.Unlock()
 	switch {
 	case k.classify(record) == recordForeign:
@@ -197,7 +199,7 @@ func (k *recordKeeper) writeOver(
 			return err
 		}
 		k.mu.Lock()
-		k.minOwnChange = change + 1
+		k.minValidChangeNumber = change + 1
 		k.mu.Unlock()
 	}
 	k.mu.Lock()
@@ -215,7 +217,7 @@ func recordedVoters(sets [][]Member) (recorded [][]cluster.Voter) {
 	for _, set := range sets {
 		var voters []cluster.Voter
 		for _, s := range set {
-			voters = append(voters, recordEntry(s))
+			voters = append(voters, toRecordVoter(s))
 		}
 		slices.SortFunc(voters, func(a, b cluster.Voter) int { return strings.Compare(a.Server, b.Server) })
 		recorded = append(recorded, voters)
@@ -223,15 +225,18 @@ func recordedVoters(sets [][]Member) (recorded [][]cluster.Voter) {
 	return recorded
 }
 
-// ttlToRecord returns the new TTL for a record that was loaded with the TTL recorded.
+// ttlToRecord returns the TTL to write to the cluster record. recorded is the TTL in the record as it was loaded.
 //
-// The TTL may fall to the ceiling of the leader of term, which must be read after the load. A longer grant calls
-// raiseRecordedTTL first. If that wrote after the load, the swap fails. If it wrote before, the ceiling includes the
-// grant, or the record has the term of a later leader and is left alone. Members below raftstore.LevelRecord keep their
-// ceiling from term to term and would skip that write, so the TTL does not fall while there are any.
+// The TTL may fall to the TTL ceiling of the leader of term. The ceiling must be read after the load. This is safe
+// because a grant with a longer TTL calls raiseRecordedTTL first. If that call wrote after the load, the swap fails. If
+// it wrote before the load, either the ceiling includes the grant, or the record has a later leader's term and is not
+// overwritten.
+//
+// Members below raftstore.LevelRecord keep their ceiling from term to term and would skip raiseRecordedTTL, so the TTL
+// does not fall while the cluster has such a member.
 func (k *recordKeeper) ttlToRecord(r *replica.Replica, term uint64, recorded time.Duration) time.Duration {
 	ceiling, leads := r.TTLCeiling(term)
-	if leads && k.roster.allSupport(raftstore.LevelRecord) {
+	if leads && k.roster.allSupportLevel(raftstore.LevelRecord) {
 		return ceiling
 	}
 	return max(ceiling, recorded)

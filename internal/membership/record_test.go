@@ -14,10 +14,10 @@ import (
 func TestClassifyRecord(t *testing.T) {
 	id := raftstore.Identity{Cluster: "y", Origin: "x", Generation: 2}
 	for _, c := range []struct {
-		name         string
-		record       cluster.Record
-		minOwnChange uint64
-		want         recordRelation
+		name                 string
+		record               cluster.Record
+		minValidChangeNumber uint64
+		want                 recordRelation
 	}{
 		{"empty", cluster.Record{}, 0, recordCompatible},
 		{"deleted", cluster.Record{}, 5, recordRolledBack},
@@ -28,7 +28,7 @@ func TestClassifyRecord(t *testing.T) {
 		{"an old copy that looks newer", cluster.Record{Cluster: "z", Origin: "x", Generation: 3, Change: 4}, 5, recordRolledBack},
 		{"another origin", cluster.Record{Cluster: "z", Origin: "z", Generation: 3}, 0, recordForeign},
 	} {
-		if got := classifyRecord(c.record, id, c.minOwnChange); got != c.want {
+		if got := classifyRecord(c.record, id, c.minValidChangeNumber); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestWriteVoters_KeepsRecordOfLaterLeader(t *testing.T) {
 	m, memory := newRecordWriter(t)
 	later := cluster.Record{Cluster: "x", Generation: 1, Term: 7, Voters: [][]cluster.Voter{{{Server: "b"}}}}
 	memory.SetRecord(later)
-	if err := m.record.writeVoters(t.Context(), 6, voting("a")); err == nil || !memory.Record().Equal(later) {
+	if err := m.recordKeeper.writeVoters(t.Context(), 6, votingMembers("a")); err == nil || !memory.Record().Equal(later) {
 		t.Errorf("the leader of term 6 overwrites the record of term 7: %v, %+v", err, memory.Record())
 	}
 }
@@ -57,17 +57,17 @@ func TestWriteVoters_WritesOnlyWhenNeeded(t *testing.T) {
 	m, memory := newRecordWriter(t)
 	write := func(when string, term, wantChange uint64, sets ...[]Member) {
 		t.Helper()
-		err := m.record.writeVoters(t.Context(), term, sets...)
+		err := m.recordKeeper.writeVoters(t.Context(), term, sets...)
 		if got := memory.Record(); err != nil || got.Change != wantChange || len(got.Voters) != len(sets) {
 			t.Fatalf("%s: %v, record %+v; want change %d", when, err, got, wantChange)
 		}
 	}
-	write("first write", 1, 1, voting("a", "b"))
-	write("the same voters in another order and term", 2, 1, voting("b", "a"))
-	write("a change of the voters", 2, 2, voting("a", "b"), voting("a"))
-	write("the same change in a later term", 3, 3, voting("a", "b"), voting("a"))
+	write("first write", 1, 1, votingMembers("a", "b"))
+	write("the same voters in another order and term", 2, 1, votingMembers("b", "a"))
+	write("a change of the voters", 2, 2, votingMembers("a", "b"), votingMembers("a"))
+	write("the same change in a later term", 3, 3, votingMembers("a", "b"), votingMembers("a"))
 	memory.SetRecord(cluster.Record{})
-	write("after the record was deleted", 3, 4, voting("a", "b"), voting("a"))
+	write("after the record was deleted", 3, 4, votingMembers("a", "b"), votingMembers("a"))
 }
 
 func TestRefresh_RecordOfAnotherCluster(t *testing.T) {
@@ -83,18 +83,19 @@ func TestRefresh_RecordOfAnotherCluster(t *testing.T) {
 		m, memory := newRecordWriter(t)
 		other := cluster.Record{Cluster: "y", Origin: c.origin, Generation: 2}
 		memory.SetRecord(other)
-		m.discovery.lastRound.ledClusters = map[string]bool{"y": c.running}
-		err := m.record.refresh(t.Context(), 1)
+		m.discovery.lastRound.clustersWithLeader = map[string]bool{"y": c.running}
+		err := m.recordKeeper.refresh(t.Context(), 1)
 		if !errors.Is(err, c.want) || m.Identity().ResetOnStart != (c.want == ErrRemoved) || !memory.Record().Equal(other) {
 			t.Errorf("%s: got %v, want %v; identity %+v, record %+v", c.name, err, c.want, m.Identity(), memory.Record())
 		}
-		if err == nil && m.record.isWritable() {
+		if err == nil && m.recordKeeper.isWritable() {
 			t.Errorf("%s: the record counts as writable", c.name)
 		}
 	}
 }
 
-// G3: the write happens even if the TTL suffices, so that a concurrent write that lowers it fails.
+// G3: raiseRecordedTTL writes even if the recorded TTL is long enough, so that a concurrent write that would lower the
+// TTL fails.
 func TestRaiseRecordedTTL(t *testing.T) {
 	m, memory := newRecordWriter(t)
 	raise := m.TTLBound().Raise

@@ -19,16 +19,17 @@ type Swap struct{ From, To cluster.Record }
 // swapFunc replaces one particular record by compare-and-swap, as cluster.Registry.Swap does.
 type swapFunc func(ctx context.Context, to cluster.Record) error
 
-// directSwap returns a swapFunc that replaces from through this node's own registry.
+// directSwap returns a swapFunc that replaces the record from by calling the registry directly, without a relay.
 func (k *recordKeeper) directSwap(from cluster.Record) swapFunc {
 	return func(ctx context.Context, to cluster.Record) error {
 		return k.cfg.Cluster.Registry().Swap(ctx, from, to)
 	}
 }
 
-// loadOrRelay reads the record for the leader, and returns a function that replaces it by the same route. If the
-// registry rejects this node, it goes through the newest members instead. After a change of credentials only the new
-// replicas can write the record, and none of them gets a vote, let alone the leadership, before it is written.
+// loadOrRelay loads the cluster record for the leader, and returns a function that replaces it by the same route. If
+// this node cannot load from the registry, it relays the requests through the newest members. That is needed after a
+// change of credentials: only the new replicas can write the record, and none of them can become a voter or the leader
+// until it is written.
 func (k *recordKeeper) loadOrRelay(ctx context.Context) (cluster.Record, swapFunc, error) {
 	record, err := k.cfg.Cluster.Registry().Load(ctx)
 	if err == nil {

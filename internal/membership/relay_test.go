@@ -31,11 +31,11 @@ func TestWriteVoters_RelaysThroughMember(t *testing.T) {
 	m := newRestartedVoter(t, cluster.Recorded(rejectingRegistry{}), nil)
 	m.cfg.Calls = relayingPeers{relay: relay}
 	m.ids.id.Servers["b"] = Server{ID: "b", MaxFormatLevel: raftstore.LevelRecord}
-	if err := m.record.writeVoters(t.Context(), 1, voting("b")); err == nil {
+	if err := m.recordKeeper.writeVoters(t.Context(), 1, votingMembers("b")); err == nil {
 		t.Error("the leader used a relay whose record does not name the cluster")
 	}
-	memory.SetRecord(recordWith(voting("old")))
-	if err := m.record.writeVoters(t.Context(), 1, voting("b")); err != nil || memory.Record().Voters[0][0].Server != "b" {
+	memory.SetRecord(recordWith(votingMembers("old")))
+	if err := m.recordKeeper.writeVoters(t.Context(), 1, votingMembers("b")); err != nil || memory.Record().Voters[0][0].Server != "b" {
 		t.Errorf("%v, record %+v; want voter b", err, memory.Record())
 	}
 }

@@ -40,8 +40,8 @@ func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
 		return granter.ErrNotExecuted
 	}
 	select {
-	case rc.changing <- struct{}{}:
-		defer func() { <-rc.changing }()
+	case rc.changeSemaphore <- struct{}{}:
+		defer func() { <-rc.changeSemaphore }()
 	case <-ctx.Done():
 		return granter.ErrNotExecuted
 	}
@@ -68,7 +68,7 @@ func (rc *reconciler) removeIfLeader(ctx context.Context, node string) error {
 		return invalidError("id", node, "a node other than the last voter: stop that node instead")
 	}
 	for _, resp := range responses {
-		if resp.From.ID == target.ID && resp.Joining { // it does not know that it is a member, and would rejoin
+		if resp.From.ID == target.ID && resp.Joining { // the target does not know yet that it is a member, and would rejoin
 			return granter.ErrNotExecuted
 		}
 	}

@@ -17,18 +17,18 @@ var ErrFounders = errors.New("founders differ")
 // Each resolveFrom and resolveAfter method makes one attempt, and returns the identity to store and true if it
 // succeeded. If it returns false without an error, the caller retries later.
 type resolver struct {
-	cfg       *Config
-	ids       *identityStore
-	local     *localNode
-	roster    *roster
-	wait      *waitStatus
-	discovery *discovery
-	record    *recordKeeper
-	wakeups   chan struct{} // capacity 1; see Membership.Wakeups
+	cfg          *Config
+	ids          *identityStore
+	local        *localNode
+	roster       *roster
+	waitStatus   *waitStatus
+	discovery    *discovery
+	recordKeeper *recordKeeper
+	wakeups      chan struct{} // capacity 1; see Membership.Wakeups
 
-	loadThrottle   throttle  // for loading the record while there is no leader
-	pendingCluster string    // the ID of the cluster that the founders would have formed in an earlier attempt
-	vacantSince    time.Time // since when every attempt has found silent replicas to be the only obstacle to forming
+	loadThrottle     throttle  // limits loads of the cluster record while there is no leader
+	pendingClusterID string    // the ID of the cluster that the founders would have formed in an earlier attempt
+	silenceWaitStart time.Time // when silent replicas became the only reason not to form a cluster; zero if they are not
 }
 
 // resolveCluster implements Membership.ResolveCluster.
@@ -60,10 +60,10 @@ func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	if reason := rs.cfg.Store.CheckClaimable(); reason != nil {
-		rs.wait.set(reason.Error())
+		rs.waitStatus.set(reason.Error())
 		return false, nil
 	}
-	rs.wait.clear()
+	rs.waitStatus.clear()
 	if isNew && id.GrantDelay > 0 {
 		rs.cfg.Logger.Warn("starting a new cluster, which grants nothing until the leases of the previous one have expired",
 			"wait", id.GrantDelay)
@@ -72,8 +72,9 @@ func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
 	return true, rs.ids.activate(id)
 }
 
-// checkRejoin reports whether a restarted server may start Raft. A voter first waits for a majority of the voters,
-// without which the cluster can do nothing anyway. Together they know whether the data directory was rolled back.
+// checkRejoin reports whether a restarted server may start Raft. A voter first waits until a majority of the voters
+// responds, because only a majority can tell whether its data directory was rolled back. The wait costs nothing,
+// because the cluster cannot work without a majority.
 func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 	id := rs.ids.identity()
 	responses := rs.discovery.probeAll(ctx)
@@ -81,16 +82,16 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	maps.DeleteFunc(responses, func(_ string, resp ProbeResponse) bool { return resp.Cluster != id.Cluster })
-	if err := rs.checkCopy(ctx, responses); err != nil {
+	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
 		return false, err
 	}
 	voters := latestVoters(rs.roster.voters(), responses)
-	if err := rs.checkRemoved(responses); err != nil {
+	if err := rs.checkStillMember(responses); err != nil {
 		return false, err
 	}
-	absent := unresponsive(voters, id.ServerID, responses)
+	absent := unresponsiveMembers(voters, id.ServerID, responses)
 	if hasMember(voters, id.ServerID) && 2*len(absent) >= len(voters) {
-		rs.wait.setNoMajority(ctx, absent)
+		rs.waitStatus.setNoMajority(ctx, absent)
 		return false, rs.checkClusterLost(ctx, responses)
 	}
 	if !rs.cfg.hasRegistry() {
@@ -105,7 +106,7 @@ func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
 	if !rs.loadThrottle.allow() {
 		return false, nil
 	}
-	return rs.record.undoRetirement(ctx)
+	return rs.recordKeeper.undoRetirement(ctx)
 }
 
 // latestVoters returns the voters according to the response with the highest term, or stored if no responder runs Raft.
@@ -129,5 +130,5 @@ func (rs *resolver) checkRecordBeforeRejoin(ctx context.Context) error {
 		rs.cfg.logRetryable("read the cluster record", err)
 		return nil
 	}
-	return rs.record.check(record)
+	return rs.recordKeeper.checkRecord(record)
 }

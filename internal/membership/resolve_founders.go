@@ -14,13 +14,13 @@ import (
 // founders are in no cluster and have the same list. The other founders find their server IDs in its response, and
 // every other server joins.
 //
-// Two clusters can therefore never form: each would need an empty directory at every address, and a cluster that can
-// elect a leader has its voters at most of them (spec/membership). The founders have to report the same server IDs
-// twice, because only that shows a moment at which all were empty.
+// Two clusters can therefore never form. Each would need an empty directory at every address, but a cluster that can
+// elect a leader has voters at a majority of the addresses (see spec/membership). The founders must report the same
+// server IDs in two rounds, because only that proves that all were empty at the same moment.
 func (rs *resolver) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	founders := rs.cfg.Cluster.Founders()
 	responses := rs.discovery.probeAll(ctx)
-	if err := rs.checkCopy(ctx, responses); err != nil {
+	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
 		return id, false, err
 	}
 	dropReplacedClusters(responses)
@@ -29,10 +29,10 @@ func (rs *resolver) resolveFromFounders(ctx context.Context, id raftstore.Identi
 	case err != nil:
 		return id, false, err
 	case len(decision.waitingFor) > 0:
-		rs.wait.set("the cluster forms when all its founders are up, waiting for " + strings.Join(decision.waitingFor, ", "))
+		rs.waitStatus.set("the cluster forms when all its founders are up, waiting for " + strings.Join(decision.waitingFor, ", "))
 		return id, false, nil
-	case decision.forms && len(founders) > 1 && rs.pendingCluster != decision.identity.Cluster:
-		rs.pendingCluster = decision.identity.Cluster
+	case decision.formsNewCluster && len(founders) > 1 && rs.pendingClusterID != decision.identity.Cluster:
+		rs.pendingClusterID = decision.identity.Cluster
 		signal(rs.wakeups)
 		return id, false, nil
 	}
@@ -41,9 +41,9 @@ func (rs *resolver) resolveFromFounders(ctx context.Context, id raftstore.Identi
 
 // foundingDecision is the conclusion of an empty node from one round of probes to the founders.
 type foundingDecision struct {
-	waitingFor []string           // what the node waits for; if there is anything, the other fields are zero
-	identity   raftstore.Identity // the node's identity in the cluster that it joins or forms
-	forms      bool               // the cluster is new
+	waitingFor      []string           // what the node must wait for; if not empty, the other fields are zero
+	identity        raftstore.Identity // the node's identity in the cluster that it joins or forms
+	formsNewCluster bool               // false if the node joins an existing cluster
 }
 
 // decideFounding decides whether the empty server id, at ownAddress, joins a cluster, forms one or waits.
@@ -65,11 +65,12 @@ func decideFounding(
 		case !ok:
 			waitingFor = append(waitingFor, addr)
 			anySilent = true
-		case resp.Joining: // it abandons that cluster if no founder turns out to be a member, see foundersLost
+		case resp.Joining: // that node abandons its cluster if no founder is a member; see foundersLost
 			waitingFor = append(waitingFor,
 				fmt.Sprintf("the node at %s to finish joining cluster %s or to abandon it", addr, resp.Cluster))
 		case resp.Cluster != "":
-			// A node that the cluster does not know needs a majority, because one address may lead to another cluster.
+			// Unless the cluster already knows this node, a majority of the founders must be in it, because a single
+			// address may lead to an unrelated cluster.
 			foundersIn[resp.Cluster]++
 			known := slices.Contains(resp.FounderIDs, id.ServerID) || hasMemberAt(resp.Members, ownAddress)
 			if known || 2*foundersIn[resp.Cluster] > len(founders) {
@@ -103,18 +104,19 @@ func decideFounding(
 	}
 	formed := asFounder(id, serverIDs...)
 	formed.Servers = emptyServers
-	return foundingDecision{identity: formed, forms: true}, nil
+	return foundingDecision{identity: formed, formsNewCluster: true}, nil
 }
 
-// sharesMajority reports whether the list of founders before may have been changed into now, which requires that more
-// than half of its addresses remain. Another service that has a node at one of the addresses has an unrelated list.
+// sharesMajority reports whether more than half of the founders in the list before are also in the list now, as a valid
+// change of the list requires. This tells a changed list from the unrelated list of another service that has a node at
+// one of the addresses.
 func sharesMajority(before, now []string) bool {
 	kept := slices.DeleteFunc(slices.Clone(before), func(addr string) bool { return !slices.Contains(now, addr) })
 	return 2*len(kept) > len(before)
 }
 
-// hasMemberAt reports whether one of members has this address. For the address of an empty node, that member is the
-// node's previous data directory.
+// hasMemberAt reports whether one of members has this address. If the node at the address has an empty data directory,
+// that member is the server of its previous directory.
 func hasMemberAt(members []Member, address string) bool {
 	return address != "" && slices.ContainsFunc(members, func(s Member) bool { return s.Address == address })
 }

@@ -14,8 +14,8 @@ func emptyFounder(serverID string) ProbeResponse {
 	return ProbeResponse{From: Server{ID: serverID}, FounderAddresses: threeFounders.Founders(), ProcessID: 1}
 }
 
-// G1: during a round, a founder that was empty may join a cluster, and another one may lose its disk. So the same
-// servers have to be empty twice.
+// G1: during a round of probes, a founder that was empty may join a cluster, and another founder may lose its disk. So
+// a cluster forms only after the same servers have reported empty directories in two rounds.
 func TestResolveCluster_ProbesFoundersTwice(t *testing.T) {
 	peers := fakePeers{"b:7400": emptyFounder("b1"), "c:7400": emptyFounder("c1")}
 	m := newTestMembership(t, threeFounders, peers)
@@ -65,7 +65,7 @@ func TestDecideFounding(t *testing.T) {
 			got = err.Error()
 		case len(d.waitingFor) > 0:
 			got = "wait for " + strings.Join(d.waitingFor, ", ")
-		case d.forms:
+		case d.formsNewCluster:
 			got = "form " + strings.Join(d.identity.Founders, ",")
 		}
 		if !strings.HasPrefix(got, tc.want) {

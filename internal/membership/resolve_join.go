@@ -13,14 +13,14 @@ import (
 func (rs *resolver) resolveFromJoinAddress(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	addr := rs.cfg.Join
 	responses := rs.discovery.probe(ctx, []string{addr})
-	if err := rs.checkCopy(ctx, responses); err != nil {
+	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
 		return id, false, err
 	}
 	switch resp, ok := responses[addr]; {
 	case !ok:
-		rs.wait.set(fmt.Sprintf("no other node answers at the join address %s", addr))
+		rs.waitStatus.set(fmt.Sprintf("no other node answers at the join address %s", addr))
 	case resp.Cluster == "" || resp.Joining:
-		rs.wait.set(fmt.Sprintf("node %q at the join address %s is not a cluster member yet", resp.From.Node, addr))
+		rs.waitStatus.set(fmt.Sprintf("node %q at the join address %s is not a cluster member yet", resp.From.Node, addr))
 	case resp.From.Place != "":
 		return id, false, fmt.Errorf("%w: node %q at the join address %s belongs to a cluster that uses a registry: "+
 			"give this node the same Cluster (--cluster) instead of Join", ErrFounders, resp.From.Node, addr)

@@ -21,45 +21,46 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 	if !rs.loadThrottle.allow() {
 		return id, false, nil
 	}
-	vacantSince := rs.vacantSince
-	rs.vacantSince = time.Time{} // any other outcome of this attempt restarts the wait for silent replicas
+	silenceWaitStart := rs.silenceWaitStart
+	rs.silenceWaitStart = time.Time{} // any other outcome of this attempt restarts the wait for silent replicas
 	registry := rs.cfg.Cluster.Registry()
-	loadCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+	loadCtx, cancel := context.WithTimeout(ctx, actionTimeout)
 	record, err := registry.Load(loadCtx)
 	cancel()
 	if err != nil {
-		rs.wait.set(fmt.Sprintf("cannot read the cluster record: %v", err))
+		rs.waitStatus.set(fmt.Sprintf("cannot read the cluster record: %v", err))
 		return id, false, nil
 	}
-	responses := rs.discovery.probeAllUntil(ctx, untilLeaderOf(record.Cluster)) // a leader rules out forming
+	// Once the leader responds, this node will not form a cluster, so it needs no other response.
+	responses := rs.discovery.probeAllUntil(ctx, untilLeaderResponds(record.Cluster))
 
 	ctx, cancel = context.WithTimeout(ctx, registryTimeout) // the registry is available, but may be slow
 	defer cancel()
 	place, err := rs.local.fetchPlace(ctx)
 	if err != nil {
-		rs.wait.set(fmt.Sprintf("cannot get this node's volume identity (place) from the registry: %v", err))
+		rs.waitStatus.set(fmt.Sprintf("cannot get this node's volume identity (place) from the registry: %v", err))
 		return id, false, nil
 	}
 	own := newClusterRecord(id, place, record, rs.cfg.clockToken())
-	if err := rs.checkCopy(ctx, responses); err != nil {
+	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
 		return id, false, err
 	}
 	previousTTL := record.TTL
 	if record.Cluster != own.Cluster { // otherwise an earlier attempt wrote the record, and was interrupted
-		obstacle, absentPlaces := findObstacle(id.ServerID, record, responses, rs.local.goneChecker(ctx, responses))
+		obstacle, absentPlaces := findReplacementObstacle(id.ServerID, record, responses, rs.local.goneChecker(ctx, responses))
 		// Only a cluster that is not lost is joined. A survivor of a lost one may still be waiting for the others.
 		if joined, ok := joinRecordedCluster(id, record, responses); ok && obstacle != "" {
 			return joined, true, nil
 		}
 		if len(absentPlaces) > 0 {
-			obstacle += ": " + rs.wait.advice(ctx, absentPlaces)
+			obstacle += ": " + rs.waitStatus.advice(ctx, absentPlaces)
 		}
-		if reason := rs.reasonNotToForm(ctx, id, record, obstacle, responses, vacantSince); reason != "" {
-			rs.wait.set(reason)
+		if reason := rs.reasonNotToForm(ctx, id, record, obstacle, responses, silenceWaitStart); reason != "" {
+			rs.waitStatus.set(reason)
 			return id, false, nil
 		}
 		if err := registry.Swap(ctx, record, own); err != nil {
-			rs.wait.set(fmt.Sprintf("cannot write the cluster record: %v", err))
+			rs.waitStatus.set(fmt.Sprintf("cannot write the cluster record: %v", err))
 			return id, false, nil // if the write took effect, the next attempt finds it
 		}
 		record = own
@@ -68,40 +69,40 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 	return asRecordedFounder(id, record, previousTTL, len(silent) > 0), true, nil
 }
 
-// reasonNotToForm gathers the formationFacts, and returns why this server must not form a cluster yet, or "". It
-// continues the wait for silent replicas that began at vacantSince, if that is not zero.
+// reasonNotToForm returns why this server must not form a cluster yet, or "" if it may. silenceWaitStart is when an
+// earlier attempt began to wait for silent replicas, or zero if no such wait is in progress.
 func (rs *resolver) reasonNotToForm(
 	ctx context.Context, id raftstore.Identity, record cluster.Record, obstacle string,
-	responses map[string]ProbeResponse, vacantSince time.Time,
+	responses map[string]ProbeResponse, silenceWaitStart time.Time,
 ) string {
 	facts := formationFacts{restored: id.Restored, obstacle: obstacle}
 	if obstacle == "" {
-		facts.survivors = findSurvivors(record, responses, rs.local.goneChecker(ctx, responses))
+		facts.survivingMajority = findSurvivingMajority(record, responses, rs.local.goneChecker(ctx, responses))
 	}
-	facts.silent, facts.lookupErr = rs.local.silentReplicas(responses)
-	vacantSince = cmp.Or(vacantSince, time.Now())
-	facts.vacantFor = time.Since(vacantSince)
-	reason, vacant := facts.decide()
-	if vacant {
-		rs.vacantSince = vacantSince
+	facts.silentAddresses, facts.lookupErr = rs.local.silentReplicas(responses)
+	silenceWaitStart = cmp.Or(silenceWaitStart, time.Now())
+	facts.silenceWaited = time.Since(silenceWaitStart)
+	reason, onlySilence := facts.decide()
+	if onlySilence {
+		rs.silenceWaitStart = silenceWaitStart
 	}
 	return reason
 }
 
 // formationFacts are the inputs to the decision whether a server may write the record of a new cluster.
 type formationFacts struct {
-	restored  bool          // the server holds a restored state
-	obstacle  string        // from findObstacle
-	survivors string        // from findSurvivors
-	lookupErr error         // why the registry did not list the replicas
-	silent    []string      // the listed addresses that did not respond
-	vacantFor time.Duration // how long silent replicas have been the only reason to wait
+	restored          bool          // the server holds a restored state
+	obstacle          string        // from findReplacementObstacle
+	survivingMajority string        // from findSurvivingMajority
+	lookupErr         error         // why the registry did not list the replicas
+	silentAddresses   []string      // the listed addresses that did not respond
+	silenceWaited     time.Duration // how long silent replicas have been the only reason to wait
 }
 
-// decide returns why the server must wait, or "" if it may form a cluster. vacant means that only silent replicas
-// suggest an existing cluster.
-func (f formationFacts) decide() (reason string, vacant bool) {
-	reason = cmp.Or(f.obstacle, f.survivors)
+// decide returns why the server must wait, or "" if it may form a cluster. onlySilence is true if silent replicas are
+// the only sign that a cluster may already exist.
+func (f formationFacts) decide() (reason string, onlySilence bool) {
+	reason = cmp.Or(f.obstacle, f.survivingMajority)
 	switch {
 	case f.restored && f.obstacle != "":
 		return "this restored data directory starts a new cluster only when the previous one is lost " +
@@ -109,16 +110,17 @@ func (f formationFacts) decide() (reason string, vacant bool) {
 	case f.lookupErr != nil: // an unlisted replica may lead a cluster whose record was just deleted
 		reason = cmp.Or(reason, "a cluster may already exist")
 		return fmt.Sprintf("%s; cannot look up the other replicas: %v", reason, f.lookupErr), false
-	case reason != "" || len(f.silent) == 0:
+	case reason != "" || len(f.silentAddresses) == 0:
 		return reason, false
-	case f.vacantFor < recordRepairTime:
+	case f.silenceWaited < recordRepairTime:
 		return "checking for an existing cluster before forming a new one, no response yet from " +
-			strings.Join(f.silent, ", "), true
+			strings.Join(f.silentAddresses, ", "), true
 	}
 	return "", true
 }
 
-// newClusterRecord returns the record with which the server id at place replaces previous to form a cluster alone.
+// newClusterRecord returns the record of a new cluster whose only voter is the server id at place. The new record will
+// replace previous.
 func newClusterRecord(id raftstore.Identity, place string, previous cluster.Record, clockToken uint64) cluster.Record {
 	lastGeneration := previous.Generation
 	if id.Restored { // the state may come from a cluster without a record, or its record may be lost too
@@ -154,9 +156,9 @@ func joinRecordedCluster(
 	return id, false
 }
 
-// asRecordedFounder returns id as the only founder of the cluster in record, with the time that the cluster must wait
-// before it grants. previousTTL is the TTL in the record that the server loaded, which is below minRecordedTTL only
-// after Retire. anySilent means that a replica which the registry lists did not respond.
+// asRecordedFounder returns id, updated to be the only founder of the cluster in record. It also sets how long the
+// cluster must wait before it grants. previousTTL is the TTL in the record that the server loaded, which is below
+// minRecordedTTL only after Retire. anySilent means that a replica which the registry lists did not respond.
 func asRecordedFounder(
 	id raftstore.Identity, record cluster.Record, previousTTL time.Duration, anySilent bool,
 ) raftstore.Identity {
@@ -165,7 +167,7 @@ func asRecordedFounder(
 	switch {
 	case anySilent: // silent replicas may have had a cluster whose record was lost or rolled back
 		id.GrantDelay = record.TTL
-	case record.Origin != record.Cluster: // a predecessor existed; Generation cannot show that, as it rises with time
+	case record.Origin != record.Cluster: // the cluster has a predecessor; Generation cannot show that, as it grows with time
 		id.GrantDelay = max(previousTTL, id.GrantDelay)
 	}
 	return id

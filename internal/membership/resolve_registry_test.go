@@ -21,21 +21,22 @@ func TestFormationFacts_Decide(t *testing.T) {
 	}{
 		{"nothing is in the way", formationFacts{}, "", false},
 		{"a restored server after the loss", formationFacts{restored: true}, "", false},
-		{"voters may return", formationFacts{obstacle: "missing", silent: silent, vacantFor: time.Hour}, "missing", false},
+		{"voters may return", formationFacts{obstacle: "missing", silentAddresses: silent, silenceWaited: time.Hour}, "missing", false},
 		{"a restored server before the loss", formationFacts{restored: true, obstacle: "missing"}, "restored data", false},
-		{"survivors know a majority", formationFacts{survivors: "majority"}, "majority", false},
+		{"survivors know a majority", formationFacts{survivingMajority: "majority"}, "majority", false},
 		{"the lookup failed", formationFacts{lookupErr: down}, "a cluster may already exist; cannot look up", false},
 		{"the lookup failed too", formationFacts{obstacle: "missing", lookupErr: down}, "missing; cannot look up", false},
-		{"a replica is silent", formationFacts{silent: silent, vacantFor: recordRepairTime - 1}, "from b:7400", true},
-		{"no leader has repaired the record", formationFacts{silent: silent, vacantFor: recordRepairTime}, "", true},
+		{"a replica is silent", formationFacts{silentAddresses: silent, silenceWaited: recordRepairTime - 1}, "from b:7400", true},
+		{"no leader has repaired the record", formationFacts{silentAddresses: silent, silenceWaited: recordRepairTime}, "", true},
 	} {
-		if got, vacant := c.facts.decide(); !matches(got, c.want) || vacant != c.vacant {
+		if got, vacant := c.facts.decide(); !containsOrBothEmpty(got, c.want) || vacant != c.vacant {
 			t.Errorf("%s: got %q, %t; want %q, %t", c.name, got, vacant, c.want, c.vacant)
 		}
 	}
 }
 
-// G2, G3: a new record never falls below the previous one, the clock or a restored state.
+// G2, G3: the generation, TTL and token of a new record are never lower than the previous record, the clock or a
+// restored state requires.
 func TestNewClusterRecord(t *testing.T) {
 	empty, own := raftstore.Identity{ServerID: "a"}, clusterID([]string{"a"})
 	restored := raftstore.Identity{ServerID: "a", Restored: true, Predecessors: []string{"x"}, Generation: 4, GrantDelay: time.Hour}
@@ -56,7 +57,7 @@ func TestNewClusterRecord(t *testing.T) {
 		{"a restore after the loss of the record", restored, cluster.Record{}, 1,
 			cluster.Record{Origin: "x", Generation: 5, Change: 1, TTL: time.Hour, Token: 1}},
 	} {
-		c.want.Cluster, c.want.Voters = own, recordedVoters([][]Member{voting("a")})
+		c.want.Cluster, c.want.Voters = own, recordedVoters([][]Member{votingMembers("a")})
 		if got := newClusterRecord(c.id, "vol-a", c.previous, c.clockToken); !got.Equal(c.want) {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
@@ -109,7 +110,7 @@ func TestResolveCluster_ReplacesClusterOnlyWhenVolumeIsGone(t *testing.T) {
 func TestResolveCluster_JoinsRecordedCluster(t *testing.T) {
 	memory, recorded := newRegistry()
 	memory.Start("b")
-	record := recordWith(voting("b"))
+	record := recordWith(votingMembers("b"))
 	memory.SetRecord(record)
 	m := newTestMembership(t, recorded, responsesFrom("b"))
 	assertResolves(t, m)

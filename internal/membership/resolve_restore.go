@@ -10,14 +10,16 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// settleTime is longer than a majority of servers that start together needs to elect a leader.
-const settleTime = 5 * time.Second
+// restoreElectionWait is how long a restored server waits to see whether the previous cluster elects a leader. It is
+// longer than a majority of servers that start together needs for an election.
+const restoreElectionWait = 5 * time.Second
 
 // resolveAfterRestore starts the new cluster for which a restore or recovery created this data directory.
 //
-// With a registry, the previous cluster has to be lost, as for any new cluster. Without one, the previous cluster must
-// not turn out to have a majority, which would have entries that this directory lacks. Its leaderless members reset
-// their directories once they see the new cluster (checkReplaced).
+// With a registry, the previous cluster has to be lost, as for any new cluster. Without a registry, the server first
+// checks that the previous cluster has no leader, because a running majority would have entries that this directory
+// lacks. The leaderless members of the previous cluster reset their directories once they see the new cluster (see
+// checkClusterNotReplaced).
 func (rs *resolver) resolveAfterRestore(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	switch {
 	case rs.cfg.hasRegistry():
@@ -32,7 +34,7 @@ func (rs *resolver) resolveAfterRestore(ctx context.Context, id raftstore.Identi
 	default:
 		responses := rs.discovery.probeAll(ctx)
 		if reason := reasonNotToRestore(id, responses, rs.local.uptime()); reason != "" {
-			rs.wait.set(reason)
+			rs.waitStatus.set(reason)
 			return id, false, nil
 		}
 	}
@@ -52,7 +54,7 @@ func reasonNotToRestore(id raftstore.Identity, responses map[string]ProbeRespons
 				resp.From.Node, addr, resp.Cluster)
 		}
 	}
-	if uptime < settleTime {
+	if uptime < restoreElectionWait {
 		return "checking whether the previous cluster is still running before starting a new one"
 	}
 	return ""

@@ -17,13 +17,13 @@ func TestReasonNotToRestore(t *testing.T) {
 		uptime time.Duration
 		want   string
 	}{
-		{"an empty node", ProbeResponse{}, settleTime, ""},
-		{"the previous cluster has no leader", ProbeResponse{Cluster: "x"}, settleTime, ""},
-		{"it may still elect one", ProbeResponse{Cluster: "x"}, settleTime - 1, "checking whether"},
-		{"it has a leader", ProbeResponse{Cluster: "x", KnowsLeader: true}, settleTime, "still in cluster x"},
-		{"an unrelated cluster", ProbeResponse{Cluster: "y"}, settleTime, "still in cluster y"},
+		{"an empty node", ProbeResponse{}, restoreElectionWait, ""},
+		{"the previous cluster has no leader", ProbeResponse{Cluster: "x"}, restoreElectionWait, ""},
+		{"it may still elect one", ProbeResponse{Cluster: "x"}, restoreElectionWait - 1, "checking whether"},
+		{"it has a leader", ProbeResponse{Cluster: "x", KnowsLeader: true}, restoreElectionWait, "still in cluster x"},
+		{"an unrelated cluster", ProbeResponse{Cluster: "y"}, restoreElectionWait, "still in cluster y"},
 	} {
-		if got := reasonNotToRestore(id, fakePeers{"b:7400": c.resp}, c.uptime); !matches(got, c.want) {
+		if got := reasonNotToRestore(id, fakePeers{"b:7400": c.resp}, c.uptime); !containsOrBothEmpty(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestResolveCluster_RestoredStateKeepsItsOrigin(t *testing.T) {
 		m := newTestMembership(t, threeFounders, nil)
 		m.ids.id = NewSuccessorIdentity(AncestryOf(raftstore.Identity{Cluster: "x", Origin: "first"}), 7, 0)
 		assertWaits(t, m, "checking whether")
-		time.Sleep(settleTime)
+		time.Sleep(restoreElectionWait)
 		assertResolves(t, m)
 		if f := m.Predecessor(); m.Identity().Restored || m.Origin() != "first" || f.Index != 7 || f.Wait != minRecordedTTL {
 			t.Errorf("identity %+v, origin %q", m.Identity(), m.Origin())

@@ -16,7 +16,7 @@ func newRestartedVoter(t *testing.T, in cluster.Cluster, peers fakePeers) *Membe
 	m := newTestMembership(t, in, peers)
 	m.ids.id = asFounder(m.ids.id, m.ServerID(), "b", "c")
 	m.ids.id.Cluster = "x"
-	m.ids.id.Servers = map[string]Server{"b": running("b"), "c": running("c")}
+	m.ids.id.Servers = map[string]Server{"b": runningServer("b"), "c": runningServer("c")}
 	return m
 }
 
@@ -25,14 +25,14 @@ func TestResolveCluster_RestartedVoterWaitsForMajority(t *testing.T) {
 	peers := fakePeers{}
 	m := newRestartedVoter(t, threeFounders, peers)
 	assertWaits(t, m, "no majority of the voters is reachable, waiting for b at b:7400, c at c:7400")
-	peers["b:7400"] = ProbeResponse{From: running("b"), Cluster: "other"}
+	peers["b:7400"] = ProbeResponse{From: runningServer("b"), Cluster: "other"}
 	assertWaits(t, m, "no majority")
-	peers["b:7400"] = ProbeResponse{From: running("b"), Cluster: "x"}
+	peers["b:7400"] = ProbeResponse{From: runningServer("b"), Cluster: "x"}
 	assertResolves(t, m)
 }
 
 func TestResolveCluster_RejectsNewerFormatLevel(t *testing.T) {
-	m := newRestartedVoter(t, threeFounders, fakePeers{"b:7400": {From: running("b"), Cluster: "x", FormatLevel: 1}})
+	m := newRestartedVoter(t, threeFounders, fakePeers{"b:7400": {From: runningServer("b"), Cluster: "x", FormatLevel: 1}})
 	if _, err := m.ResolveCluster(t.Context()); !errors.Is(err, raftstore.ErrVersion) {
 		t.Errorf("got %v, want %v", err, raftstore.ErrVersion)
 	}
@@ -51,15 +51,15 @@ func TestResolveCluster_UndoesRetirement(t *testing.T) {
 }
 
 func TestLatestVoters(t *testing.T) {
-	stored := voting("a", "b", "c")
-	if got := latestVoters(stored, fakePeers{"b:7400": {Members: voting("b")}}); !slices.Equal(got, stored) {
+	stored := votingMembers("a", "b", "c")
+	if got := latestVoters(stored, fakePeers{"b:7400": {Members: votingMembers("b")}}); !slices.Equal(got, stored) {
 		t.Errorf("no responder runs Raft: got %v, want the stored voters", got)
 	}
 	responses := fakePeers{
-		"b:7400": {Term: 2, Members: voting("b")},
-		"c:7400": {Term: 3, Members: append(voting("c"), Member{Server: running("d")})},
+		"b:7400": {Term: 2, Members: votingMembers("b")},
+		"c:7400": {Term: 3, Members: append(votingMembers("c"), Member{Server: runningServer("d")})},
 	}
-	if got := latestVoters(stored, responses); !slices.Equal(got, voting("c")) {
+	if got := latestVoters(stored, responses); !slices.Equal(got, votingMembers("c")) {
 		t.Errorf("got %v, want the voters of the highest term", got)
 	}
 }

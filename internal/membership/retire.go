@@ -10,15 +10,17 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// retireTimeout bounds the last write of the record, which only shortens the next cluster's wait.
+// retireTimeout bounds the final write of the cluster record. That write is optional: it only shortens the next
+// cluster's wait.
 const retireTimeout = 3 * time.Second
 
 // retire implements Membership.Retire.
 //
-// Registry.Leaving may be wrong, and the data directory may return. So the server first stores that it lowered the
-// recorded TTL, and a process that starts with the directory raises it again before it starts Raft (undoRetirement).
+// Registry.Leaving may be wrong, and the data directory may return. So the server first notes on disk that it is
+// lowering the recorded TTL. A process that later starts with this directory raises the TTL again before it starts Raft
+// (see undoRetirement).
 func (k *recordKeeper) retire(r *replica.Replica) {
-	if !k.local.isLeavingForGood() || !k.roster.allSupport(raftstore.LevelRecord) {
+	if !k.local.isLeavingForGood() || !k.roster.allSupportLevel(raftstore.LevelRecord) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), retireTimeout)
@@ -34,8 +36,8 @@ func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica)
 	if err != nil {
 		return err
 	}
-	// The record names every server that can win an election, even during a change of the voters. It may have been
-	// rolled back, so this server's log has to agree.
+	// The cluster record names every server that can win an election, even during a change of the voters. But the
+	// record may have been rolled back, so this server's log must also show it as the only voter.
 	if !upToDate || !namesOnlyVoter(record, k.ids.identity()) || len(k.roster.voters()) != 1 {
 		return nil
 	}
@@ -72,7 +74,7 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 		err = registry.Swap(ctx, record, reopened)
 	}
 	if err != nil {
-		k.wait.set(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
+		k.waitStatus.set(fmt.Sprintf("the cluster record marks this cluster as stopped and cannot be updated: %v", err))
 		return false, nil
 	}
 	return true, k.ids.update(func(id *raftstore.Identity) bool {

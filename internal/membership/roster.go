@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// contactLimit is the longest time that a leader's message and its response may take.
-const contactLimit = 2 * time.Second
+// maxLeaderRoundTrip is how long a leader waits for a member's Raft response before it considers the member silent.
+const maxLeaderRoundTrip = 2 * time.Second
 
 // roster combines the Raft configuration with the servers' reports, and tracks which members respond. It is safe for
 // concurrent use.
@@ -24,14 +24,14 @@ type roster struct {
 	mu            sync.Mutex
 	lastFullRound time.Time            // the start of the last round of probes that waited for every address
 	lastHeard     map[string]time.Time // by server ID, the time of the server's last response
-	committed     map[string]uint64    // by server ID, the highest commit index reported for the server
+	commitIndexes map[string]uint64    // by server ID, the highest commit index reported for the server
 	problems      map[string]string    // by server ID, the Problem that the server last reported
 }
 
 func newRoster(cfg *Config, ids *identityStore, local *localNode) *roster {
 	return &roster{
 		cfg: cfg, ids: ids, local: local,
-		lastHeard: map[string]time.Time{}, committed: map[string]uint64{}, problems: map[string]string{},
+		lastHeard: map[string]time.Time{}, commitIndexes: map[string]uint64{}, problems: map[string]string{},
 	}
 }
 
@@ -46,7 +46,7 @@ func (ro *roster) server(serverID string) Server {
 	}
 	ro.mu.Lock()
 	defer ro.mu.Unlock()
-	s.Committed, s.Problem = ro.committed[serverID], ro.problems[serverID]
+	s.Committed, s.Problem = ro.commitIndexes[serverID], ro.problems[serverID]
 	return s
 }
 
@@ -88,13 +88,13 @@ func (ro *roster) learn(reports ...serverReport) {
 		reports = slices.DeleteFunc(reports, func(s serverReport) bool { return !isMember[s.ID] })
 	}
 	for i, s := range reports {
-		if known := ro.nodeID(s.ID); known != "" && known != s.Node && ro.cfg.certified() {
+		if known := ro.nodeID(s.ID); known != "" && known != s.Node && ro.cfg.nodeIDsAreCertified() {
 			reports[i].Node = known
 		}
 	}
 	ro.mu.Lock()
 	for _, s := range reports {
-		ro.committed[s.ID] = max(ro.committed[s.ID], s.Committed)
+		ro.commitIndexes[s.ID] = max(ro.commitIndexes[s.ID], s.Committed)
 		if s.firstHand {
 			ro.problems[s.ID] = s.Problem
 		}
@@ -138,8 +138,9 @@ func (ro *roster) lastFullRoundAt() time.Time {
 	return ro.lastFullRound
 }
 
-// recordUnprobed updates the standbys that a round skipped, from the outages in the leader's response. If leader is the
-// zero value because no leader responded, each of them stays as silent or responsive as it was.
+// recordUnprobed updates the state of the standbys that a round did not probe, using the outages in the leader's
+// response. If no leader responded, leader is the zero value, and each standby keeps its previous state, silent or
+// responsive.
 func (ro *roster) recordUnprobed(standbys []Member, leader ProbeResponse) {
 	outages := map[string]Outage{}
 	for _, o := range leader.Outages {
@@ -174,8 +175,8 @@ func (ro *roster) silentFor(serverID string) time.Duration {
 	if raftContact.After(heard) {
 		heard = raftContact
 	}
-	if r != nil && r.ServingDuration() >= contactLimit {
-		expectedSince = time.Now().Add(-ro.cfg.extendTimeout(contactLimit))
+	if r != nil && r.ServingDuration() >= maxLeaderRoundTrip {
+		expectedSince = time.Now().Add(-ro.cfg.extendTimeout(maxLeaderRoundTrip))
 	}
 	if serverID == self || !heard.Before(expectedSince) {
 		return 0
@@ -193,14 +194,14 @@ func (ro *roster) silentMembers() []string {
 	return silent
 }
 
-// problem implements Membership.Problem. A response to a probe shows little: probes use a different connection than
-// Raft and lease calls, and they try every address that the server may have.
+// problem implements Membership.Problem. A member that responds to probes may still be unreachable for Raft and lease
+// calls: probes use a different connection, and they try every address that the server may have.
 func (ro *roster) problem(serverID string) string {
 	r, s := ro.local.currentReplica(), ro.server(serverID)
 	if s.Problem != "" || serverID == ro.ids.serverID() || r == nil {
 		return s.Problem
 	}
-	if r.ServingDuration() >= contactLimit && time.Since(r.LastResponse(serverID)) > ro.cfg.extendTimeout(contactLimit) {
+	if r.ServingDuration() >= maxLeaderRoundTrip && time.Since(r.LastResponse(serverID)) > ro.cfg.extendTimeout(maxLeaderRoundTrip) {
 		return fmt.Sprintf("the leader cannot replicate to it at %q", s.Address)
 	}
 	return ""

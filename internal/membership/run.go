@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	busyInterval  = 300 * time.Millisecond // between two rounds of probes while there is work to do
-	idleInterval  = time.Second            // between two checks for work while there is none
+	busyInterval  = 300 * time.Millisecond // time between two rounds of probes while there is work to do
+	idleInterval  = time.Second            // time between two checks for work while there is none
 	probeInterval = 5 * time.Second        // the longest time between two rounds of probes
-	stepTimeout   = 5 * time.Second        // bounds the actions after one round, and a single registry lookup
+	actionTimeout = 5 * time.Second        // bounds the actions after one round, and a single registry lookup
 	electionTime  = 3 * time.Second        // longer than an election takes when a majority is up
 
 	// searchIntervalPerMember, times the number of members, is the time between two rounds of a leaderless standby.
@@ -32,7 +32,7 @@ func (m *Membership) Run(ctx context.Context, r *replica.Replica) error {
 		if leader := r.Leader(); leader != "" {
 			m.local.recordLeaderSeen()
 			if leader != m.ids.serverID() || r.Serves() {
-				m.wait.clear()
+				m.waitStatus.clear()
 			}
 		}
 		if time.Since(lastTTLCheck) >= lowerTTLInterval {
@@ -40,7 +40,7 @@ func (m *Membership) Run(ctx context.Context, r *replica.Replica) error {
 			lastTTLCheck = time.Now()
 		}
 		m.cfg.logRetryable("store the member list", m.storeMembership(r))
-		m.local.recordLeaderLink(m.roster.checkLeaderReachable(r))
+		m.local.recordLeaderReachability(m.roster.checkLeaderReachable(r))
 		busy := m.isBusy(r)
 		if busy || isDue(lastRound, m.roundInterval(r)) {
 			more, err := m.runRound(ctx, r)
@@ -79,7 +79,8 @@ func signal(ch chan<- struct{}) {
 	}
 }
 
-// isDue reports whether interval has passed since last, rounded to the nearest idle check.
+// isDue reports whether interval has passed since last. It allows half an idleInterval of slack, so that the nearest
+// periodic check counts.
 func isDue(last time.Time, interval time.Duration) bool {
 	return time.Since(last) >= interval-idleInterval/2
 }
@@ -118,30 +119,30 @@ func (m *Membership) isBusy(r *replica.Replica) bool {
 // action may follow soon.
 func (m *Membership) runRound(ctx context.Context, r *replica.Replica) (more bool, err error) {
 	probed, _ := r.Settled()
-	responses := m.discovery.probeAllUntil(ctx, m.roundEnd(r))
+	responses := m.discovery.probeAllUntil(ctx, m.roundEndCondition(r))
 	clusterID := m.ids.clusterID()
 	m.cfg.logRetryable("store the format level", m.roster.raiseFormatLevel(m.discovery.levelUsedBy(clusterID)))
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.extendTimeout(stepTimeout))
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.extendTimeout(actionTimeout))
 	defer cancel()
 	if err := m.resolver.checkOtherClusters(responses); err != nil {
 		return false, err
 	}
-	if err := checkDuplicate(m.local.describe(), clusterID, responses); err != nil {
+	if err := checkServerIDUnique(m.local.describe(), clusterID, responses); err != nil {
 		return false, err
 	}
 	m.explainOutage(ctx, r, responses)
-	leads, awaitsVoter := r.Serves(), m.reconciler.awaitsVoter(responses)
+	leads, awaitsVoter := r.Serves(), m.reconciler.isWaitingForVoter(responses)
 	m.warnings.observe(m.local.describe(), responses)
 	if !leads {
-		m.record.clearWriteFailure()
+		m.recordKeeper.clearWriteFailure()
 	}
-	if err := m.record.fatalError(); err != nil {
+	if err := m.recordKeeper.fatalError(); err != nil {
 		return false, err
 	}
 	if leads {
 		more, err = m.reconciler.reconcileMembers(ctx, r, probed, responses)
 	} else {
-		err = m.resolver.checkRemoved(responses)
+		err = m.resolver.checkStillMember(responses)
 		if err == nil && r.Leader() == "" {
 			err = m.resolver.checkClusterLost(ctx, responses)
 		}
@@ -153,16 +154,16 @@ func (m *Membership) runRound(ctx context.Context, r *replica.Replica) (more boo
 	return more, err
 }
 
-// roundEnd returns the condition on which the next round may end early. Once per probeInterval it returns nil, so that
-// the round waits for every address, and a member that is only slow does not count as silent.
-func (m *Membership) roundEnd(r *replica.Replica) enoughFunc {
+// roundEndCondition returns the condition on which the next round may end early. Once per probeInterval it returns nil,
+// so that the round waits for every address, and a member that is only slow does not count as silent.
+func (m *Membership) roundEndCondition(r *replica.Replica) roundDoneFunc {
 	switch {
 	case isDue(m.roster.lastFullRoundAt(), probeInterval) && m.local.uptime() >= probeInterval:
 		return nil
 	case r.Serves():
-		return untilExpected(m.roster.voters(), m.discovery.doubtfulAddresses())
+		return untilExpectedRespond(m.roster.voters(), m.discovery.addressesUnlikelyToRespond())
 	}
-	return untilLeaderOf(m.ids.clusterID())
+	return untilLeaderResponds(m.ids.clusterID())
 }
 
 // storeMembership stores the member list on disk and drops expired warnings, once this server is a committed member.
@@ -181,10 +182,10 @@ func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, resp
 		return
 	}
 	voters := m.roster.voters()
-	absent := unresponsive(voters, m.ids.serverID(), responses)
+	absent := unresponsiveMembers(voters, m.ids.serverID(), responses)
 	if len(absent) > 0 && 2*len(absent) >= len(voters) {
-		m.wait.setNoMajority(ctx, absent)
+		m.waitStatus.setNoMajority(ctx, absent)
 	} else {
-		m.wait.clear()
+		m.waitStatus.clear()
 	}
 }

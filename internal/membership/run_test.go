@@ -12,7 +12,8 @@ import (
 
 // These tests need Raft, so they run whole nodes in virtual time. test/membership has the longer scenarios.
 
-// A removal takes effect in the first pass, which requests another. The second pass finds nothing to remove.
+// The first call of RemoveIfLeader removes the member and asks the caller to repeat the call. The second call finds
+// nothing to remove.
 func TestRemoveIfLeader_RequestsAnotherPass(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		for _, id := range nodetest.ABC {
@@ -36,7 +37,8 @@ func TestRemoveIfLeader_RequestsAnotherPass(t *testing.T) {
 	})
 }
 
-// The record follows the voters from the first replica to the last, which records that no lease is left.
+// The cluster record tracks the voters as replicas come and go. The last replica to retire records that no lease is
+// left.
 func TestRun_RecordFollowsVoters(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d"} {

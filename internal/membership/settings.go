@@ -24,22 +24,23 @@ func (c *Config) settings() Settings {
 	return s
 }
 
-// asResponse returns the fields of this node's own probe response that policyOf and compareSettings read.
-func (c *Config) asResponse(self Server) ProbeResponse {
+// settingsAsResponse returns this node's settings as a partial probe response, so that policyOf and compareSettings can
+// treat this node like a peer.
+func (c *Config) settingsAsResponse(self Server) ProbeResponse {
 	settings := c.settings()
 	return ProbeResponse{From: self, FounderAddresses: c.Cluster.Founders(), Settings: &settings}
 }
 
-// ownPolicy returns how this node is configured to choose the voters.
+// ownPolicy returns this node's configured policy for choosing the voters.
 func (c *Config) ownPolicy(self Server) votes.Policy {
-	policy := policyOf(c.asResponse(self))
+	policy := policyOf(c.settingsAsResponse(self))
 	if c.Cluster.Alone() {
 		policy.Voters = 1
 	}
 	return policy
 }
 
-// policyOf returns how the sender of resp is configured to choose the voters.
+// policyOf returns the configured policy for choosing the voters of the node that sent resp.
 func policyOf(resp ProbeResponse) votes.Policy {
 	switch {
 	case len(resp.FounderAddresses) > 0:
@@ -50,8 +51,8 @@ func policyOf(resp ProbeResponse) votes.Policy {
 	return votes.Policy{Registry: resp.From.Place != ""}
 }
 
-// votePolicy returns the policy that a leader configured with own has to follow, or false if it must not change the
-// voters.
+// votePolicy returns the policy that the voters agree on, which the leader must follow. own is the leader's configured
+// policy. It returns false if there is no agreement, and the leader must then not change the voters.
 func votePolicy(own votes.Policy, voters []Member, responses map[string]ProbeResponse) (votes.Policy, bool) {
 	byServerID := map[string]ProbeResponse{}
 	for _, resp := range responses {
@@ -66,8 +67,8 @@ func votePolicy(own votes.Policy, voters []Member, responses map[string]ProbeRes
 	return votes.Agreed(own, others, len(voters))
 }
 
-// findMismatch describes the first node of the cluster whose settings differ from own. A rolling change of the
-// configuration causes a temporary mismatch.
+// findMismatch returns an error that describes the first node of the cluster whose settings differ from own, or nil if
+// all match. A rolling change of the configuration causes a temporary mismatch.
 func findMismatch(own ProbeResponse, clusterID string, responses map[string]ProbeResponse) error {
 	for _, addr := range slices.Sorted(maps.Keys(responses)) {
 		if resp := responses[addr]; resp.Cluster == clusterID {

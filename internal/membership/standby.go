@@ -7,11 +7,13 @@ import (
 	"time"
 )
 
-// Two rules keep the traffic of an idle cluster linear in its size, and that of a standby constant:
+// Two rules keep the traffic of an idle cluster linear in its size, and the traffic of each standby constant.
 //
-//   - A standby probes only the voters, and relies on the leader's report about the other standbys. Voters probe all
-//     members, so every server that can become the leader, or is consulted about a copied directory, knows first-hand.
-//   - A response lists the members only if they differ from the requester's.
+// First, a standby probes only the voters, and relies on the leader's report about the other standbys. Voters probe all
+// members, so every server that can become the leader, or is asked whether a directory is a copy, has first-hand
+// information.
+//
+// Second, a probe response lists the members only if they differ from the requester's list.
 
 // Outage describes a member that is not healthy, as the leader sees it.
 type Outage struct {
@@ -41,8 +43,8 @@ func digestMembers(members []Member) uint64 {
 	return h.Sum64() | 1
 }
 
-// otherStandbys returns the standbys other than self, if self is a standby. It omits those at a voter's address, which
-// a later pod may have taken over.
+// otherStandbys returns the standbys other than self, or nil if self is not a standby. It omits a standby that has the
+// same address as a voter, because a later pod may have taken that address over.
 func otherStandbys(members []Member, self string) []Member {
 	if !slices.ContainsFunc(members, func(s Member) bool { return s.ID == self && !s.Voter }) {
 		return nil
@@ -56,9 +58,9 @@ func otherStandbys(members []Member, self string) []Member {
 	})
 }
 
-// skippedStandbys returns the members that the next round does not probe. There are none under a leader whose version
-// does not report on standbys. There are also none once an election should have finished: a standby may then be a voter
-// that this server does not know of, or may know that the cluster is lost.
+// skippedStandbys returns the standbys that the next round does not probe. It returns none if the leader's version does
+// not report on standbys. It also returns none if there has been no leader for longer than an election takes. A
+// supposed standby may then have become a voter without this server's knowledge, or may know that the cluster is lost.
 func (d *discovery) skippedStandbys() []Member {
 	r := d.local.currentReplica()
 	d.mu.Lock()
@@ -83,7 +85,7 @@ func (ro *roster) outages(members []Member) (all []Outage) {
 	return all
 }
 
-// learnFromLeader treats the leader's report about the skipped standbys as their own responses.
+// learnFromLeader updates the skipped standbys from the leader's response, as if they had responded themselves.
 func (d *discovery) learnFromLeader(skipped []Member, responses map[string]ProbeResponse) {
 	if len(skipped) == 0 {
 		return
@@ -94,7 +96,7 @@ func (d *discovery) learnFromLeader(skipped []Member, responses map[string]Probe
 			leader = resp
 		}
 	}
-	unprobed := unresponsive(skipped, d.ids.serverID(), responses)
+	unprobed := unresponsiveMembers(skipped, d.ids.serverID(), responses)
 	if !leader.SameMembers {
 		var reports []serverReport
 		for _, s := range leader.Members {

@@ -12,18 +12,18 @@ import (
 const (
 	// starvationDelay is the scheduling delay at which a node warns, and a leader looks for a successor.
 	starvationDelay = 150 * time.Millisecond
-	// loadFactor is the factor by which a successor's scheduling delay has to be lower than the leader's.
-	loadFactor = 4
+	// successorDelayFactor is the factor by which a successor's scheduling delay has to be lower than the leader's.
+	successorDelayFactor = 4
 )
 
 var errStarved = errors.New("starved")
 
-// shedLeadership transfers leadership from a leader that is starved of CPU to a voter that is clearly less loaded,
-// because every renewal in the cluster waits for the leader's scheduler. It first waits for several rounds, because a
-// load that starts on all nodes is not reported by all at once.
+// shedLeadership transfers leadership from a leader that is starved of CPU to a voter that is clearly less loaded. That
+// matters because every renewal in the cluster waits for the leader's scheduler. The starvation must first last for
+// several rounds: when load rises on all nodes, they do not all report it at the same time.
 func (rc *reconciler) shedLeadership(ctx context.Context, r *replica.Replica, responses map[string]ProbeResponse) {
 	delay := rc.cfg.Lag.Delay()
-	successor, ok := chooseSuccessor(delay, responses, voterCheck(r))
+	successor, ok := chooseSuccessor(delay, responses, isVoterFunc(r))
 	if !ok || !r.Serves() {
 		rc.overloaded.observe(nil)
 		return
@@ -48,7 +48,7 @@ func chooseSuccessor(
 	for _, resp := range responses {
 		s := resp.From
 		reportsDelay := s.MaxFormatLevel >= raftstore.LevelRecord // older builds report no delay
-		eligible := isVoter(s.ID) && reportsDelay && !s.Leaving && s.SchedulingDelay*loadFactor < leaderDelay
+		eligible := isVoter(s.ID) && reportsDelay && !s.Leaving && s.SchedulingDelay*successorDelayFactor < leaderDelay
 		if eligible && (!ok || s.SchedulingDelay < best.SchedulingDelay) {
 			best, ok = s, true
 		}

@@ -14,26 +14,26 @@ import (
 )
 
 const (
-	survivorsWait     = 10 * time.Second // covers the election after the damaged node has stopped leading
-	survivorsInterval = time.Second
+	survivorsTimeout      = 10 * time.Second // long enough for the election that follows the damaged node's stop
+	survivorsPollInterval = time.Second
 )
 
 // AwaitSurvivors returns nil once a majority of the cluster's voters, with their leader, runs without
 // this node. Those voters have every committed entry, so a node whose data is damaged may then join
 // as a new server. After ten seconds it gives up and returns the reason. cfg.Store is not used.
 //
-// Emptying a directory without this check could end the cluster: empty founders form a new one at
-// once, and a registry replaces one whose voters are gone. A damaged node responds to no probe, so the
-// last node to pass the check leaves a majority that has its data.
+// Emptying a directory without this check could end the cluster: founders with empty directories form a new cluster at
+// once, and a registry replaces a cluster whose voters are gone. A damaged node responds to no probe, so even if
+// several nodes are damaged, a majority with intact data remains after the last of them passes the check.
 func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
-	deadline := time.Now().Add(survivorsWait)
+	deadline := time.Now().Add(survivorsTimeout)
 	for {
 		err := checkSurvivors(ctx, cfg, node)
 		if err == nil || !time.Now().Before(deadline) {
 			return err
 		}
 		select {
-		case <-time.After(survivorsInterval):
+		case <-time.After(survivorsPollInterval):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -71,7 +71,7 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 	case registry == nil:
 		return slices.Clone(cfg.Cluster.Founders()), "", nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	record, err := registry.Load(ctx)
 	if err != nil {
@@ -80,8 +80,8 @@ func survivorAddresses(ctx context.Context, cfg Config, node string) (addresses 
 	if record.Cluster == "" {
 		return nil, "", errors.New("the cluster record names no cluster")
 	}
-	// A registry may store the caller's address under its server ID, which is unreadable. A stand-in
-	// that is the same at every start keeps a crash loop from adding entries.
+	// A registry may store the caller's address under its server ID, but the ID cannot be read from the damaged
+	// directory. Use a stand-in ID that is the same at every start, so that a crash loop does not keep adding entries.
 	standIn := sha256.Sum256([]byte(node))
 	self := cluster.Replica{Node: node, Server: hex.EncodeToString(standIn[:8]), Dir: cfg.Dir, Address: cfg.Listen}
 	if isWildcard(self.Address) {
@@ -114,8 +114,8 @@ func probeAnonymously(ctx context.Context, calls Calls, addresses []string) (res
 	return responses
 }
 
-// majorityResponded reports whether most of the leader's voters have responded. The leader's own
-// response is not enough: it notices only after a while that it has lost its majority.
+// majorityResponded reports whether a majority of the leader's voters have responded. The leader's own response is not
+// enough, because a leader takes a while to notice that it has lost its majority.
 func majorityResponded(leader ProbeResponse, responses []ProbeResponse) bool {
 	voters, responding := 0, 0
 	for _, s := range leader.Members {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAwaitSurvivors(t *testing.T) {
-	leader := ProbeResponse{From: running("b"), Cluster: "x", IsLeader: true, Members: voting("a", "b", "d")}
+	leader := ProbeResponse{From: runningServer("b"), Cluster: "x", IsLeader: true, Members: votingMembers("a", "b", "d")}
 	withLeader := func(responses fakePeers) fakePeers {
 		responses["b:7400"] = leader
 		return responses
@@ -34,7 +34,7 @@ func TestAwaitSurvivors(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			err := AwaitSurvivors(t.Context(), Config{Listen: "a:7400", Cluster: c.cluster, Calls: c.peers}, "a")
-			if !matches(errorText(err), c.want) {
+			if !containsOrBothEmpty(errorText(err), c.want) {
 				t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 			}
 		})

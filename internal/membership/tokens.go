@@ -15,11 +15,13 @@ import (
 // The clock: a cluster starts at the wall-clock time in units of tokenTick, which advances faster than any cluster
 // grants. So tokens stay behind the clock, and the next cluster starts above them.
 //
-// The record: the leader keeps Record.Token above the counter by a margin, and the next cluster starts at no less.
-// This holds whatever the clock says, unless the margin was used up while the registry was unavailable.
+// The cluster record: the leader keeps Record.Token above the token counter by a margin, and the next cluster starts at
+// Record.Token or above. This works whatever the clock says, unless the margin was used up while the registry was
+// unavailable.
 //
-// The second must not defeat the first. The margin is what the clock gains in minRecordedTTL, and the next cluster
-// waits at least that long, so a correct clock has passed Record.Token by then.
+// The record must not push tokens ahead of the clock, which would defeat the first mechanism. So the margin is the
+// number of ticks in minRecordedTTL. The next cluster waits at least that long, and a correct clock has passed
+// Record.Token by then.
 
 var tokenEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -27,10 +29,10 @@ const (
 	tokenTick   = 10 * time.Microsecond
 	tokenMargin = uint64(minRecordedTTL / tokenTick)
 
-	// Only the record protects tokens that are more than farAheadOfClock above the clock. They get wideMargin, which
-	// lasts 12 hours at the highest possible rate of grants.
+	// Tokens that are more than farAheadOfClock above the clock are protected only by the cluster record. For them the
+	// margin is wideTokenMargin, which lasts 12 hours at the highest possible rate of grants.
 	farAheadOfClock = uint64(24 * time.Hour / tokenTick)
-	wideMargin      = 1 << 32
+	wideTokenMargin = 1 << 32
 
 	// generationBits is the size of a generation's token range in a record without a Token.
 	generationBits = 40
@@ -47,8 +49,8 @@ func generationOf(token uint64) uint64 { return token>>generationBits + 1 }
 // firstTokenAfter returns the first token above the range of a generation.
 func firstTokenAfter(generation uint64) uint64 { return generation<<generationBits + 1 }
 
-// tokenBound returns a token above all that the cluster of record has granted. Members of earlier releases write no
-// Token, and raise Generation along with the counter instead.
+// tokenBound returns a token that is higher than every token that the cluster of record has granted. Members of earlier
+// releases do not write Record.Token; they raise Record.Generation along with the token counter instead.
 func tokenBound(record cluster.Record) uint64 {
 	if record.Token == 0 {
 		return firstTokenAfter(record.Generation)
@@ -56,12 +58,12 @@ func tokenBound(record cluster.Record) uint64 {
 	return record.Token
 }
 
-// reserveTokens returns the Record.Token for a counter at next. The result differs from recorded only when half of the
-// margin is used, so that grants rarely cause a write.
+// reserveTokens returns the Record.Token to write when the next token to grant is next. It returns the current value,
+// recorded, until half of the margin is used up, so that grants rarely cause a write.
 func reserveTokens(recorded, next, clockToken uint64) uint64 {
 	margin := tokenMargin
 	if next > clockToken+farAheadOfClock {
-		margin = wideMargin
+		margin = wideTokenMargin
 	}
 	if recorded >= next+margin/2 {
 		return recorded
@@ -69,8 +71,8 @@ func reserveTokens(recorded, next, clockToken uint64) uint64 {
 	return next + margin
 }
 
-// chooseFirstToken returns the first token of the cluster of id, which is at least minimum. next is the counter of the
-// state that the cluster starts with.
+// chooseFirstToken returns the first token for the cluster of id, which is at least minimum. next is the token counter
+// in the state that the cluster starts with.
 func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry bool) (uint64, error) {
 	first := max(minimum, id.MinToken)
 	if id.MinToken == 0 && id.Generation > 0 { // formed by an earlier release
@@ -96,13 +98,13 @@ func (k *recordKeeper) predecessor() replica.Predecessor {
 		if err == nil {
 			return first, nil
 		}
-		k.wait.set("the new cluster cannot start granting: " + err.Error())
+		k.waitStatus.set("the new cluster cannot start granting: " + err.Error())
 		if isFatal(err) {
 			k.mu.Lock()
 			k.fatalErr = err
 			k.mu.Unlock()
 		}
-		select { // the caller retries without a delay of its own
+		select { // wait here, because the caller retries immediately
 		case <-time.After(registryInterval):
 		case <-ctx.Done():
 		}
@@ -111,7 +113,7 @@ func (k *recordKeeper) predecessor() replica.Predecessor {
 	return replica.Predecessor{Index: id.StartIndex, Wait: id.GrantDelay, FirstToken: firstToken}
 }
 
-// fatalError returns the error, if any, with which reserveFirstToken found that this server must stop.
+// fatalError returns the error from reserveFirstToken that means that this server must stop, or nil.
 func (k *recordKeeper) fatalError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

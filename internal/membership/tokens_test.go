@@ -40,7 +40,7 @@ func TestReserveTokens(t *testing.T) {
 	}{
 		{"half of the margin remains", now + tokenMargin/2, now, now + tokenMargin/2},
 		{"less remains", now + tokenMargin/2 - 1, now, now + tokenMargin},
-		{"the counter is far ahead of the clock", farAhead + tokenMargin, farAhead, farAhead + wideMargin},
+		{"the counter is far ahead of the clock", farAhead + tokenMargin, farAhead, farAhead + wideTokenMargin},
 	} {
 		if got := reserveTokens(c.recorded, c.next, now); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
@@ -57,8 +57,8 @@ func TestPredecessor_ReservesFirstToken(t *testing.T) {
 			t.Errorf("first token %d, %v, recorded %d; want 5000 and a margin", first, err, got)
 		}
 		memory.SetRecord(cluster.Record{Cluster: "y", Origin: "x", Generation: 2, Change: 9})
-		if _, err := m.Predecessor().FirstToken(t.Context(), 1, 1); err == nil || !errors.Is(m.record.fatalError(), ErrRemoved) {
-			t.Errorf("after the cluster was replaced: got %v, and the fatal error %v", err, m.record.fatalError())
+		if _, err := m.Predecessor().FirstToken(t.Context(), 1, 1); err == nil || !errors.Is(m.recordKeeper.fatalError(), ErrRemoved) {
+			t.Errorf("after the cluster was replaced: got %v, and the fatal error %v", err, m.recordKeeper.fatalError())
 		}
 	})
 }

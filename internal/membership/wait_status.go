@@ -19,7 +19,7 @@ type waitStatus struct {
 
 	// Only ResolveCluster and Run use these fields, so they need no lock.
 	adviceThrottle throttle
-	lastAdvice     string // from the registry
+	lastAdvice     string // the most recent advice from the registry
 
 	mu           sync.Mutex
 	reason       string            // "" while the node waits for nothing
@@ -30,7 +30,7 @@ func newWaitStatus(cfg *Config) *waitStatus {
 	return &waitStatus{cfg: cfg, authFailures: map[string]string{}}
 }
 
-func (w *waitStatus) current() string {
+func (w *waitStatus) currentReason() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.reason
@@ -82,7 +82,7 @@ func (w *waitStatus) advice(ctx context.Context, places []string) string {
 	w.mu.Lock()
 	denied := len(w.authFailures) > 0
 	w.mu.Unlock()
-	if denied { // the voters are running, and set appends the details
+	if denied { // the voters are running; the set method appends the authentication errors
 		return "check the credentials"
 	}
 	places = slices.DeleteFunc(places, func(place string) bool { return place == "" })

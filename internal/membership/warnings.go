@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// expiryNotice is the longest time before its expiry at which a certificate causes a warning.
-	expiryNotice = 14 * 24 * time.Hour
+	// expiryWarningPeriod is the maximum time before a certificate's expiry at which the warning about it starts.
+	expiryWarningPeriod = 14 * 24 * time.Hour
 	// warningRetention is how long another member's warnings are reported after its last response.
 	warningRetention = 3 * probeInterval
 )
@@ -27,10 +27,10 @@ type Credentials struct {
 
 // warningReporter collects the warnings of this node and of the members that it probes. It is safe for concurrent use.
 type warningReporter struct {
-	cfg       *Config
-	ids       *identityStore
-	discovery *discovery
-	record    *recordKeeper
+	cfg          *Config
+	ids          *identityStore
+	discovery    *discovery
+	recordKeeper *recordKeeper
 
 	mu                sync.Mutex
 	settingsMismatch  condition // set while another member has different founders or Settings
@@ -39,7 +39,7 @@ type warningReporter struct {
 
 // observe checks the members' settings and this node's certificate after a round of probes.
 func (w *warningReporter) observe(self Server, responses map[string]ProbeResponse) {
-	mismatch := findMismatch(w.cfg.asResponse(self), w.ids.clusterID(), responses)
+	mismatch := findMismatch(w.cfg.settingsAsResponse(self), w.ids.clusterID(), responses)
 	expiry := checkExpiry(w.cfg.Credentials(), time.Now())
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -58,7 +58,7 @@ func (w *warningReporter) conditions() (mismatch, expiry condition) {
 func checkExpiry(c Credentials, now time.Time) error {
 	when := c.NotAfter.UTC().Format(time.RFC3339)
 	switch remaining := c.NotAfter.Sub(now); {
-	case c.NotAfter.IsZero() || remaining > min(expiryNotice, c.NotAfter.Sub(c.NotBefore)/5):
+	case c.NotAfter.IsZero() || remaining > min(expiryWarningPeriod, c.NotAfter.Sub(c.NotBefore)/5):
 		return nil
 	case remaining < 0:
 		return errors.New("expired at " + when + ", so new connections fail")
@@ -66,13 +66,14 @@ func checkExpiry(c Credentials, now time.Time) error {
 	return errors.New("expires at " + when)
 }
 
-// own returns this node's warnings. As in the log, a problem that can be transient counts only after silenceLimit.
-func (w *warningReporter) own() (all []cluster.Warning) {
+// ownWarnings returns this node's warnings. As in the log, a problem that may be transient is reported only after it
+// has lasted for silenceLimit.
+func (w *warningReporter) ownWarnings() (all []cluster.Warning) {
 	node, credentials := w.ids.identity().Node, w.cfg.Credentials()
 	add := func(kind, format string, args ...any) {
 		all = append(all, cluster.Warning{Kind: kind, Node: node, Text: fmt.Sprintf(format, args...)})
 	}
-	if failure := w.record.writeFailure(); failure.duration() >= silenceLimit {
+	if failure := w.recordKeeper.writeFailure(); failure.duration() >= silenceLimit {
 		add(cluster.WarningRegistry,
 			"%s cannot write the cluster record, so votes cannot move and replacing replicas is dangerous (%v)",
 			node, failure.err)
@@ -83,18 +84,18 @@ func (w *warningReporter) own() (all []cluster.Warning) {
 	if err := checkExpiry(credentials, time.Now()); err != nil {
 		add(cluster.WarningCertificate, "the certificate of %s or of its CA %v: renew it", node, err)
 	}
-	if credentials.RulesInvalid { // the error itself names leases, which only operators may see
+	if credentials.RulesInvalid { // omit the parse error: it may contain lease names, which only operators may see
 		add(cluster.WarningRules, "%s cannot load its access rules file and uses the previous rules: correct the file", node)
 	}
 	return all
 }
 
-func (w *warningReporter) all() []cluster.Warning {
-	return mergeWarnings(w.own(), w.discovery.recentWarnings())
+func (w *warningReporter) allWarnings() []cluster.Warning {
+	return mergeWarnings(w.ownWarnings(), w.discovery.recentWarnings())
 }
 
-// mergeWarnings sorts others, and appends them to own. It reports different settings only once, because every node sees
-// them.
+// mergeWarnings sorts others, and appends them to own. It keeps only one warning about mismatched settings, because
+// every node reports the same mismatch.
 func mergeWarnings(own, others []cluster.Warning) []cluster.Warning {
 	slices.SortFunc(others, func(a, b cluster.Warning) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))

@@ -2,15 +2,15 @@ package votes
 
 import "slices"
 
-// Policy is how one member is configured to choose the voters. A member with neither Founders nor a
-// Registry has no opinion.
+// Policy is one member's configuration for choosing the voters. A member with neither Founders nor a Registry does not
+// count when the voters agree on a policy.
 type Policy struct {
 	Founders []string // sorted
 	Registry bool
-	Voters   int // the maximum number; 0 with Founders, and if the member does not report it
+	Voters   int // the maximum number of voters; 0 with Founders, or if the member does not report it
 }
 
-// Steps returns the candidate changes under p.
+// Steps returns the membership changes that p calls for, in order of preference.
 func (p Policy) Steps(members []Member) []Step {
 	if len(p.Founders) > 0 {
 		return ByAddress(members, p.Founders)
@@ -22,10 +22,10 @@ func (p Policy) Steps(members []Member) []Step {
 // the others. own is the leader's policy, others are those of the other voters that respond, and
 // voters is the number of all voters. The result is false if the voters must stay as they are.
 //
-// A list of founders needs a majority of the voters, and need not be the leader's. So does the use of a
-// registry, which the leader must have too, because it records each change there. The number of voters
-// never blocks a change, because a rollout that alters it has to move votes: without a majority, the
-// number nearest to the present one applies.
+// A list of founders applies if a majority of the voters has it, even if the leader does not. A registry applies if a
+// majority of the voters uses one, and the leader must be among them, because it records each change there.
+// Disagreement about the number of voters never blocks a change, because a rollout that alters the number has to move
+// votes. If no number has a majority, the one nearest to the current number of voters applies.
 func Agreed(own Policy, others []Policy, voters int) (Policy, bool) {
 	opinions := slices.DeleteFunc(slices.Clone(others), func(p Policy) bool { return len(p.Founders) == 0 && !p.Registry })
 	electorate := voters - (len(others) - len(opinions))
@@ -41,14 +41,14 @@ func Agreed(own Policy, others []Policy, voters int) (Policy, bool) {
 			continue
 		}
 		if p.Registry {
-			p.Voters = agreedNumber(opinions, voters)
+			p.Voters = agreedVoterCount(opinions, voters)
 		}
 		return p, true
 	}
 	return Policy{}, false
 }
 
-func agreedNumber(opinions []Policy, voters int) (best int) {
+func agreedVoterCount(opinions []Policy, voters int) (best int) {
 	distance := func(n int) int { return max(n-voters, voters-n) }
 	support := map[int]int{}
 	for _, p := range opinions {

@@ -2,23 +2,25 @@ package votes
 
 import "slices"
 
-// machineWeight is the weight of sharing a machine. It exceeds that of sharing a zone with all voters.
-const machineWeight = 1 << 10
+// sharedMachinePenalty is the crowding penalty for two voters on one machine. It exceeds the penalty for sharing a zone
+// with all other voters.
+const sharedMachinePenalty = 1 << 10
 
-// crowding weighs the failure domains that s shares with the other voters that stay.
-func crowding(s Member, members []Member) (weight int) {
+// crowdingPenalty returns a penalty for the machines and zones that s shares with the other voters. Leaving voters do
+// not count.
+func crowdingPenalty(s Member, members []Member) (weight int) {
 	for _, v := range members {
 		if v.Voter && !v.Leaving && v.ID != s.ID {
-			weight += sharedDomains(s, v)
+			weight += sharedDomainPenalty(s, v)
 		}
 	}
 	return weight
 }
 
-// sharedDomains returns the weight of the failure domains that a and b have in common.
-func sharedDomains(a, b Member) (weight int) {
+// sharedDomainPenalty returns the weight of the failure domains that a and b have in common.
+func sharedDomainPenalty(a, b Member) (weight int) {
 	if a.Machine != "" && a.Machine == b.Machine {
-		weight += machineWeight
+		weight += sharedMachinePenalty
 	}
 	if a.Zone != "" && a.Zone == b.Zone {
 		weight++
@@ -26,14 +28,14 @@ func sharedDomains(a, b Member) (weight int) {
 	return weight
 }
 
-// improvesSpread reports whether the voters would share fewer failure domains with s in place of one of them.
-// ByNumber then promotes s and demotes the most crowded voter. The total crowding falls with each such
-// exchange, so they come to an end. None starts while a voter is missing or leaving.
+// improvesSpread reports whether the voters would share fewer failure domains if s replaced one of them. If so,
+// ByNumber promotes s and demotes the most crowded voter. Each exchange lowers the total crowding, so the exchanges
+// cannot go on forever. No exchange starts while a voter is missing or leaving.
 func improvesSpread(s Member, members []Member) bool {
 	if s.Machine == "" || slices.ContainsFunc(members, func(v Member) bool { return v.Voter && (!v.CaughtUp || v.Leaving) }) {
 		return false
 	}
 	return slices.ContainsFunc(members, func(v Member) bool {
-		return v.Voter && crowding(s, members)-sharedDomains(s, v) < crowding(v, members)
+		return v.Voter && crowdingPenalty(s, members)-sharedDomainPenalty(s, v) < crowdingPenalty(v, members)
 	})
 }

@@ -70,10 +70,10 @@ func ByAddress(members []Member, founders []string) (steps []Step) {
 	return steps
 }
 
-// ByNumber gives votes to wanted responsive servers, spread over machines and zones. A voter loses its vote when
-// another server can take it, when it leaves, or when its data is lost. Silence alone is never enough, because a
-// partitioned voter may be part of a majority elsewhere. A running voter is demoted after its successor is promoted,
-// and a dead one before.
+// ByNumber returns the candidate changes that give votes to responsive servers, spread over machines and zones. wanted
+// is the desired number of voters. A voter loses its vote when another server can take it, when it leaves, or when its
+// data is lost. Silence alone is never enough, because a partitioned voter may be part of a majority elsewhere. A
+// running voter is demoted after its successor is promoted, and a dead voter before that.
 func ByNumber(members []Member, wanted int) (steps []Step) {
 	order := slices.Clone(members)
 	slices.Reverse(order) // the leader is the first member, and gives up its own vote last
@@ -81,9 +81,9 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 		picked := slices.DeleteFunc(slices.Clone(order), func(s Member) bool { return !when || !is(s) })
 		slices.SortStableFunc(picked, func(a, b Member) int {
 			if to == Voter {
-				return crowding(a, members) - crowding(b, members)
+				return crowdingPenalty(a, members) - crowdingPenalty(b, members)
 			}
-			return crowding(b, members) - crowding(a, members)
+			return crowdingPenalty(b, members) - crowdingPenalty(a, members)
 		})
 		for _, s := range picked {
 			steps = append(steps, Step{s.ID, to})
@@ -98,14 +98,15 @@ func ByNumber(members []Member, wanted int) (steps []Step) {
 	}
 	leaves := func(s Member) bool { return s.Voter && s.Leaving }
 	pick(Removed, true, func(s Member) bool { return s.Voter && s.Lost })
-	// A successor that stopped as it got its vote must not replace a voter that still runs.
+	// If there is one voter too many, demote an unresponsive one first. A successor that stopped just as it got its
+	// vote must not displace a voter that still runs.
 	pick(Standby, have > wanted, func(s Member) bool { return s.Voter && !s.CaughtUp && !s.Lagging })
 	pick(Voter, have <= wanted && slices.ContainsFunc(members, leaves), isReady)
 	pick(Standby, ready == 0 || have > wanted, leaves)
 	pick(Standby, ready > 0, func(s Member) bool { return s.Voter && s.Silent })
 	pick(Voter, have < wanted && ready > have%2, isReady) // an even number of voters tolerates no extra failure
 	pick(Standby, have > wanted, func(s Member) bool { return s.Voter })
-	// Leaving voters have little time, and a lost standby does no harm.
+	// Lost standbys are removed late, because leaving voters have little time and a lost standby does no harm.
 	pick(Removed, true, func(s Member) bool { return !s.Voter && s.Lost })
 	pick(Voter, have == wanted, func(s Member) bool { return isReady(s) && improvesSpread(s, members) })
 	return steps

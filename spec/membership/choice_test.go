@@ -13,7 +13,7 @@ type health int8
 
 const (
 	healthy health = iota // responds and has caught up
-	leaving               // the same, but its process is stopping permanently
+	leaving               // like healthy, but its process is stopping permanently
 	silent                // has not responded for long enough to be replaced
 	lost                  // permanently gone
 )
@@ -37,7 +37,7 @@ func (s memberView) String() string {
 // number of voters.
 type chooser func(members []memberView, voters int) int
 
-var choose chooser = chooseWithVotes
+var defaultChooser chooser = chooseWithVotes
 
 // chooseWithVotes is the chooser of package votes: it takes the first change that leaves a running majority. It ignores
 // a lost standby, whose removal changes no vote.
@@ -89,18 +89,20 @@ func spareVoters(members []memberView) int {
 	return running - (all/2 + 1)
 }
 
-// forEachMix calls f with every multiset of n more members. from is the lowest kind of member that may follow.
-func forEachMix(n int, from int, members []memberView, f func([]memberView)) {
+// forEachMemberCombination calls f with every combination of members plus n further members, ignoring order. The eight
+// kinds of member (voter or standby, in each health state) are numbered, and only kinds of at least from are added.
+func forEachMemberCombination(n int, from int, members []memberView, f func([]memberView)) {
 	if n == 0 {
 		f(members)
 		return
 	}
 	for k := from; k < 8; k++ {
-		forEachMix(n-1, k, append(members[:len(members):len(members)], memberView{k < 4, health(k % 4)}), f)
+		forEachMemberCombination(n-1, k, append(members[:len(members):len(members)], memberView{k < 4, health(k % 4)}), f)
 	}
 }
 
-// checkChanges returns the first violation among the changes of a leader that starts with these members, or "".
+// checkChanges lets a leader that starts with these members change votes until it is done. It returns the first
+// violation of the rules, or "".
 func (c chooser) checkChanges(members []memberView, voters int) string {
 	for range 3 * len(members) {
 		i := c(members, voters)
@@ -130,7 +132,7 @@ func countVoters(members []memberView) (n int) {
 	return n
 }
 
-// checkFinalVoters returns what is wrong with voters that the leader no longer changes, or "".
+// checkFinalVoters checks the voters after the leader has made its last change. It returns the violation, or "".
 func checkFinalVoters(members []memberView, voters int) string {
 	ready := 0
 	for _, m := range members {
@@ -150,11 +152,11 @@ func checkFinalVoters(members []memberView, voters int) string {
 	return ""
 }
 
-// checkAllMixes runs checkChanges on every mix of up to n members, and returns the first violation.
-func (c chooser) checkAllMixes(n int) (violation string, count int) {
+// checkAllCombinations runs checkChanges on every mix of up to n members, and returns the first violation.
+func (c chooser) checkAllCombinations(n int) (violation string, count int) {
 	for _, voters := range []int{1, 3, 5, 7} {
 		for n := range n {
-			forEachMix(n+1, 0, nil, func(members []memberView) {
+			forEachMemberCombination(n+1, 0, nil, func(members []memberView) {
 				if violation == "" && spareVoters(members) >= 0 {
 					count++
 					violation = c.checkChanges(members, voters)
@@ -166,7 +168,7 @@ func (c chooser) checkAllMixes(n int) (violation string, count int) {
 }
 
 func TestChoice_EveryMix(t *testing.T) {
-	violation, count := choose.checkAllMixes(8)
+	violation, count := defaultChooser.checkAllCombinations(8)
 	if violation != "" {
 		t.Fatal(violation)
 	}
@@ -174,7 +176,7 @@ func TestChoice_EveryMix(t *testing.T) {
 }
 
 func TestChoice_NeedsEveryRule(t *testing.T) {
-	// changeFirst returns a chooser that changes the vote of a member like s before any other.
+	// changeFirst returns a chooser that always prefers to change the vote of a member in the state s.
 	changeFirst := func(s memberView) chooser {
 		return func(members []memberView, voters int) int {
 			if i := slices.Index(members, s); i >= 0 && countVoters(members) > 1 && spareVoters(toggleVote(members, i)) >= 0 {
@@ -190,7 +192,7 @@ func TestChoice_NeedsEveryRule(t *testing.T) {
 		"a change without a running majority": func(members []memberView, _ int) int { return slices.Index(members, memberView{true, healthy}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			violation, _ := c.checkAllMixes(6)
+			violation, _ := c.checkAllCombinations(6)
 			if violation == "" {
 				t.Error("no violation was found")
 			}

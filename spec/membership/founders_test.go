@@ -5,62 +5,65 @@ import (
 	"testing"
 )
 
-// foundersModel models a cluster that forms from a list of addresses, with no state outside the disks. The list
-// changes: some processes have the old one and some the new one, and either kind may lead. A change of the voters is
+// foundersModel models a cluster that forms from a list of founders, with no state outside the disks. The list is being
+// changed: some processes have the old list and some the new one, and either kind may lead. A change of the voters is
 // one atomic event.
 type foundersModel struct {
-	old, new set // the two lists; the lowest address in a list forms the cluster
+	oldList, newList serverSet // the two lists; the lowest address in a list forms the cluster
 
 	// Each of these fields leaves out or alters one rule.
-	changeWhileForming bool // the list changes while the first cluster is still forming
-	mayRevertList      bool // a process may return to the old list
-	probeOnce          bool // the founders are probed only once, and not again after all were empty
-	emptyNeeded        int  // if not 0, this many empty founders suffice to form a cluster
-	unlistedVoters     set  // unlisted addresses whose disks may vote too
-	removeLostEarly    bool // a lost disk loses its vote although another address has no voter
-	demoteEarly        bool // a removed address loses its vote before every address in the new list votes
+	changeWhileForming bool      // the list changes while the first cluster is still forming
+	mayRevertList      bool      // a process may return to the old list
+	probeOnce          bool      // the founders are probed only once, and not again after all were empty
+	emptyNeeded        int       // if not 0, this many empty founders suffice to form a cluster
+	unlistedVoters     serverSet // unlisted addresses whose disks may vote too
+	removeLostEarly    bool      // a lost disk loses its vote although another address has no voter
+	demoteEarly        bool      // a removed address loses its vote before every address in the new list votes
 }
 
 // voterSet holds the voters of a cluster by address: those whose disk is present, and those whose disk is lost.
-type voterSet struct{ present, lost set }
+type voterSet struct{ present, lost serverSet }
 
-func (v voterSet) all() set { return v.present | v.lost }
+func (v voterSet) all() serverSet { return v.present | v.lost }
 
 type foundersState struct {
-	hasNewList set         // processes that have the new list
-	members    [2]set      // for each cluster, the addresses whose disk belongs to it
-	voters     [2]voterSet // for each cluster, its voters; empty before it forms
-	seenEmpty  [2]voterSet // the empty disks that the first founder has seen, for the old and the new list
+	hasNewList serverSet    // processes that have the new list
+	members    [2]serverSet // for each cluster, the addresses whose disk belongs to it
+	voters     [2]voterSet  // for each cluster, its voters; empty before it forms
+	seenEmpty  [2]voterSet  // the empty disks that the first founder has seen, for the old and the new list
 }
 
 func (f foundersModel) start() (w foundersState) {
 	if !f.changeWhileForming {
-		w.members[0], w.voters[0].present = f.old, f.old
+		w.members[0], w.voters[0].present = f.oldList, f.oldList
 	}
 	return w
 }
 
-func (foundersModel) normalize(w foundersState) (foundersState, numbering) { return w, unchanged }
-
-func (f foundersModel) addresses() set { return f.old | f.new | f.unlistedVoters }
-
-// list returns the list of the process at p, and 0 if that is the old one or 1 if it is the new one.
-func (f foundersModel) list(w *foundersState, p id) (set, int) {
-	if w.hasNewList.has(p) {
-		return f.new, 1
-	}
-	return f.old, 0
+func (foundersModel) normalize(w foundersState) (foundersState, numbering) {
+	return w, identityNumbering
 }
 
-func (s set) first() id { return id(bits.TrailingZeros8(uint8(s))) }
+func (f foundersModel) addresses() serverSet { return f.oldList | f.newList | f.unlistedVoters }
+
+// listOf returns the founders that the process at p is configured with, and the index of that list: 0 for the old list,
+// 1 for the new one.
+func (f foundersModel) listOf(w *foundersState, p serverNumber) (serverSet, int) {
+	if w.hasNewList.has(p) {
+		return f.newList, 1
+	}
+	return f.oldList, 0
+}
+
+func (s serverSet) lowest() serverNumber { return serverNumber(bits.TrailingZeros8(uint8(s))) }
 
 // canHaveLeader reports whether a majority of the cluster's voters is present.
 func (w *foundersState) canHaveLeader(cluster int) bool {
-	return w.voters[cluster].all().majority(w.voters[cluster].present & w.members[cluster])
+	return w.voters[cluster].all().hasMajorityIn(w.voters[cluster].present & w.members[cluster])
 }
 
 func (f foundersModel) next(w foundersState, add func(foundersState, string, ...any)) {
-	for p := range id(8) {
+	for p := range serverNumber(8) {
 		if !f.addresses().has(p) {
 			continue
 		}
@@ -72,7 +75,7 @@ func (f foundersModel) next(w foundersState, add func(foundersState, string, ...
 			to := w
 			to.hasNewList ^= 1 << p
 			f.restart(&to, p)
-			list, _ := f.list(&to, p)
+			list, _ := f.listOf(&to, p)
 			add(to, "%d starts with the list %v", p, list)
 		}
 		if (w.members[0] | w.members[1]).has(p) {
@@ -85,23 +88,23 @@ func (f foundersModel) next(w foundersState, add func(foundersState, string, ...
 				add(to, "%d finds its disk among the founders of cluster %c", p, 'X'+rune(c))
 			}
 		}
-		f.form(w, p, add)
+		f.addFormingEvents(w, p, add)
 	}
 	for c := range w.voters {
 		if !w.canHaveLeader(c) {
 			continue
 		}
-		for p := range id(8) {
+		for p := range serverNumber(8) {
 			if (w.voters[c].present & w.members[c]).has(p) {
-				f.lead(w, c, p, add)
+				f.addLeaderEvents(w, c, p, add)
 			}
 		}
 	}
 }
 
 // loseDisk replaces the disk at p with an empty one.
-func (w *foundersState) loseDisk(p id) {
-	me := set(1) << p
+func (w *foundersState) loseDisk(p serverNumber) {
+	me := serverSet(1) << p
 	for _, v := range []*voterSet{&w.voters[0], &w.voters[1], &w.seenEmpty[0], &w.seenEmpty[1]} {
 		v.lost |= v.present & me
 		v.present &^= me
@@ -111,19 +114,19 @@ func (w *foundersState) loseDisk(p id) {
 }
 
 // restart makes the process at p forget the responses that it has received.
-func (f foundersModel) restart(w *foundersState, p id) {
-	for i, list := range []set{f.old, f.new} {
-		if list.first() == p {
+func (f foundersModel) restart(w *foundersState, p serverNumber) {
+	for i, list := range []serverSet{f.oldList, f.newList} {
+		if list.lowest() == p {
 			w.seenEmpty[i] = voterSet{}
 		}
 	}
 }
 
-// form adds the events by which the empty server p forms a cluster. It may be slow, so the responses that it acts on
-// may be stale.
-func (f foundersModel) form(w foundersState, p id, add func(foundersState, string, ...any)) {
-	list, i := f.list(&w, p)
-	if list.first() != p {
+// addFormingEvents adds the events by which the empty server p forms a cluster. It may be slow, so the responses that
+// it acts on may be stale.
+func (f foundersModel) addFormingEvents(w foundersState, p serverNumber, add func(foundersState, string, ...any)) {
+	list, i := f.listOf(&w, p)
+	if list.lowest() != p {
 		return
 	}
 	sameList := w.hasNewList
@@ -133,7 +136,7 @@ func (f foundersModel) form(w foundersState, p id, add func(foundersState, strin
 	empty := list & sameList &^ (w.members[0] | w.members[1] | 1<<p)
 	seenEmpty := w.seenEmpty[i]
 	if f.probeOnce || f.emptyNeeded > 0 {
-		for q := range id(8) {
+		for q := range serverNumber(8) {
 			if (empty &^ seenEmpty.present).has(q) {
 				to := w
 				to.seenEmpty[i] = voterSet{seenEmpty.present | 1<<q, seenEmpty.lost &^ (1 << q)}
@@ -159,13 +162,13 @@ func (f foundersModel) form(w foundersState, p id, add func(foundersState, strin
 	}
 }
 
-// lead adds the events by which a leader changes the voters of its cluster, according to its own list.
-func (f foundersModel) lead(w foundersState, c int, leader id, add func(foundersState, string, ...any)) {
-	list, _ := f.list(&w, leader)
+// addLeaderEvents adds the events by which a leader changes the voters of its cluster, according to its own list.
+func (f foundersModel) addLeaderEvents(w foundersState, c int, leader serverNumber, add func(foundersState, string, ...any)) {
+	list, _ := f.listOf(&w, leader)
 	v := w.voters[c]
 	complete := list&^(v.present&w.members[c]) == 0
-	for p := range id(8) {
-		me, to := set(1)<<p, w
+	for p := range serverNumber(8) {
+		me, to := serverSet(1)<<p, w
 		switch {
 		case p == leader || !f.addresses().has(p):
 			continue
@@ -192,24 +195,24 @@ func (f foundersModel) checkTwoClusters(w foundersState) string {
 
 func TestFounders_Holds(t *testing.T) {
 	cases := map[string]foundersModel{
-		"the first start":          {old: 0b111, new: 0b111, changeWhileForming: true, probeOnce: true},
-		"one more":                 {old: 0b0111, new: 0b1111},
-		"from one to four":         {old: 0b0010, new: 0b1111},
-		"from four to three":       {old: 0b1111, new: 0b0111},
-		"one of three is replaced": {old: 0b0111, new: 0b1110},
+		"the first start":          {oldList: 0b111, newList: 0b111, changeWhileForming: true, probeOnce: true},
+		"one more":                 {oldList: 0b0111, newList: 0b1111},
+		"from one to four":         {oldList: 0b0010, newList: 0b1111},
+		"from four to three":       {oldList: 0b1111, newList: 0b0111},
+		"one of three is replaced": {oldList: 0b0111, newList: 0b1110},
 	}
-	if *wide {
-		cases["from three to five"] = foundersModel{old: 0b01110, new: 0b11111}
-		cases["from five to three"] = foundersModel{old: 0b11111, new: 0b00111}
-		cases["one of three is replaced, or back"] = foundersModel{old: 0b0111, new: 0b1110, mayRevertList: true}
-		cases["one of four is replaced by two"] = foundersModel{old: 0b01111, new: 0b111110}
-		cases["two of five are replaced"] = foundersModel{old: 0b0011111, new: 0b1111100}
+	if *searchWideBounds {
+		cases["from three to five"] = foundersModel{oldList: 0b01110, newList: 0b11111}
+		cases["from five to three"] = foundersModel{oldList: 0b11111, newList: 0b00111}
+		cases["one of three is replaced, or back"] = foundersModel{oldList: 0b0111, newList: 0b1110, mayRevertList: true}
+		cases["one of four is replaced by two"] = foundersModel{oldList: 0b01111, newList: 0b111110}
+		cases["two of five are replaced"] = foundersModel{oldList: 0b0011111, newList: 0b1111100}
 	}
 	for name, f := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := search(f, maxStates, f.checkTwoClusters)
-			if r.violation != "" || !r.exhaustive && !*wide {
+			if r.violation != "" || !r.exhaustive && !*searchWideBounds {
 				t.Error(r)
 			}
 			t.Log(r)
@@ -222,16 +225,16 @@ func TestFounders_NeedsEveryRule(t *testing.T) {
 		foundersModel
 		events int
 	}{
-		"the first founder forms alone if no other responds": {foundersModel{old: 0b111, new: 0b111, changeWhileForming: true, emptyNeeded: 1}, 5},
-		"a majority of the list forms the cluster":           {foundersModel{old: 0b11111, new: 0b11111, changeWhileForming: true, emptyNeeded: 3}, 10},
-		"unlisted addresses vote":                            {foundersModel{old: 0b011, new: 0b011, unlistedVoters: 0b11100}, 8},
-		"lost disks are replaced all at once":                {foundersModel{old: 0b11111, new: 0b00111, removeLostEarly: true}, 11},
-		"the list changes during the first start":            {foundersModel{old: 0b0111, new: 0b1110, changeWhileForming: true}, 9},
-		"half of the list is taken out":                      {foundersModel{old: 0b1111, new: 0b0011}, 8},
-		"two of three are replaced":                          {foundersModel{old: 0b00111, new: 0b11100}, 7},
-		"the old list comes back after one became three":     {foundersModel{old: 0b001, new: 0b111, mayRevertList: true}, 6},
-		"the founders are probed once":                       {foundersModel{old: 0b0111, new: 0b1110, probeOnce: true}, 11},
-		"an address loses its vote before the new ones vote": {foundersModel{old: 0b011, new: 0b110, demoteEarly: true}, 10},
+		"the first founder forms alone if no other responds": {foundersModel{oldList: 0b111, newList: 0b111, changeWhileForming: true, emptyNeeded: 1}, 5},
+		"a majority of the list forms the cluster":           {foundersModel{oldList: 0b11111, newList: 0b11111, changeWhileForming: true, emptyNeeded: 3}, 10},
+		"unlisted addresses vote":                            {foundersModel{oldList: 0b011, newList: 0b011, unlistedVoters: 0b11100}, 8},
+		"lost disks are replaced all at once":                {foundersModel{oldList: 0b11111, newList: 0b00111, removeLostEarly: true}, 11},
+		"the list changes during the first start":            {foundersModel{oldList: 0b0111, newList: 0b1110, changeWhileForming: true}, 9},
+		"half of the list is taken out":                      {foundersModel{oldList: 0b1111, newList: 0b0011}, 8},
+		"two of three are replaced":                          {foundersModel{oldList: 0b00111, newList: 0b11100}, 7},
+		"the old list comes back after one became three":     {foundersModel{oldList: 0b001, newList: 0b111, mayRevertList: true}, 6},
+		"the founders are probed once":                       {foundersModel{oldList: 0b0111, newList: 0b1110, probeOnce: true}, 11},
+		"an address loses its vote before the new ones vote": {foundersModel{oldList: 0b011, newList: 0b110, demoteEarly: true}, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

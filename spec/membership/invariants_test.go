@@ -32,29 +32,29 @@ func (r registryModel) checkTwoClusters(w registryState) string {
 // checkNoLeader detects that no server can be elected, although both the last committed voters and those in the newest
 // log have a running majority.
 func (r registryModel) checkNoLeader(w registryState) string {
-	if !w.record.written || w.canElect(0, r.strictVoting) || !w.committedVoters.majority(w.alive(0)) {
+	if !w.record.written || w.canElect(0, r.strictVoting) || !w.committedVoters.hasMajorityIn(w.aliveMembers(0)) {
 		return ""
 	}
-	var newest entry
-	for p := range id(maxServers) {
-		if s := &w.servers[p]; s.state == member && s.cluster == 0 && !newest.newerThan(s.last) {
-			newest = s.last
+	var newest logEntry
+	for p := range serverNumber(maxServers) {
+		if s := &w.servers[p]; s.state == stateMember && s.cluster == 0 && !newest.newerThan(s.lastEntry) {
+			newest = s.lastEntry
 		}
 	}
-	if !newest.voters.majority(w.alive(0)) {
+	if !newest.voters.hasMajorityIn(w.aliveMembers(0)) {
 		return ""
 	}
 	return noLeader
 }
 
-// checkStuck detects that the latest cluster can never have a leader again, no server may form a new one, and no
-// survivor notices that and resets its disk. A reset needs no event of its own: to the other servers the disk is gone,
-// which may happen at any time.
+// checkStuck detects a permanent outage: the latest cluster can never have a leader again, no server may form a new
+// cluster, and no survivor resets its disk. The model has no separate event for a reset, because to the other servers a
+// reset is the loss of a disk, which may happen at any time.
 func (r registryModel) checkStuck(w registryState) string {
 	if !w.record.written || w.canElect(0, r.strictVoting) || w.isLost() {
 		return ""
 	}
-	for p := range id(maxServers) {
+	for p := range serverNumber(maxServers) {
 		if r.resetsDisk(&w, p) {
 			return ""
 		}
@@ -64,13 +64,13 @@ func (r registryModel) checkStuck(w registryState) string {
 
 // checkNeedlessReset detects that a survivor resets its disk because of its own log, although the cluster needs it.
 func (r registryModel) checkNeedlessReset(w registryState) string {
-	if !w.record.written || !w.canElect(0, r.strictVoting) || !w.committedVoters.majority(w.alive(0)) {
+	if !w.record.written || !w.canElect(0, r.strictVoting) || !w.committedVoters.hasMajorityIn(w.aliveMembers(0)) {
 		return ""
 	}
-	for p := range id(maxServers) {
+	for p := range serverNumber(maxServers) {
 		if r.resetsDisk(&w, p) {
 			to := w
-			to.servers[p] = server{state: gone}
+			to.servers[p] = server{state: stateGone}
 			if !to.canElect(0, r.strictVoting) {
 				return needlessReset
 			}
@@ -81,13 +81,13 @@ func (r registryModel) checkNeedlessReset(w registryState) string {
 
 // resetsDisk reports whether server p of the latest cluster resets its disk, to join or form another cluster. It does
 // so if the voters in its log have no majority left, and no recorded voter has a newer log.
-func (r registryModel) resetsDisk(w *registryState, p id) bool {
+func (r registryModel) resetsDisk(w *registryState, p serverNumber) bool {
 	s := &w.servers[p]
-	if r.neverReset || s.state != member || s.cluster != 0 || s.last.voters.majority(w.present()) {
+	if r.neverReset || s.state != stateMember || s.cluster != 0 || s.lastEntry.voters.hasMajorityIn(w.presentServers()) {
 		return false
 	}
-	for q := range id(maxServers) {
-		if (w.record.voters[0] | w.record.voters[1]).has(q) && w.servers[q].state == member && w.servers[q].last.newerThan(s.last) && !r.ignoreNewerLogs {
+	for q := range serverNumber(maxServers) {
+		if (w.record.voters[0] | w.record.voters[1]).has(q) && w.servers[q].state == stateMember && w.servers[q].lastEntry.newerThan(s.lastEntry) && !r.ignoreNewerLogs {
 			return false
 		}
 	}
@@ -99,7 +99,7 @@ func TestRecorded_Holds(t *testing.T) {
 		"three servers":                {servers: 3},
 		"two servers, and late writes": {servers: 2, lateWrites: true},
 	}
-	if *wide {
+	if *searchWideBounds {
 		cases["three servers, and late writes"] = registryModel{servers: 3, lateWrites: true}
 		cases["four servers"] = registryModel{servers: 4, initialVoters: 0b111}
 	}
@@ -107,7 +107,7 @@ func TestRecorded_Holds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := search(r, maxStates, r.checkAll)
-			if f.violation != "" || !f.exhaustive && !*wide {
+			if f.violation != "" || !f.exhaustive && !*searchWideBounds {
 				t.Error(f)
 			}
 			t.Log(f)

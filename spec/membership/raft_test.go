@@ -2,71 +2,73 @@ package membership
 
 import "math/bits"
 
-// entry is the last entry of a log. It represents the whole log, because a server that has it has all earlier entries.
-type entry struct {
+// logEntry is the last entry of a log. It represents the whole log, because a server that has it has all earlier
+// entries.
+type logEntry struct {
 	term, index int8
-	voters      set  // the voters of the latest configuration in the log
-	configID    int8 // identifies the entry of that configuration
+	voters      serverSet // the voters of the latest configuration in the log
+	configID    int8      // identifies the entry of that configuration
 }
 
-func (e entry) newerThan(f entry) bool {
+func (e logEntry) newerThan(f logEntry) bool {
 	return e.term > f.term || e.term == f.term && e.index > f.index
 }
 
 // The states of a server.
 const (
-	empty int8 = iota // in no cluster
-	gone              // permanently lost, but still named by a log or the record
-	member
+	stateEmpty int8 = iota // in no cluster
+	stateGone              // permanently lost, but still named by a log or the record
+	stateMember
 )
 
-// The progress of an elected server, which may have been deposed without knowing it.
+// The values of server.leaderState: how far an elected server has progressed. It may have been deposed without knowing
+// it.
 const (
-	elected   int8 = 1 + iota
-	confirmed      // an entry of its own term is committed, and the latest configuration
-	settled        // a configuration that it appended itself is committed too
+	leaderElected   int8 = 1 + iota
+	leaderConfirmed      // an entry of its own term and the latest configuration are committed
+	leaderSettled        // a configuration that it appended itself is committed too
 )
 
 // server is a disk and the process that uses it.
 type server struct {
 	state         int8
-	cluster       int8 // by age; 0 is the latest cluster
-	term          int8 // the highest term that it has promised, or leads in
+	cluster       int8 // index of its cluster by age; 0 is the latest cluster
+	term          int8 // the highest term in which it has voted, followed or led
 	leaderState   int8
-	last          entry
-	plannedVoters set // the voters that it is about to append
+	lastEntry     logEntry
+	plannedVoters serverSet // the voters that it is about to append
 }
 
 const maxServers = 5
 
 type servers [maxServers]server
 
-// alive returns the members of a cluster that are not gone.
-func (s *servers) alive(cluster int8) (all set) {
-	for p := range id(maxServers) {
-		if s[p].state == member && s[p].cluster == cluster {
+// aliveMembers returns the members of a cluster that are not gone.
+func (s *servers) aliveMembers(cluster int8) (all serverSet) {
+	for p := range serverNumber(maxServers) {
+		if s[p].state == stateMember && s[p].cluster == cluster {
 			all |= 1 << p
 		}
 	}
 	return all
 }
 
-// electors returns the servers that would vote for p, or none if they are no majority. If strict, a server refuses a
-// candidate that is not a voter in its own configuration: hashicorp/raft does that, and Ongaro's thesis forbids it. In
-// both modes, a server that is not a voter in its own log is never a candidate.
-func (s *servers) electors(p id, strict bool) (votes set) {
+// electors returns the servers that would vote for p, or the empty set if they are not a majority. If strict is true, a
+// server refuses a candidate that is not a voter in the server's own configuration. hashicorp/raft does that, although
+// Ongaro's thesis forbids it. In both modes, a server that is not a voter in its own log is never a candidate.
+func (s *servers) electors(p serverNumber, strict bool) (votes serverSet) {
 	c := &s[p]
-	if c.state != member || !c.last.voters.has(p) {
+	if c.state != stateMember || !c.lastEntry.voters.has(p) {
 		return 0
 	}
-	for q := range id(maxServers) {
+	for q := range serverNumber(maxServers) {
 		v := &s[q]
-		if v.state == member && v.cluster == c.cluster && c.last.voters.has(q) && !v.last.newerThan(c.last) &&
-			(!strict || v.last.voters.has(p)) {
+		if v.state == stateMember && v.cluster == c.cluster && c.lastEntry.voters.has(q) && !v.lastEntry.newerThan(c.lastEntry) &&
+			(!strict || v.lastEntry.voters.has(p)) {
 			votes |= 1 << q
 		}
 	}
-	if !c.last.voters.majority(votes) {
+	if !c.lastEntry.voters.hasMajorityIn(votes) {
 		return 0
 	}
 	return votes
@@ -74,8 +76,8 @@ func (s *servers) electors(p id, strict bool) (votes set) {
 
 // canHaveLeader reports whether the cluster has a leader that can commit, or can elect one.
 func (s *servers) canHaveLeader(cluster int8, strict bool) bool {
-	for p := range id(maxServers) {
-		if s[p].leaderState != 0 && s[p].cluster == cluster && s[p].last.voters.majority(s.followers(p)) {
+	for p := range serverNumber(maxServers) {
+		if s[p].leaderState != 0 && s[p].cluster == cluster && s[p].lastEntry.voters.hasMajorityIn(s.followers(p)) {
 			return true
 		}
 	}
@@ -84,7 +86,7 @@ func (s *servers) canHaveLeader(cluster int8, strict bool) bool {
 
 // canElect reports whether some server of the cluster can become its leader.
 func (s *servers) canElect(cluster int8, strict bool) bool {
-	for p := range id(maxServers) {
+	for p := range serverNumber(maxServers) {
 		if s[p].cluster == cluster && s.electors(p, strict) != 0 {
 			return true
 		}
@@ -93,9 +95,9 @@ func (s *servers) canElect(cluster int8, strict bool) bool {
 }
 
 // followers returns the servers that still accept the log of the leader p.
-func (s *servers) followers(p id) (all set) {
-	for q := range id(maxServers) {
-		if s[q].state == member && s[q].cluster == s[p].cluster && s[q].term <= s[p].term {
+func (s *servers) followers(p serverNumber) (all serverSet) {
+	for q := range serverNumber(maxServers) {
+		if s[q].state == stateMember && s[q].cluster == s[p].cluster && s[q].term <= s[p].term {
 			all |= 1 << q
 		}
 	}
@@ -103,54 +105,54 @@ func (s *servers) followers(p id) (all set) {
 }
 
 // elect makes p the leader of a new term with these votes.
-func (s *servers) elect(p id, votes set) {
+func (s *servers) elect(p serverNumber, votes serverSet) {
 	term := int8(0)
-	for q := range id(maxServers) {
+	for q := range serverNumber(maxServers) {
 		if s[q].cluster == s[p].cluster {
 			term = max(term, s[q].term)
 		}
 	}
-	for q := range id(maxServers) {
+	for q := range serverNumber(maxServers) {
 		if votes.has(q) {
 			s[q].term, s[q].leaderState = term+1, 0
 		}
 	}
-	s[p].leaderState = elected
-	s[p].append(s[p].last.voters, s[p].last.configID)
+	s[p].leaderState = leaderElected
+	s[p].append(s[p].lastEntry.voters, s[p].lastEntry.configID)
 }
 
-// newConfigID is the number of a configuration that no log has.
+// newConfigID is a configuration ID that is not yet in any log.
 const newConfigID = 100
 
-func (s *server) append(voters set, change int8) {
-	s.last = entry{s.term, s.last.index + 1, voters, change}
+func (s *server) append(voters serverSet, change int8) {
+	s.lastEntry = logEntry{s.term, s.lastEntry.index + 1, voters, change}
 }
 
-// accepts reports whether q would replace its log with that of the leader p.
-func (s *servers) accepts(p, q id) bool {
-	return p != q && s[p].leaderState != 0 && s[q].state == member && s[q].cluster == s[p].cluster && s[q].term <= s[p].term &&
-		s[q].last != s[p].last
+// acceptsLog reports whether q would replace its log with that of the leader p.
+func (s *servers) acceptsLog(p, q serverNumber) bool {
+	return p != q && s[p].leaderState != 0 && s[q].state == stateMember && s[q].cluster == s[p].cluster && s[q].term <= s[p].term &&
+		s[q].lastEntry != s[p].lastEntry
 }
 
-func (s *servers) copyLog(p, q id) {
-	if s[q].last.configID != s[p].last.configID {
+func (s *servers) copyLog(p, q serverNumber) {
+	if s[q].lastEntry.configID != s[p].lastEntry.configID {
 		s[q].plannedVoters = 0 // Raft rejects a change that is not based on the latest configuration
 	}
-	s[q].last, s[q].term, s[q].leaderState = s[p].last, s[p].term, 0
+	s[q].lastEntry, s[q].term, s[q].leaderState = s[p].lastEntry, s[p].term, 0
 }
 
-// withLogOf returns the servers that have the same log as p.
-func (s *servers) withLogOf(p id) (all set) {
-	for q := range id(maxServers) {
-		if s[q].state == member && s[q].cluster == s[p].cluster && s[q].last == s[p].last {
+// serversWithSameLog returns the servers that have the same log as p.
+func (s *servers) serversWithSameLog(p serverNumber) (all serverSet) {
+	for q := range serverNumber(maxServers) {
+		if s[q].state == stateMember && s[q].cluster == s[p].cluster && s[q].lastEntry == s[p].lastEntry {
 			all |= 1 << q
 		}
 	}
 	return all
 }
 
-// rankSet is a set of small numbers of which only the order matters. Replacing each number by its rank lets terms and
-// logs grow without bound in a finite number of states.
+// rankSet is a set of small numbers, such as terms, for which only the relative order matters. Replacing each number by
+// its rank keeps the number of model states finite, although terms and logs grow without bound.
 type rankSet uint64
 
 func (o *rankSet) add(n int8) { *o |= 1 << n }

@@ -18,11 +18,12 @@ type model[S comparable] interface {
 	normalize(s S) (tidied S, now numbering)
 }
 
-// id is the number of a server, set is a set of servers, and numbering maps old numbers to new ones.
+// serverNumber identifies a server, serverSet is a bit set of servers, and numbering maps each server's old number to
+// its new one.
 type (
-	id        int
-	set       uint8
-	numbering [8]id
+	serverNumber int
+	serverSet    uint8
+	numbering    [8]serverNumber
 )
 
 // searchResult is the outcome of a search.
@@ -63,11 +64,12 @@ func search[S comparable](sys model[S], limit int, check func(S) string) searchR
 	return searchResult{states: len(states), depth: depth, exhaustive: true}
 }
 
-// describePath returns the events that lead to state i as text, and the original number of every server.
+// describePath returns descriptions of the events that lead to state i. first maps each server's number in that state
+// to its number in the initial state.
 func describePath[S comparable](sys model[S], states []S, parents []int32, i int) (events []string, first numbering) {
 	if i == 0 {
 		_, now := sys.normalize(sys.start())
-		return nil, unchanged.renumbered(now)
+		return nil, identityNumbering.renumbered(now)
 	}
 	events, before := describePath(sys, states, parents, int(parents[i]))
 	found := false
@@ -79,9 +81,9 @@ func describePath[S comparable](sys model[S], states []S, parents []int32, i int
 		found = true
 		for i, a := range args {
 			switch a := a.(type) {
-			case id:
+			case serverNumber:
 				args[i] = before[a]
-			case set:
+			case serverSet:
 				args[i] = a.renumbered(before)
 			}
 		}
@@ -104,15 +106,15 @@ func (f searchResult) String() string {
 	return fmt.Sprintf("%s, after %d events (%d states):\n%s", f.violation, len(f.events), f.states, &s)
 }
 
-func (s set) has(p id) bool { return s>>p&1 != 0 }
+func (s serverSet) has(p serverNumber) bool { return s>>p&1 != 0 }
 
-func (s set) count() int { return bits.OnesCount8(uint8(s)) }
+func (s serverSet) count() int { return bits.OnesCount8(uint8(s)) }
 
-// majority reports whether part has a majority of s.
-func (s set) majority(part set) bool { return 2*(s&part).count() > s.count() }
+// hasMajorityIn reports whether part contains a majority of the servers in s.
+func (s serverSet) hasMajorityIn(part serverSet) bool { return 2*(s&part).count() > s.count() }
 
-func (s set) renumbered(now numbering) (to set) {
-	for p := range id(8) {
+func (s serverSet) renumbered(now numbering) (to serverSet) {
+	for p := range serverNumber(8) {
 		if s.has(p) {
 			to |= 1 << now[p]
 		}
@@ -120,9 +122,9 @@ func (s set) renumbered(now numbering) (to set) {
 	return to
 }
 
-func (s set) String() string {
+func (s serverSet) String() string {
 	var names []string
-	for p := range id(8) {
+	for p := range serverNumber(8) {
 		if s.has(p) {
 			names = append(names, fmt.Sprint(p))
 		}
@@ -130,8 +132,8 @@ func (s set) String() string {
 	return "{" + strings.Join(names, " ") + "}"
 }
 
-// unchanged is the numbering in which every server keeps its number.
-var unchanged = numbering{0, 1, 2, 3, 4, 5, 6, 7}
+// identityNumbering is the numbering in which every server keeps its number.
+var identityNumbering = numbering{0, 1, 2, 3, 4, 5, 6, 7}
 
 // renumbered returns n indexed by the new numbers instead of the old ones.
 func (n numbering) renumbered(now numbering) (to numbering) {
@@ -141,7 +143,7 @@ func (n numbering) renumbered(now numbering) (to numbering) {
 	return to
 }
 
-var wide = flag.Bool("spec.wide", false, "also search within wider bounds")
+var searchWideBounds = flag.Bool("spec.wide", false, "also search within wider bounds")
 
 // maxStates is how many states a search may visit, so that it ends on any machine.
 const maxStates = 2e6

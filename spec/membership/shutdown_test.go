@@ -4,8 +4,8 @@ import "testing"
 
 // shutdownModel is a service whose processes stop and start in any order, and never crash.
 type shutdownModel struct {
-	members, voters int
-	abrupt          bool // a process stops without waiting until it has lost its vote
+	maxMembers, maxVoters int
+	stopsAbruptly         bool // a process stops without waiting until it has lost its vote
 }
 
 // memberCounts counts the members by health: index 0 holds the standbys, and index 1 the voters.
@@ -16,7 +16,7 @@ func (c shutdownModel) start() (w memberCounts) {
 	return w
 }
 
-func (shutdownModel) normalize(w memberCounts) (memberCounts, numbering) { return w, unchanged }
+func (shutdownModel) normalize(w memberCounts) (memberCounts, numbering) { return w, identityNumbering }
 
 func (w memberCounts) list() (members []memberView) {
 	for v, kinds := range w {
@@ -34,7 +34,7 @@ func (c shutdownModel) next(w memberCounts, add func(memberCounts, string, ...an
 	if spareVoters(members) < 0 {
 		return
 	}
-	i := choose(members, c.voters)
+	i := defaultChooser(members, c.maxVoters)
 	if i >= 0 {
 		to, m := w, members[i]
 		to[0][m.health], to[1][m.health] = w[0][m.health]+1, w[1][m.health]-1
@@ -43,7 +43,7 @@ func (c shutdownModel) next(w memberCounts, add func(memberCounts, string, ...an
 		}
 		add(to, "the vote of %v is changed", m)
 	}
-	if len(members) < c.members {
+	if len(members) < c.maxMembers {
 		to := w
 		to[0][healthy]++
 		add(to, "a process starts with an empty disk")
@@ -56,7 +56,7 @@ func (c shutdownModel) next(w memberCounts, add func(memberCounts, string, ...an
 			add(to, "a process is told to stop")
 		}
 		// A process that still has a vote stops only when no other member can take it.
-		if w[v][leaving] > 0 && (v == 0 || i < 0 || c.abrupt) {
+		if w[v][leaving] > 0 && (v == 0 || i < 0 || c.stopsAbruptly) {
 			to := w
 			to[v][leaving]--
 			if v == 1 {
@@ -77,11 +77,11 @@ func (w memberCounts) checkMajorityRemains() string {
 
 func TestShutdown_KeepsMajority(t *testing.T) {
 	for _, voters := range []int{1, 3, 5} {
-		f := search(shutdownModel{members: 7, voters: voters}, maxStates, memberCounts.checkMajorityRemains)
+		f := search(shutdownModel{maxMembers: 7, maxVoters: voters}, maxStates, memberCounts.checkMajorityRemains)
 		if !f.exhaustive {
 			t.Errorf("up to %d voters: %s", voters, f)
 		}
 		t.Log(f)
 	}
-	search(shutdownModel{members: 4, voters: 3, abrupt: true}, maxStates, memberCounts.checkMajorityRemains).expect(t, "a process stays, and its cluster has no majority", 3)
+	search(shutdownModel{maxMembers: 4, maxVoters: 3, stopsAbruptly: true}, maxStates, memberCounts.checkMajorityRemains).expect(t, "a process stays, and its cluster has no majority", 3)
 }

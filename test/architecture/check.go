@@ -12,13 +12,13 @@ import (
 func Check(g Graph, rules []ImportRule) []string {
 	var violations []string
 	for _, pkg := range slices.Sorted(maps.Keys(g)) {
-		if !within(pkg, module) {
+		if !isWithin(pkg, module) {
 			continue
 		}
 		r := ruleFor(pkg, rules)
 		if r == nil {
 			violations = append(violations, fmt.Sprintf(
-				"package %s has no rule: add it to ImportRules with what it may import", relative(pkg)))
+				"package %s has no rule: add it to ImportRules with what it may import", relativePath(pkg)))
 			continue
 		}
 		for _, imported := range g[pkg] {
@@ -27,7 +27,7 @@ func Check(g Graph, rules []ImportRule) []string {
 			}
 		}
 		for _, forbidden := range r.Forbidden {
-			if chain := g.importChain(pkg, func(p string) bool { return within(p, forbidden) }); chain != nil {
+			if chain := g.importChain(pkg, func(p string) bool { return isWithin(p, forbidden) }); chain != nil {
 				violations = append(violations, fmt.Sprintf("%s must never reach %s: %s", r.Path, forbidden, formatChain(chain...)))
 			}
 		}
@@ -38,7 +38,7 @@ func Check(g Graph, rules []ImportRule) []string {
 // violation describes how an import violates r. It returns "" if the import is allowed.
 func (r *ImportRule) violation(imported string, rules []ImportRule) string {
 	switch {
-	case within(imported, module):
+	case isWithin(imported, module):
 		other := ruleFor(imported, rules)
 		switch {
 		case other == nil:
@@ -53,14 +53,14 @@ func (r *ImportRule) violation(imported string, rules []ImportRule) string {
 		return fmt.Sprintf("%s may not import %s", r.Path, other.Path)
 	case isStandard(imported):
 		for _, forbidden := range r.ForbiddenStd {
-			if within(imported, forbidden) {
+			if isWithin(imported, forbidden) {
 				return fmt.Sprintf("%s may not import %s", r.Path, forbidden)
 			}
 		}
 		return ""
 	}
 	for _, allowed := range r.Allowed {
-		if allowed == anyModule || within(imported, allowed) {
+		if allowed == anyModule || isWithin(imported, allowed) {
 			return ""
 		}
 	}
@@ -69,11 +69,11 @@ func (r *ImportRule) violation(imported string, rules []ImportRule) string {
 
 // ruleFor returns the most specific rule that covers pkg, or nil.
 func ruleFor(pkg string, rules []ImportRule) *ImportRule {
-	path := relative(pkg)
+	path := relativePath(pkg)
 	var best *ImportRule
 	for i := range rules {
 		r := &rules[i]
-		if path != r.Path && !(r.Recursive && within(path, r.Path)) {
+		if path != r.Path && !(r.Recursive && isWithin(path, r.Path)) {
 			continue
 		}
 		if best == nil || len(r.Path) > len(best.Path) {
@@ -83,8 +83,8 @@ func ruleFor(pkg string, rules []ImportRule) *ImportRule {
 	return best
 }
 
-// relative returns the path of pkg relative to the module.
-func relative(pkg string) string {
+// relativePath returns the path of pkg relative to the module.
+func relativePath(pkg string) string {
 	if pkg == module {
 		return "."
 	}

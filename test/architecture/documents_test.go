@@ -15,19 +15,19 @@ var (
 	testDeclaration = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example|Benchmark)\w*)\(`)
 	markdownLink    = regexp.MustCompile(`\]\(([^)]+)\)`)
 	goBlock         = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
-	indent          = regexp.MustCompile(`(?m)^[ \t]+`)
+	leadingIndent   = regexp.MustCompile(`(?m)^[ \t]+`)
 )
 
 // A test that the manual cites as evidence must exist.
 func TestDocuments_CiteTestsThatExist(t *testing.T) {
 	written := map[string]bool{}
-	for _, source := range readAll(t, "_test.go") {
+	for _, source := range readRepoFiles(t, "_test.go") {
 		for _, m := range testDeclaration.FindAllStringSubmatch(source, -1) {
 			written[m[1]] = true
 		}
 	}
 	cited := 0
-	for path, text := range readAll(t, ".md") {
+	for path, text := range readRepoFiles(t, ".md") {
 		for _, name := range citedTest.FindAllString(text, -1) {
 			cited++
 			if !written[name] {
@@ -41,7 +41,7 @@ func TestDocuments_CiteTestsThatExist(t *testing.T) {
 }
 
 func TestDocuments_LinkToFilesThatExist(t *testing.T) {
-	for path, text := range readAll(t, ".md") {
+	for path, text := range readRepoFiles(t, ".md") {
 		for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
 			target, _, _ := strings.Cut(m[1], "#")
 			if target == "" || strings.Contains(target, "://") {
@@ -58,14 +58,14 @@ func TestDocuments_LinkToFilesThatExist(t *testing.T) {
 // run. The tests of cmd/raftlease run the manual's shell commands.
 func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	var sources []string
-	for _, source := range readAll(t, "_test.go") {
-		sources = append(sources, indent.ReplaceAllString(source, ""))
+	for _, source := range readRepoFiles(t, "_test.go") {
+		sources = append(sources, leadingIndent.ReplaceAllString(source, ""))
 	}
 	found := 0
-	for path, text := range readAll(t, ".md") {
+	for path, text := range readRepoFiles(t, ".md") {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
-			code := "\n" + indent.ReplaceAllString(m[1], "")
+			code := "\n" + leadingIndent.ReplaceAllString(m[1], "")
 			if !slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) }) {
 				t.Errorf("%s has Go code that is in no test, line for line:\n%s", path, m[1])
 			}
@@ -76,8 +76,8 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	}
 }
 
-// readAll returns the contents of all files in the repository whose names end in suffix, by path.
-func readAll(t testing.TB, suffix string) map[string]string {
+// readRepoFiles returns the contents of all files in the repository whose names end in suffix, by path.
+func readRepoFiles(t testing.TB, suffix string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {

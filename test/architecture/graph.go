@@ -68,8 +68,8 @@ func (g Graph) importChain(from string, matches func(string) bool) []string {
 	return nil
 }
 
-// within reports whether path is the package root or one below it.
-func within(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
+// isWithin reports whether path is the package root or one below it.
+func isWithin(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 
 // isStandard reports whether path is in the standard library.
 func isStandard(path string) bool {

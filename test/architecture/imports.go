@@ -26,7 +26,7 @@ const (
 	anyModule  = "any module"
 )
 
-// Other modules, by the name that the table uses.
+// The import paths of other modules, under the short names that ImportRules uses.
 const (
 	bbolt    = "go.etcd.io/bbolt"
 	btree    = "github.com/google/btree"
@@ -40,23 +40,23 @@ const (
 	unix     = "golang.org/x/sys/unix"
 )
 
-// generated is the package of the generated protobuf code.
-const generated = "transport/rpc/raftleasev1"
+// generatedPackage is the package of the generated protobuf code.
+const generatedPackage = "transport/rpc/raftleasev1"
 
 var (
-	// heavy lists what a service must not compile when it embeds a node or a client:
+	// heavyDeps lists what a service must not compile when it embeds a node or a client:
 	// CLI libraries, SQL drivers, metric exporters and test libraries.
-	heavy = []string{
+	heavyDeps = []string{
 		"github.com/spf13", "github.com/prometheus", "modernc.org", "github.com/mattn/go-sqlite3",
 		"github.com/jackc", "github.com/lib/pq", "github.com/microsoft/go-mssqldb", "github.com/denisenkom",
 		"github.com/go-sql-driver",
 		"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/stretchr",
 		"testing", "net/http/httptest",
 	}
-	// consensus lists what only a cluster member may compile.
-	consensus = []string{raft, bbolt}
+	// consensusDeps lists what only a cluster member may compile.
+	consensusDeps = []string{raft, bbolt}
 
-	heavyOrConsensus = append(heavy[:len(heavy):len(heavy)], consensus...)
+	heavyOrConsensusDeps = append(heavyDeps[:len(heavyDeps):len(heavyDeps)], consensusDeps...)
 )
 
 // ignoredImports lists harmless imports within other modules, with the reason. The check
@@ -65,7 +65,7 @@ var ignoredImports = map[[2]string]string{
 	{raft, "testing"}: "raft keeps its test cluster in a file that is not a test file",
 }
 
-// ImportRules is the exact form of the package map in docs/DESIGN.md.
+// ImportRules lists what each package may import. It is the precise version of the package map in docs/DESIGN.md.
 var ImportRules = []ImportRule{
 	{Path: "cmd/raftlease", Recursive: true, NotImportable: true, Allowed: []string{anyPackage, anyModule}},
 	{Path: "test/cluster", Recursive: true, NotImportable: true, Allowed: []string{anyPackage, anyModule}},
@@ -92,67 +92,67 @@ var ImportRules = []ImportRule{
 	{Path: "test/servers", Allowed: []string{"test/loopback"}},
 	{Path: "spec", Recursive: true, NotImportable: true},
 
-	{Path: "envconfig", Forbidden: heavy, Allowed: []string{".", "internal/nodeconfig", "transport/secure", "lease"}},
-	{Path: "internal/nodeconfig", Forbidden: heavy, Allowed: []string{".", "internal/input", "kube", "transport/secure", "lease"}},
+	{Path: "envconfig", Forbidden: heavyDeps, Allowed: []string{".", "internal/nodeconfig", "transport/secure", "lease"}},
+	{Path: "internal/nodeconfig", Forbidden: heavyDeps, Allowed: []string{".", "internal/input", "kube", "transport/secure", "lease"}},
 
 	// The core does not import protobuf: internal/service and internal/wire translate.
-	{Path: ".", Forbidden: append([]string{raftBolt, cron}, heavy...), Allowed: []string{
+	{Path: ".", Forbidden: append([]string{raftBolt, cron}, heavyDeps...), Allowed: []string{
 		"internal/access", "internal/backup", "internal/deprecated", "internal/dispatch", "internal/granter", "internal/history", "internal/host", "internal/lag",
 		"internal/legacy", "internal/logqueue", "internal/membership", "internal/monitor", "internal/raftstore", "internal/renewal", "internal/replica", "internal/service", "internal/state",
 		"internal/testhook", "internal/watch", "internal/web", "transport", "transport/rpc", "transport/secure", "cluster", "lease", raft, hclog,
 	}},
-	{Path: "boltstore", Forbidden: heavy, Allowed: []string{".", "internal/raftstore", raftBolt, bbolt}},
-	{Path: "internal/legacy", Forbidden: heavy, Allowed: []string{"internal/raftstore", "internal/state", raft, msgpack}},
-	{Path: "internal/backup", Forbidden: heavy, Allowed: []string{"internal/membership", "internal/raftstore", "internal/replica", "internal/state", raft}},
-	{Path: "internal/web", Forbidden: heavyOrConsensus, Allowed: []string{"internal/history", "internal/jobrecord", "cluster"}},
-	{Path: "internal/testhook", Forbidden: heavy, Allowed: []string{
+	{Path: "boltstore", Forbidden: heavyDeps, Allowed: []string{".", "internal/raftstore", raftBolt, bbolt}},
+	{Path: "internal/legacy", Forbidden: heavyDeps, Allowed: []string{"internal/raftstore", "internal/state", raft, msgpack}},
+	{Path: "internal/backup", Forbidden: heavyDeps, Allowed: []string{"internal/membership", "internal/raftstore", "internal/replica", "internal/state", raft}},
+	{Path: "internal/web", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/history", "internal/jobrecord", "cluster"}},
+	{Path: "internal/testhook", Forbidden: heavyDeps, Allowed: []string{
 		"internal/dispatch", "internal/membership", "internal/monitor", "internal/raftstore", "internal/replica", "internal/service", "internal/state",
 	}},
-	{Path: "internal/monitor", Forbidden: heavy, Allowed: []string{
+	{Path: "internal/monitor", Forbidden: heavyDeps, Allowed: []string{
 		"internal/clock", "internal/dispatch", "internal/granter", "internal/history", "internal/jobrecord", "internal/lag", "internal/membership",
 		"internal/metric", "internal/raftstore", "internal/replica", "internal/state", "cluster", "lease",
 	}},
-	{Path: "internal/dispatch", Forbidden: heavy, Allowed: []string{"internal/async", "internal/clock", "internal/granter", "internal/renewal", "internal/replica", "lease"}},
-	{Path: "internal/watch", Forbidden: heavyOrConsensus, Allowed: []string{"internal/granter", "internal/history", "internal/state", "lease"}},
-	{Path: "internal/history", Forbidden: heavyOrConsensus, Allowed: []string{"internal/state", "lease"}},
-	{Path: "internal/logqueue", Forbidden: heavyOrConsensus, Allowed: []string{hclog}},
-	{Path: "internal/access", Forbidden: heavyOrConsensus, Allowed: []string{
+	{Path: "internal/dispatch", Forbidden: heavyDeps, Allowed: []string{"internal/async", "internal/clock", "internal/granter", "internal/renewal", "internal/replica", "lease"}},
+	{Path: "internal/watch", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/granter", "internal/history", "internal/state", "lease"}},
+	{Path: "internal/history", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/state", "lease"}},
+	{Path: "internal/logqueue", Forbidden: heavyOrConsensusDeps, Allowed: []string{hclog}},
+	{Path: "internal/access", Forbidden: heavyOrConsensusDeps, Allowed: []string{
 		"internal/async", "internal/granter", "internal/input", "transport/rpc", "transport/secure", "cluster", "lease", hclog,
 	}},
-	{Path: "internal/metric", Forbidden: heavyOrConsensus},
-	{Path: "internal/input", Forbidden: heavyOrConsensus},
-	{Path: "internal/deprecated", Forbidden: heavyOrConsensus, Allowed: []string{"cluster", "lease"}},
-	{Path: "internal/service", Forbidden: heavy, Allowed: []string{
+	{Path: "internal/metric", Forbidden: heavyOrConsensusDeps},
+	{Path: "internal/input", Forbidden: heavyOrConsensusDeps},
+	{Path: "internal/deprecated", Forbidden: heavyOrConsensusDeps, Allowed: []string{"cluster", "lease"}},
+	{Path: "internal/service", Forbidden: heavyDeps, Allowed: []string{
 		"internal/access", "internal/async", "internal/deprecated", "internal/dispatch", "internal/granter", "internal/membership", "internal/replica", "internal/state",
-		"internal/protofield", "internal/wire", "transport", "transport/link", "transport/rpc", generated,
+		"internal/protofield", "internal/wire", "transport", "transport/link", "transport/rpc", generatedPackage,
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/votes"},
-	{Path: "internal/membership", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
-	{Path: "internal/replica", Forbidden: heavy, Allowed: []string{
+	{Path: "internal/membership", Forbidden: heavyDeps, Allowed: []string{"internal/clock", "internal/lag", "internal/granter", "internal/raftstore", "internal/replica", "internal/votes", "transport/secure", "cluster", "lease", hclog}},
+	{Path: "internal/replica", Forbidden: heavyDeps, Allowed: []string{
 		"internal/async", "internal/clock", "internal/failover", "internal/granter", "internal/lag", "internal/raftshim", "internal/raftstore", "internal/state", "lease", raft, hclog,
 	}},
-	{Path: "internal/raftshim", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/failover", "internal/lag", "internal/raftstore", raft, hclog}},
-	{Path: "internal/failover", Forbidden: heavyOrConsensus, Allowed: []string{"internal/clock", "internal/lag", hclog}},
-	{Path: "jobs", Forbidden: heavyOrConsensus, Allowed: []string{"internal/jobrecord", "internal/slotmark", "lease", cron}},
-	{Path: "internal/jobrecord", Forbidden: heavyOrConsensus, Allowed: []string{"lease"}},
-	{Path: "client", Recursive: true, Forbidden: heavyOrConsensus, Allowed: []string{
+	{Path: "internal/raftshim", Forbidden: heavyDeps, Allowed: []string{"internal/clock", "internal/failover", "internal/lag", "internal/raftstore", raft, hclog}},
+	{Path: "internal/failover", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/clock", "internal/lag", hclog}},
+	{Path: "jobs", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobrecord", "internal/slotmark", "lease", cron}},
+	{Path: "internal/jobrecord", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease"}},
+	{Path: "client", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{
 		"internal/async", "internal/deprecated", "internal/dnscache", "internal/input", "internal/renewal", "internal/wire", "internal/clock",
-		"transport/rpc", "transport/secure", generated, "cluster", "lease", connect, protobuf,
+		"transport/rpc", "transport/secure", generatedPackage, "cluster", "lease", connect, protobuf,
 	}},
-	{Path: "sqlstore", Recursive: true, Forbidden: heavyOrConsensus, Allowed: []string{"cluster", "lease", "internal/clock"}},
-	{Path: "memstore", Forbidden: heavyOrConsensus, Allowed: []string{"lease", "internal/clock"}},
-	{Path: "fence", Recursive: true, Forbidden: heavyOrConsensus, Allowed: []string{"internal/fsync", "lease"}},
-	{Path: "bench/load", Forbidden: heavyOrConsensus, Allowed: []string{"lease"}},
-	{Path: "cluster", Forbidden: heavyOrConsensus, Allowed: []string{"internal/input"}},
-	{Path: "kube", Forbidden: heavyOrConsensus, Allowed: []string{"cluster"}},
+	{Path: "sqlstore", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{"cluster", "lease", "internal/clock"}},
+	{Path: "memstore", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease", "internal/clock"}},
+	{Path: "fence", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/fsync", "lease"}},
+	{Path: "bench/load", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease"}},
+	{Path: "cluster", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/input"}},
+	{Path: "kube", Forbidden: heavyOrConsensusDeps, Allowed: []string{"cluster"}},
 	{Path: "kube/internal/apitest"},
 
-	{Path: "internal/granter", Forbidden: heavyOrConsensus, Allowed: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
-	{Path: "internal/host", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/raftstore", "transport"}},
-	{Path: "internal/raftstore", Forbidden: heavy, Allowed: []string{"internal/clock", "internal/fsync", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
+	{Path: "internal/granter", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/async", "internal/state", "internal/clock", "internal/metric", "lease", hclog}},
+	{Path: "internal/host", Forbidden: heavyDeps, Allowed: []string{"internal/clock", "internal/raftstore", "transport"}},
+	{Path: "internal/raftstore", Forbidden: heavyDeps, Allowed: []string{"internal/clock", "internal/fsync", "internal/metric", raft, bbolt, hclog, msgpack, unix}},
 	{Path: "internal/admission"},
-	{Path: "internal/admission/httplimit", Forbidden: heavyOrConsensus, Allowed: []string{"internal/admission", generated, connect, protobuf}},
+	{Path: "internal/admission/httplimit", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/admission", generatedPackage, connect, protobuf}},
 	{Path: "internal/lag", Allowed: []string{"internal/clock"}},
 	{Path: "internal/async"},
 	{Path: "internal/dnscache"},
@@ -160,26 +160,26 @@ var ImportRules = []ImportRule{
 	{Path: "internal/protofield", Allowed: []string{protobuf}},
 	{Path: "internal/renewal", Allowed: []string{"internal/async"}},
 	{Path: "internal/slotmark"},
-	{Path: "internal/wire", Forbidden: heavyOrConsensus, Allowed: []string{"lease", generated, connect, protobuf}},
+	{Path: "internal/wire", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease", generatedPackage, connect, protobuf}},
 
-	{Path: "transport", Forbidden: heavy, Allowed: []string{
-		"internal/async", "internal/admission", "transport/link", "transport/rpc", "transport/secure", generated, raft, msgpack, hclog, connect, protobuf,
+	{Path: "transport", Forbidden: heavyDeps, Allowed: []string{
+		"internal/async", "internal/admission", "transport/link", "transport/rpc", "transport/secure", generatedPackage, raft, msgpack, hclog, connect, protobuf,
 	}},
-	{Path: "transport/link", Forbidden: heavyOrConsensus, Allowed: []string{"internal/async", "internal/admission"}},
-	{Path: "transport/secure", Forbidden: heavyOrConsensus, Allowed: []string{"internal/input"}},
-	{Path: "transport/memnet", Forbidden: heavy, Allowed: []string{"transport"}},
-	{Path: "transport/rpc", Forbidden: heavyOrConsensus, Allowed: []string{"internal/async", "internal/input", "internal/admission", "internal/admission/httplimit",
-		"internal/protofield", "internal/renewal", "transport/link", "transport/secure", generated, connect, protobuf, hclog}},
-	{Path: generated, Recursive: true, Forbidden: heavyOrConsensus, Allowed: []string{connect, protobuf}},
+	{Path: "transport/link", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/async", "internal/admission"}},
+	{Path: "transport/secure", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/input"}},
+	{Path: "transport/memnet", Forbidden: heavyDeps, Allowed: []string{"transport"}},
+	{Path: "transport/rpc", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/async", "internal/input", "internal/admission", "internal/admission/httplimit",
+		"internal/protofield", "internal/renewal", "transport/link", "transport/secure", generatedPackage, connect, protobuf, hclog}},
+	{Path: generatedPackage, Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{connect, protobuf}},
 
 	// The state machine must depend on the log alone. Its own tests also check which
 	// functions of the imported packages it calls.
-	{Path: "internal/state", Forbidden: append([]string{hclog, module + "/internal/clock"}, heavyOrConsensus...), ForbiddenStd: []string{
+	{Path: "internal/state", Forbidden: append([]string{hclog, module + "/internal/clock"}, heavyOrConsensusDeps...), ForbiddenStd: []string{
 		"context", "crypto/rand", "log", "maps", "math/rand", "net", "os", "reflect", "runtime", "syscall", "unique", "unsafe",
 	}, Allowed: []string{btree}},
 
 	{Path: "lease/leasetest", Allowed: []string{"lease"}},
 	{Path: "cluster/clustertest", Allowed: []string{"cluster"}},
-	{Path: "lease", Forbidden: heavyOrConsensus, Allowed: []string{"internal/async", "internal/clock", "internal/renewal", "internal/slotmark"}},
-	{Path: "internal/clock", Forbidden: heavyOrConsensus, Allowed: []string{unix}},
+	{Path: "lease", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/async", "internal/clock", "internal/renewal", "internal/slotmark"}},
+	{Path: "internal/clock", Forbidden: heavyOrConsensusDeps, Allowed: []string{unix}},
 }

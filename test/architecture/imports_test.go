@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-// systems lists the supported operating systems. No other build tag adds imports.
-var systems = []string{"linux", "darwin", "windows"}
+// supportedSystems lists the supported operating systems. No other build tag adds imports.
+var supportedSystems = []string{"linux", "darwin", "windows"}
 
 func TestImports_FollowTheRules(t *testing.T) {
 	invalidateCacheOnChange(t, "../..")
-	for _, goos := range systems {
+	for _, goos := range supportedSystems {
 		t.Run(goos, func(t *testing.T) {
 			t.Parallel()
 			g, err := Load("../..", goos)
@@ -55,11 +55,11 @@ func TestImportRules_HaveNoCycle(t *testing.T) {
 // Without test/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
 func TestImports_SynctestRequiresBubble(t *testing.T) {
 	inBubbles, imported := map[string]bool{}, map[string]bool{}
-	for path, source := range readAll(t, "_test.go") {
+	for path, source := range readRepoFiles(t, "_test.go") {
 		dir := filepath.Dir(path)
 		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
 		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n") ||
-			strings.Contains(source, "\t\""+module+"/test/nodetest\"\n") // which imports it
+			strings.Contains(source, "\t\""+module+"/test/nodetest\"\n") // nodetest imports test/bubble
 	}
 	for dir, in := range inBubbles {
 		if in && !imported[dir] && filepath.Base(dir) != "bubble" {

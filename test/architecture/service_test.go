@@ -14,12 +14,12 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the service's current dependencies to testdata/service.txt")
+var updateGolden = flag.Bool("update", false, "write the service's current dependencies to testdata/service.txt")
 
 // Limits on an embedding service, in addition to the modules in testdata/service.txt.
 const (
-	maxPackages = 275      // compiled, from other modules and the standard library
-	maxBytes    = 15200000 // of the program, stripped, for linux/amd64; it has 14.8 million, 0.6 of them for TLS
+	maxPackages    = 275      // compiled packages from other modules and the standard library
+	maxBinaryBytes = 15200000 // size of the stripped linux/amd64 binary; now 14.8 MB, of which TLS is 0.6 MB
 )
 
 // serviceSource is the smallest service that embeds a node.
@@ -53,7 +53,7 @@ func TestService_DependenciesMatchGoldenFile(t *testing.T) {
 	invalidateCacheOnChange(t, "../..")
 	s := newService(t)
 	modules := s.modules()
-	if *update {
+	if *updateGolden {
 		if err := os.WriteFile("testdata/service.txt", []byte(formatModules(modules)), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func TestService_DependenciesMatchGoldenFile(t *testing.T) {
 		recorded[strings.Fields(line)[0]] = line
 	}
 	for _, path := range slices.Sorted(maps.Keys(modules)) {
-		switch line := modules[path].line(path); recorded[path] {
+		switch line := modules[path].formatLine(path); recorded[path] {
 		case line:
 		case "":
 			t.Errorf("a service depends on the new module %s, through %s", path, s.dependencyChain(path, modules[path]))
@@ -80,21 +80,21 @@ func TestService_DependenciesMatchGoldenFile(t *testing.T) {
 		t.Errorf("a service does not depend on %s: run this test with -update", path)
 	}
 
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.imports)), func(path string) bool { return s.module[path] == module })
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.imports)), func(path string) bool { return s.moduleOfPackage[path] == module })
 	if len(others) > maxPackages {
 		t.Errorf("a service has %d packages besides raftlease's, want at most %d: %s", len(others), maxPackages, others)
 	}
-	if size := s.size(); size > maxBytes && runtime.GOOS+"/"+runtime.GOARCH == "linux/amd64" {
-		t.Errorf("the program of a service has %d bytes, want at most %d; its packages are %s", size, maxBytes, slices.Sorted(maps.Keys(s.imports)))
+	if size := s.binarySize(); size > maxBinaryBytes && runtime.GOOS+"/"+runtime.GOARCH == "linux/amd64" {
+		t.Errorf("the program of a service has %d bytes, want at most %d; its packages are %s", size, maxBinaryBytes, slices.Sorted(maps.Keys(s.imports)))
 	}
 }
 
 // service is a module outside of this tree that embeds a node.
 type service struct {
-	t       testing.TB
-	dir     string
-	imports Graph             // of packages
-	module  map[string]string // of each package that is not in the standard library
+	t               testing.TB
+	dir             string
+	imports         Graph             // the service's import graph
+	moduleOfPackage map[string]string // maps each package outside the standard library to its module
 }
 
 func newService(t testing.TB) *service {
@@ -103,7 +103,7 @@ func newService(t testing.TB) *service {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &service{t: t, dir: t.TempDir(), imports: Graph{}, module: map[string]string{}}
+	s := &service{t: t, dir: t.TempDir(), imports: Graph{}, moduleOfPackage: map[string]string{}}
 	for name, text := range map[string]string{
 		"main.go": serviceSource,
 		"go.mod":  fmt.Sprintf("module service\n\ngo 1.26.0\n\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, root),
@@ -112,19 +112,19 @@ func newService(t testing.TB) *service {
 			t.Fatal(err)
 		}
 	}
-	s.run("mod", "tidy")
-	for _, line := range s.run("list", "-deps", "-f", "{{.ImportPath}} {{with .Module}}{{.Path}}{{else}}std{{end}} {{join .Imports \" \"}}", ".") {
+	s.runGo("mod", "tidy")
+	for _, line := range s.runGo("list", "-deps", "-f", "{{.ImportPath}} {{with .Module}}{{.Path}}{{else}}std{{end}} {{join .Imports \" \"}}", ".") {
 		f := strings.Fields(line)
 		s.imports[f[0]] = f[2:]
 		if f[1] != "std" {
-			s.module[f[0]] = f[1]
+			s.moduleOfPackage[f[0]] = f[1]
 		}
 	}
 	return s
 }
 
-// run returns the lines that a go command prints in the service's module.
-func (s *service) run(args ...string) []string {
+// runGo runs the go command in the service's module, and returns the lines of its output.
+func (s *service) runGo(args ...string) []string {
 	s.t.Helper()
 	cmd := exec.Command("go", args...)
 	cmd.Dir = s.dir
@@ -138,16 +138,16 @@ func (s *service) run(args ...string) []string {
 }
 
 // moduleUsage counts a module's lines in the service's go.sum, and its compiled packages.
-type moduleUsage struct{ sums, packages int }
+type moduleUsage struct{ goSumLines, packages int }
 
-func (p moduleUsage) line(path string) string {
-	return fmt.Sprintf("%-55s %d in go.sum, %2d packages\n", path, p.sums, p.packages)
+func (p moduleUsage) formatLine(path string) string {
+	return fmt.Sprintf("%-55s %d in go.sum, %2d packages\n", path, p.goSumLines, p.packages)
 }
 
 func formatModules(modules map[string]moduleUsage) string {
 	var b strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(modules)) {
-		b.WriteString(modules[path].line(path))
+		b.WriteString(modules[path].formatLine(path))
 	}
 	return b.String()
 }
@@ -156,7 +156,7 @@ func formatModules(modules map[string]moduleUsage) string {
 func (s *service) modules() map[string]moduleUsage {
 	s.t.Helper()
 	parts := map[string]moduleUsage{}
-	for _, path := range s.run("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
+	for _, path := range s.runGo("list", "-m", "-f", "{{if not .Main}}{{.Path}}{{end}}", "all") {
 		parts[path] = moduleUsage{}
 	}
 	sums, err := os.ReadFile(filepath.Join(s.dir, "go.sum"))
@@ -165,10 +165,10 @@ func (s *service) modules() map[string]moduleUsage {
 	}
 	for line := range strings.Lines(string(sums)) {
 		p := parts[strings.Fields(line)[0]]
-		p.sums++
+		p.goSumLines++
 		parts[strings.Fields(line)[0]] = p
 	}
-	for _, path := range s.module {
+	for _, path := range s.moduleOfPackage {
 		p := parts[path]
 		p.packages++
 		parts[path] = p
@@ -182,20 +182,20 @@ func (s *service) modules() map[string]moduleUsage {
 // dependencyChain returns the imports or module requirements through which the service depends on a module.
 func (s *service) dependencyChain(path string, p moduleUsage) string {
 	if p.packages > 0 {
-		return "imports: " + formatChain(s.imports.importChain("service", func(pkg string) bool { return s.module[pkg] == path })...)
+		return "imports: " + formatChain(s.imports.importChain("service", func(pkg string) bool { return s.moduleOfPackage[pkg] == path })...)
 	}
 	requires := Graph{}
-	for _, line := range s.run("mod", "graph") {
+	for _, line := range s.runGo("mod", "graph") {
 		from, to, _ := strings.Cut(line, " ")
 		requires[from] = append(requires[from], to)
 	}
 	return "requirements: " + formatChain(requires.importChain("service", func(m string) bool { return strings.HasPrefix(m, path+"@") })...)
 }
 
-// size returns the length of the program in bytes.
-func (s *service) size() int64 {
+// binarySize builds the service, and returns the size of its binary in bytes.
+func (s *service) binarySize() int64 {
 	s.t.Helper()
-	s.run("build", "-ldflags=-s -w", "-o", "service", ".")
+	s.runGo("build", "-ldflags=-s -w", "-o", "service", ".")
 	info, err := os.Stat(filepath.Join(s.dir, "service"))
 	if err != nil {
 		s.t.Fatal(err)

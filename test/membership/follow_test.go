@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// A client is configured with the address of one member. All members are replaced, that one last, and none of the
-// client's 100 holders loses its lease.
+// A client is configured with the address of one member. All members are replaced, the configured one last, and none of
+// the client's 100 holders loses its lease.
 func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

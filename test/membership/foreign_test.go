@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// startOtherService starts the cluster of another service. It has already replaced a lost cluster, so it is of the
-// second generation.
+// startOtherService starts a single-node cluster of another service, and returns the node's ID. That cluster has
+// already replaced a lost one, so its generation is 2.
 func startOtherService(s *nodetest.Replicas, in *clustertest.Memory) (id string) {
 	for _, id = range []string{"s1", "s2"} {
 		s.Places[id] = in.Start(id)
@@ -132,8 +132,9 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 	}
 }
 
-// The registry does not know that a disk is lost. Replicas without volumes are replaced one by one, each as soon as the
-// previous replacement is ready. So a ready replacement must already have its predecessor's vote.
+// Replicas without volumes are replaced one by one, each as soon as the previous replacement is ready. The registry
+// does not know that their disks are lost. So a replacement must have its predecessor's vote by the time it reports
+// ready.
 func TestReady_WaitsUntilLostVoterIsReplaced(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {

@@ -230,7 +230,7 @@ func TestNode_RejectsConflictingFounders(t *testing.T) {
 	})
 	t.Run("a copied directory", func(t *testing.T) {
 		c := nodetest.Prepare(t, "a", "b")
-		for _, id := range []string{"a", "b"} { // the same disk twice
+		for _, id := range []string{"a", "b"} { // give both directories the same server ID
 			store, err := raftstore.Open(raftstore.Directory(filepath.Join(c.Dir, id)), raftstore.Options{Node: id})
 			if err != nil {
 				t.Fatal(err)
@@ -258,7 +258,7 @@ func TestNode_AnotherClusterAtAnAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		nodetest.Acquire(t, c.Leader(), "job", "one")
-		nodetest.Acquire(t, foreign, "job", "another") // it is a cluster of its own
+		nodetest.Acquire(t, foreign, "job", "another") // succeeds, because the node is in a separate cluster
 		if got := len(foreign.Status().Members); got != 1 {
 			t.Errorf("the other cluster has %d members, want 1", got)
 		}
@@ -289,8 +289,8 @@ func TestNode_DoesNotFormWithAnotherService(t *testing.T) {
 	})
 }
 
-// Two of three disks are lost at once, and an operator then replaces the third while the other nodes run. That counts
-// as a first start.
+// Two of three disks are lost at once, and an operator then replaces the third while the other nodes run. The nodes
+// form a new cluster, as at their first start.
 func TestNode_FormsNewClusterAfterAllDisksWereLost(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		old := c.Nodes["a"].Status().Cluster
@@ -337,7 +337,7 @@ func TestNode_TwoFounderAddressesForOneNode(t *testing.T) {
 	t.Parallel()
 	c := nodetest.Prepare(t, "a", "b")
 	right := c.Founders()
-	_, port, _ := net.SplitHostPort(right.Founders()[1]) // the first one forms the cluster
+	_, port, _ := net.SplitHostPort(right.Founders()[1]) // not the first founder, which forms the cluster
 	wrong := raftlease.Founders(append(right.Founders(), "localhost:"+port)...)
 	for id := range c.Peers {
 		cfg := c.Config(id)
@@ -381,7 +381,7 @@ func TestNode_FirstConfigurationIsTheSameEverywhere(t *testing.T) {
 func TestClient_StaysWithItsCluster(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		down := c.Follower()
-		cl := c.Client(client.Config{Addrs: []string{down.Addr(), c.Leader().Addr()}}) // it uses the first address while that responds
+		cl := c.Client(client.Config{Addrs: []string{down.Addr(), c.Leader().Addr()}}) // the client prefers the first address
 		ctx := nodetest.Context(t)
 		if _, err := cl.Acquire(ctx, "job", "one", time.Hour); err != nil {
 			t.Fatal(err)

@@ -121,7 +121,7 @@ func TestNode_RemovedMemberStops(t *testing.T) {
 	})
 }
 
-// A node is removed just after it joined. It must not mistake that for never having joined, and join again.
+// A node is removed just after it joined. It must stop, and must not conclude that it never joined and join again.
 func TestNode_RemovedAsSoonAsItJoined(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		d := startStandby(c, "d")
@@ -208,11 +208,11 @@ func TestNode_FindsOwnFounderAddress(t *testing.T) {
 // routers and load balancers.
 type noHairpinNetwork struct {
 	transport.Network
-	own string
+	ownAddress string
 }
 
 func (d noHairpinNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if addr == d.own {
+	if addr == d.ownAddress {
 		return nil, errors.New("a host cannot reach its own address")
 	}
 	return d.Network.Dial(ctx, addr)
@@ -244,8 +244,8 @@ func TestNode_FounderThatDoesNotReachItself(t *testing.T) {
 	c.Ready()
 }
 
-// A member has moved to another host, and its old host returns. The supervisor there keeps restarting the old
-// directory, which must neither join nor make the others forget the real member's address.
+// A member has moved to another host, and its old host returns. The supervisor there keeps restarting a node with the
+// old directory. That node must not join, and must not make the other members forget the real member's address.
 func TestNode_OldCopyNeverJoins(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Follower()
@@ -268,8 +268,8 @@ func TestNode_OldCopyNeverJoins(t *testing.T) {
 	})
 }
 
-// G5: a disk that was rolled back to an older copy lacks what it had acknowledged, and only the other members can
-// detect that. After a full outage the node waits for them, and is rejected.
+// G5: a disk that was rolled back to an older copy lacks entries and votes that its server had acknowledged. Only the
+// other members can detect that. After a full outage the node waits for them, and is then rejected.
 func TestNode_RejectsRolledBackDirectory(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		n, lead := c.Follower(), c.Leader()

@@ -125,7 +125,8 @@ func TestRecord_SlowRegistryStillReplacesCluster(t *testing.T) {
 	})
 }
 
-// Many standbys probe the leader continuously. The leader reads the record at its own rate, not at theirs.
+// Many standbys probe the leader continuously. Their probes must not make the leader read the cluster record more
+// often.
 func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for i := range 7 {
@@ -267,7 +268,7 @@ func TestRecord_LeftOverFromEarlierCluster(t *testing.T) {
 				}
 			}
 		}
-		for _, r := range []cluster.Record{{}, trial} { // deleted, as the log advises; then rolled back
+		for _, r := range []cluster.Record{{}, trial} { // first delete the record, as the log advises; then roll it back
 			s.Memory.SetRecord(r)
 			s.Eventually("the record names the cluster", func() bool { return s.Memory.Record().Cluster == was })
 		}
@@ -286,7 +287,7 @@ func (f slowFinder) Find(ctx context.Context, self cluster.Replica) ([]string, e
 	}
 }
 
-// Replicas find each other even through a distant database.
+// Replicas find each other even if the registry lookup is slow, as with a distant database.
 func TestRecord_SlowLookupStillFormsCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
@@ -351,8 +352,8 @@ func TestRecord_LostWithAllDisks(t *testing.T) {
 	})
 }
 
-// G2: the very first record already has the generation of the cluster's tokens. So the next cluster's tokens are larger
-// whatever its clock says, even if this cluster is lost within a second.
+// G2: the very first cluster record already has a generation that covers the cluster's tokens. So even if this cluster
+// is lost within a second, the next cluster's tokens are larger, whatever its clock says.
 func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		time.Sleep(time.Until(time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)))

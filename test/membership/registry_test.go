@@ -100,8 +100,8 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 	})
 }
 
-// Five replicas become three, and the registry does not know whether the others will return. Two voters that stop at
-// once hand their votes to the remaining replicas.
+// Five replicas are scaled down to three, and the registry does not know whether the stopped ones will return. Two
+// voters that stop at the same time hand their votes to the remaining replicas.
 func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c", "d", "e"} {
@@ -122,7 +122,7 @@ func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 	})
 }
 
-var errSeen = errors.New("seen")
+var errSawNewGrant = errors.New("seen")
 
 // G2, G3: all replicas are lost with their disks. The next cluster grants nothing until every grant of the previous one
 // has expired, and then grants larger tokens.
@@ -153,7 +153,7 @@ func TestRegistry_NextGeneration(t *testing.T) {
 						close(begun)
 					}
 				case e.Record.Owner == "another" && states == 2:
-					return errSeen
+					return errSawNewGrant
 				}
 				return nil
 			})
@@ -183,7 +183,7 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		if _, err := cl.Acquire(nodetest.Context(t), "of a client", "another", nodetest.TTL); err != nil {
 			t.Errorf("a client of the last cluster: %v", err)
 		}
-		if err := <-watched; !errors.Is(err, errSeen) {
+		if err := <-watched; !errors.Is(err, errSawNewGrant) {
 			t.Errorf("a watch from the previous cluster did not get this cluster's state and events: %v", err)
 		}
 		s.AwaitVoters(3)
@@ -272,8 +272,8 @@ func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 	})
 }
 
-// G6: a member that was down while a new one took its vote does not know the new node's ID. It probes the other members
-// instead of rejecting the ID.
+// G6: a member was down while a new member took its vote, so it does not know the new member's node ID. When asked to
+// transfer leadership to that ID, it probes the other members instead of rejecting the request.
 func TestRegistry_TransferToMemberThatJoinedDuringDowntime(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		for _, id := range []string{"a", "b", "c"} {
@@ -314,8 +314,8 @@ func TestRegistry_StandbyKeepsItsDisk(t *testing.T) {
 	})
 }
 
-// G1: replicas start with copies of a directory that was in no cluster yet, as in a machine image. They would run as
-// the same server twice.
+// G1: two replicas start with copies of a directory that had not joined a cluster yet, as in a machine image. The
+// second must refuse to start, because both would run as the same server.
 func TestRegistry_CopiesOfAnEmptyDisk(t *testing.T) {
 	for _, first := range []string{"first", "later"} {
 		t.Run(first, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// A node responds that it is joining, and is removed while that round of probes waits for another address. Its stale
-// response must not add it again.
+// A node reports in a probe response that it is joining. It is removed while that round of probes still waits for
+// another address. The leader must not add it again because of the stale response.
 func TestNode_RemovedDuringProbeRound(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
@@ -42,12 +42,12 @@ func TestNode_RemovedDuringProbeRound(t *testing.T) {
 	})
 }
 
-// A new leader does not know the node ID of the member that it has to remove yet.
+// A new leader must remove a member whose node ID it has not learned yet.
 func TestNode_RemovedByLeaderThatLacksItsNodeID(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		old, next := c.Leader(), c.Follower()
 		for id, n := range c.Nodes {
-			if n != old && n != next { // this slows its rounds of probes
+			if n != old && n != next { // the unreachable member slows the next leader's rounds of probes
 				c.Network.SetLink(next.ID(), id, memnet.Link{Cut: true})
 			}
 		}
@@ -65,7 +65,8 @@ func TestNode_RemovedByLeaderThatLacksItsNodeID(t *testing.T) {
 	})
 }
 
-// G6: probes that a leader change or a deadline cut short do not show that a majority is down.
+// G6: if a leader change or a deadline cuts the probes short, the missing responses do not prove that a majority is
+// down. The removal must fail as not executed, and not as refused.
 func TestNode_InterruptedRemovalIsNotRefused(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(10 * time.Second) // the members have settled

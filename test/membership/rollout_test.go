@@ -32,7 +32,7 @@ func partition(s *nodetest.Replicas, host string, others ...string) {
 }
 
 // G5: three new replicas start, and when they are ready the three old ones are stopped. The registry does not know that
-// the old ones will not return, which a database never knows.
+// the old replicas will not return, as is always the case with a SQL registry.
 func TestRollout_AllVotersStop(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -115,8 +115,8 @@ func TestRollout_VoterStopsAfterTheStandby(t *testing.T) {
 	})
 }
 
-// G5: a rollout starts two replicas at once, which have a wrong port or secret. They reach each other, but that must
-// not let the rollout continue, because it would replace every voter.
+// G5: a rollout starts two replicas at once, both with a wrong port or secret. They reach each other, but must not
+// count as started, because the rollout would go on to replace every voter.
 func TestRollout_StopsAtReplicasThatReachOnlyEachOther(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)
@@ -169,7 +169,7 @@ func TestRecord_DeletedWhileAReplicaIsCutOff(t *testing.T) {
 		startThreeVoters(s)
 		partition(s, "d", nodetest.ABC...)
 		d := s.StartReplica("d")
-		for range 6 { // at different offsets between two of the leader's checks
+		for range 6 { // delete the record at different points in the leader's cycle of checks
 			time.Sleep(13 * time.Second)
 			s.Memory.SetRecord(cluster.Record{})
 		}
@@ -198,8 +198,9 @@ func TestRecord_FirstClusterGrantsAtOnce(t *testing.T) {
 	})
 }
 
-// G5: the replica that formed a replacement cluster restarts long after the wait for old grants, and cannot reach the
-// leader. It has not applied its log yet, which must not let a rolling restart continue.
+// G5: the replica that formed a replacement cluster restarts long after the wait for old grants has ended, and cannot
+// reach the leader. Because it has not applied its log yet, it could take itself to be still waiting. It must not count
+// as started, or a rolling restart would continue.
 func TestRollout_StopsAtTheFounderWhoseWaitIsOver(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.StartReplica("lost")
@@ -243,8 +244,9 @@ func TestRollout_VoterStopsWhileTheStandbyDrains(t *testing.T) {
 	})
 }
 
-// G5: an operator scales from three replicas to one, soon after a standby has stopped. A database does not know that
-// the standby is gone. The cluster must not keep two voters because of it, since neither of them could stop.
+// G5: an operator scales from three replicas to one, soon after a standby has stopped. A SQL registry does not know
+// that the standby is gone. The stopped standby must not make the cluster keep two voters, because then neither voter
+// could stop.
 func TestRollout_DownToOneAfterAStandbyHasStopped(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		startThreeVoters(s)

@@ -33,8 +33,9 @@ func appendUncommittedDemotion(t *testing.T, lead, n *raftlease.Node) {
 	}
 }
 
-// G5: an uncommitted change of the voters never stops a server from voting. a appends the demotion of b, which no other
-// server receives. b becomes the leader, and then c is lost.
+// G5: an uncommitted change of the voters never stops a server from voting. Node a appends the demotion of node b, and
+// no other server receives that entry. Node b becomes the leader, and then node c is lost. Node a must still vote for
+// b.
 func TestNode_VotesForCandidateDemotedInOwnLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
@@ -66,8 +67,8 @@ func TestNode_VotesForCandidateDemotedInOwnLog(t *testing.T) {
 	})
 }
 
-// G5: a server does not learn of its demotion before a majority has stored it. a appends the demotion of b, c does not
-// receive it, and a is lost.
+// G5: a server does not learn of its demotion before a majority has stored it. Node a appends the demotion of node b,
+// node c does not receive that entry, and then node a is lost.
 func TestNode_LearnsOfDemotionOnlyAfterCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()

@@ -19,7 +19,7 @@ func (y *yearSim) runWithRegistry() error {
 		name  string
 		apply func(y *yearSim)
 	}{
-		{"scale", (*yearSim).scale},
+		{"scale", (*yearSim).scaleToRandomSize},
 		{"rolling update", (*yearSim).rollingUpdate},
 		{"restart", (*yearSim).restartOne},
 		{"disk lost", (*yearSim).loseDisk},
@@ -49,7 +49,7 @@ func (y *yearSim) flipCoin() bool { return y.rng.IntN(2) == 0 }
 
 func (y *yearSim) randomPod() *pod { return y.pods[y.rng.IntN(len(y.pods))] }
 
-func (y *yearSim) scale() {
+func (y *yearSim) scaleToRandomSize() {
 	size := 1 + 2*y.rng.IntN(3)
 	for len(y.pods) < size {
 		y.addPod()
@@ -81,7 +81,7 @@ func (y *yearSim) restart(p *pod, crash, moves bool) {
 	if moves {
 		s.beforeRestart = y.prepareMove(p)
 	}
-	p.stops <- s
+	p.stopRequests <- s
 }
 
 func (y *yearSim) loseDisk() {
@@ -121,10 +121,10 @@ func (y *yearSim) cutNetwork() {
 	defer y.mu.Unlock()
 	for _, p := range y.pods {
 		if p != alone && (all || y.flipCoin()) {
-			y.cuts = append(y.cuts, [2]string{alone.host, p.host})
+			y.partitionedPairs = append(y.partitionedPairs, [2]string{alone.host, p.host})
 		}
 	}
-	for _, c := range y.cuts {
+	for _, c := range y.partitionedPairs {
 		partition(y.Replicas, c[0], c[1])
 	}
 }
@@ -135,11 +135,11 @@ func (y *yearSim) repairFaults() {
 	for _, p := range y.pods {
 		p.place.SetLink(clustertest.Link{})
 	}
-	for _, c := range y.cuts {
+	for _, c := range y.partitionedPairs {
 		y.Network.SetLink(c[0], c[1], memnet.Link{})
 		y.Network.SetLink(c[1], c[0], memnet.Link{})
 	}
-	y.cuts, y.registryFaulty = nil, false
+	y.partitionedPairs, y.registryFaulty = nil, false
 }
 
 // runWithFounders runs a service on six hosts with a list of founders, which changes as cluster.Founders allows.
@@ -172,8 +172,8 @@ func (y *yearSim) shuffle(hosts []string) {
 	y.rng.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 }
 
-// changeFounders restarts the nodes one by one with a new list. If it waits for each to start, one of them may lose its
-// disk.
+// changeFounders restarts the nodes one by one with a new list of founders. It decides at random whether to wait for
+// each node to start. If it waits and mayLose is true, one node may also lose its disk.
 func (y *yearSim) changeFounders(founders []string, mayLose bool) {
 	waits, victim := y.flipCoin(), y.randomPod()
 	mayLose = mayLose && waits && y.flipCoin()
@@ -181,7 +181,7 @@ func (y *yearSim) changeFounders(founders []string, mayLose bool) {
 	in := raftlease.Founders(founders...)
 	for _, i := range y.rng.Perm(len(y.pods)) {
 		p, stopped := y.pods[i], make(chan struct{})
-		p.stops <- stopRequest{crash: y.rng.IntN(3) == 0, beforeRestart: func() {
+		p.stopRequests <- stopRequest{crash: y.rng.IntN(3) == 0, beforeRestart: func() {
 			close(stopped)
 			p.cluster = in
 			if mayLose && p == victim {

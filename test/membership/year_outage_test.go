@@ -14,7 +14,8 @@ import (
 // maxOutage is how long lease calls may fail while a majority of the voters is up and connected.
 const maxOutage = 5 * time.Second
 
-// watchAvailability fails the test if the same majority has served no call for maxOutage (G5). It ends with ctx.
+// watchAvailability fails the test if an unchanged majority of the voters is connected, but serves no call for
+// maxOutage (G5). It returns when ctx ends.
 func (y *yearSim) watchAvailability(ctx context.Context) {
 	var majority []*raftlease.Node
 	var since time.Time
@@ -23,7 +24,7 @@ func (y *yearSim) watchAvailability(ctx context.Context) {
 		if now := y.connectedMajority(); now == nil || !slices.Equal(now, majority) {
 			majority, since = now, time.Now()
 		}
-		outage := min(time.Since(since), time.Since(y.lastServed))
+		outage := min(time.Since(since), time.Since(y.lastServedAt))
 		y.worstOutage = max(y.worstOutage, outage)
 		if outage > maxOutage {
 			y.failLocked("nothing was served for %v, while a majority of the voters was up and connected", maxOutage)
@@ -36,8 +37,9 @@ func (y *yearSim) watchAvailability(ctx context.Context) {
 	}
 }
 
-// probe renews a lease of its own until the node closes, and records when a call last succeeded.
-func (y *yearSim) probe(n *raftlease.Node) {
+// probeAvailability keeps acquiring or renewing a dedicated lease at n until the node closes. It records when a call
+// last succeeded.
+func (y *yearSim) probeAvailability(n *raftlease.Node) {
 	var g lease.Grant
 	for {
 		select {
@@ -46,7 +48,7 @@ func (y *yearSim) probe(n *raftlease.Node) {
 		case <-time.After(500 * time.Millisecond):
 		}
 		y.mu.Lock()
-		due := time.Since(y.lastServed) >= 500*time.Millisecond
+		due := time.Since(y.lastServedAt) >= 500*time.Millisecond
 		y.mu.Unlock()
 		if !due {
 			continue
@@ -64,7 +66,7 @@ func (y *yearSim) probe(n *raftlease.Node) {
 			continue
 		}
 		y.mu.Lock()
-		y.lastServed = time.Now()
+		y.lastServedAt = time.Now()
 		y.mu.Unlock()
 	}
 }
@@ -98,7 +100,7 @@ func (y *yearSim) connectedMajority() []*raftlease.Node {
 	})
 	var connected []*raftlease.Node
 	for _, p := range up {
-		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(y.cuts, [2]string{p.host, other.host}) }) {
+		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(y.partitionedPairs, [2]string{p.host, other.host}) }) {
 			connected = append(connected, p.node)
 		}
 	}

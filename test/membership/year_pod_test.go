@@ -16,9 +16,9 @@ import (
 
 // pod is a replica that its platform keeps running: when its node stops, the platform reopens it a second later.
 type pod struct {
-	id    string
-	place *clustertest.Place
-	stops chan stopRequest
+	id           string
+	place        *clustertest.Place
+	stopRequests chan stopRequest
 
 	// Guarded by yearSim.mu.
 	host    string
@@ -28,15 +28,15 @@ type pod struct {
 
 // stopRequest describes how the platform stops a pod.
 type stopRequest struct {
-	crash         bool   // without a graceful shutdown
-	gone          bool   // permanently, with its disk
+	crash         bool   // stop without a graceful shutdown
+	permanent     bool   // stop permanently, and lose the disk
 	beforeRestart func() // called under the lock before the pod starts again
 }
 
 // addPod starts a new pod with these founders or, if there are none, with the registry.
 func (y *yearSim) addPod(founders ...string) *pod {
 	y.lastNumber++
-	p := &pod{id: fmt.Sprint("p", y.lastNumber), stops: make(chan stopRequest, 100)}
+	p := &pod{id: fmt.Sprint("p", y.lastNumber), stopRequests: make(chan stopRequest, 100)}
 	p.host, p.place = p.id, y.Memory.Start(p.id)
 	p.cluster = cluster.Recorded(p.place)
 	if len(founders) > 0 {
@@ -45,14 +45,14 @@ func (y *yearSim) addPod(founders ...string) *pod {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	y.pods, y.allPods = append(y.pods, p), append(y.allPods, p)
-	y.running.Go(func() { y.runPod(p) })
+	y.goroutines.Go(func() { y.runPod(p) })
 	return p
 }
 
 // deletePod stops a pod permanently.
 func (y *yearSim) deletePod(p *pod, crash bool) {
 	y.pods = slices.DeleteFunc(y.pods, func(other *pod) bool { return other == p })
-	p.stops <- stopRequest{crash: crash, gone: true}
+	p.stopRequests <- stopRequest{crash: crash, permanent: true}
 }
 
 // prepareMove returns a function that gives a stopped pod a new address.
@@ -74,24 +74,25 @@ func (y *yearSim) runPod(p *pod) {
 		n := y.openNode(p)
 		s := y.awaitStop(p, n)
 		y.stopNode(p, n, s)
-		if s.gone {
+		if s.permanent {
 			return
 		}
 		time.Sleep(time.Second)
 	}
 }
 
-// awaitStop waits until a stop is requested for the pod, or it has no running node.
+// awaitStop waits until a stop is requested for the pod or its node stops by itself, and returns the request, if any.
+// It does not wait if n is nil.
 func (y *yearSim) awaitStop(p *pod, n *raftlease.Node) (s stopRequest) {
 	if n == nil {
 		select {
-		case s = <-p.stops:
+		case s = <-p.stopRequests:
 		default:
 		}
 		return s
 	}
 	select {
-	case s = <-p.stops:
+	case s = <-p.stopRequests:
 	case <-n.Done():
 		y.logf("%s stopped by itself: %v", p.id, n.Err())
 	}
@@ -112,10 +113,10 @@ func (y *yearSim) openNode(p *pod) *raftlease.Node {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	p.node = n
-	y.workers++
-	rng := rand.New(rand.NewPCG(y.seed, y.workers))
-	y.running.Go(func() { y.runJob(n, rng) })
-	y.running.Go(func() { y.probe(n) })
+	y.jobsStarted++
+	rng := rand.New(rand.NewPCG(y.seed, y.jobsStarted))
+	y.goroutines.Go(func() { y.runJob(n, rng) })
+	y.goroutines.Go(func() { y.probeAvailability(n) })
 	return n
 }
 
@@ -123,7 +124,7 @@ func (y *yearSim) openNode(p *pod) *raftlease.Node {
 func (y *yearSim) stopNode(p *pod, n *raftlease.Node, s stopRequest) {
 	if s.crash {
 		y.Network.Crash(p.host)
-	} else if s.gone {
+	} else if s.permanent {
 		p.place.SetLeaving(true)
 	}
 	y.mu.Lock()
@@ -131,9 +132,9 @@ func (y *yearSim) stopNode(p *pod, n *raftlease.Node, s stopRequest) {
 	y.mu.Unlock()
 	if n != nil {
 		err := n.Close()
-		y.logf("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.gone, err)
+		y.logf("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.permanent, err)
 	}
-	if s.gone {
+	if s.permanent {
 		p.place.End()
 	}
 	if s.beforeRestart != nil {

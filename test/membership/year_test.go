@@ -30,22 +30,22 @@ type yearSim struct {
 	seed       uint64
 	rng        *rand.Rand // chooses the operations
 	pods       []*pod
-	lastNumber int // numbers new pods and addresses
-	running    sync.WaitGroup
-	began      time.Time
+	lastNumber int // the last number used in the name of a pod or address
+	goroutines sync.WaitGroup
+	startedAt  time.Time
 
-	mu             sync.Mutex // guards the fields below, and some fields of each pod
-	eventLog       []string
-	allPods        []*pod        // including the deleted ones
-	cuts           [][2]string   // pairs of hosts that are partitioned from each other
-	registryFaulty bool          // the registry is unavailable or slow for some pods
-	lastServed     time.Time     // when a probe's lease call last succeeded
-	worstOutage    time.Duration // the longest outage while a majority was connected
-	workers        uint64
-	held           map[uint64]lease.Grant // by token, the latest renewal of each grant
-	lastToken      uint64                 // the largest token so far; lastOwner holds it
-	lastOwner      string
-	grants         int
+	mu               sync.Mutex // guards the fields below, and some fields of each pod
+	eventLog         []string
+	allPods          []*pod        // including the deleted ones
+	partitionedPairs [][2]string   // pairs of hosts that are partitioned from each other
+	registryFaulty   bool          // the registry is unavailable or slow for some pods
+	lastServedAt     time.Time     // when a probe's lease call last succeeded
+	worstOutage      time.Duration // the longest outage while a majority was connected
+	jobsStarted      uint64
+	heldGrants       map[uint64]lease.Grant // by token, the latest renewal of each grant
+	lastToken        uint64                 // the largest token granted so far; it was granted to lastOwner
+	lastOwner        string
+	grantCount       int
 }
 
 // G1, G2, G5: under routine platform operations in any order, there are never two holders, tokens increase, a majority
@@ -69,7 +69,7 @@ func TestYear(t *testing.T) {
 			grants, outage := 0, time.Duration(0)
 			for i := range uint64(*yearRuns) {
 				y := runYear(t, first+i, kind.scenario) // ends the test on a failure
-				grants, outage = grants+y.grants, max(outage, y.worstOutage)
+				grants, outage = grants+y.grantCount, max(outage, y.worstOutage)
 			}
 			t.Logf("%d from seed %d on: %d grants, a majority served within %v, nothing wrong", *yearRuns, first, grants, outage)
 		})
@@ -80,9 +80,9 @@ func TestYear(t *testing.T) {
 func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yearSim) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.Memory = clustertest.NewMemory(seed)
-		y = &yearSim{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), held: map[uint64]lease.Grant{}}
+		y = &yearSim{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), startedAt: time.Now(), heldGrants: map[uint64]lease.Grant{}}
 		ctx, cancel := context.WithCancel(t.Context())
-		y.running.Go(func() { y.watchAvailability(ctx) })
+		y.goroutines.Go(func() { y.watchAvailability(ctx) })
 		err := scenario(y)
 		cancel()
 		if err != nil {
@@ -96,7 +96,7 @@ func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yea
 		for _, p := range slices.Clone(y.pods) {
 			y.deletePod(p, false)
 		}
-		y.running.Wait()
+		y.goroutines.Wait()
 		if t.Failed() || *yearRuns == 1 {
 			t.Logf("event log; reproduce with go test . -run 'TestYear$' -v -year.runs=1 -year.seed=%d:\n%s", seed, strings.Join(y.eventLog, "\n"))
 		}
@@ -104,7 +104,8 @@ func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yea
 	return y
 }
 
-// awaitReady waits until every pod is ready and, if it has a list of founders, sees exactly those vote.
+// awaitReady waits until every pod is ready. A pod with a list of founders must also see exactly those founders as the
+// voters.
 func (y *yearSim) awaitReady(timeout time.Duration) error {
 	ctx, cancel := nodetest.WithTimeout(timeout)
 	defer cancel()
@@ -153,8 +154,8 @@ func (y *yearSim) awaitNode(ctx context.Context, p *pod, ok func(n *raftlease.No
 	}
 }
 
-// checkGrant reports whether a grant that has just arrived is still valid. If it is, no other grant may be valid, and
-// no other owner may have had this token or a larger one.
+// checkGrant reports whether a grant that has just arrived is still valid. If so, it fails the test if another grant is
+// valid too, or if another owner has had this token or a larger one.
 func (y *yearSim) checkGrant(g lease.Grant) bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -164,16 +165,16 @@ func (y *yearSim) checkGrant(g lease.Grant) bool {
 	if g.Token < y.lastToken || g.Token == y.lastToken && y.lastOwner != g.Owner {
 		y.failLocked("%s has token %d after %s had %d", g.Owner, g.Token, y.lastOwner, y.lastToken)
 	}
-	for token, other := range y.held {
+	for token, other := range y.heldGrants {
 		if token != g.Token && other.Check() == nil {
 			y.failLocked("%s has token %d, and %s still holds %d", g.Owner, g.Token, other.Owner, token)
 		}
 	}
 	if g.Token != y.lastToken {
-		y.grants++
+		y.grantCount++
 		y.logfLocked("%s has token %d for %v", g.Owner, g.Token, g.TTL)
 	}
-	y.lastToken, y.lastOwner, y.held[g.Token] = g.Token, g.Owner, g
+	y.lastToken, y.lastOwner, y.heldGrants[g.Token] = g.Token, g.Owner, g
 	return true
 }
 
@@ -181,7 +182,7 @@ func (y *yearSim) checkGrant(g lease.Grant) bool {
 func (y *yearSim) recordRelease(g lease.Grant) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	delete(y.held, g.Token)
+	delete(y.heldGrants, g.Token)
 }
 
 // logf adds to the event log, which is printed if the test fails.
@@ -193,7 +194,7 @@ func (y *yearSim) logf(format string, args ...any) {
 
 // logfLocked is logf for callers that hold y.mu.
 func (y *yearSim) logfLocked(format string, args ...any) {
-	y.eventLog = append(y.eventLog, fmt.Sprintf("%8.3fs ", time.Since(y.began).Seconds())+fmt.Sprintf(format, args...))
+	y.eventLog = append(y.eventLog, fmt.Sprintf("%8.3fs ", time.Since(y.startedAt).Seconds())+fmt.Sprintf(format, args...))
 }
 
 // failLocked fails the test. The caller must hold y.mu.

@@ -27,7 +27,8 @@ var (
 
 const blockSize = 4096
 
-// A damage changes a file's content from an offset on. nil deletes the file.
+// A damage is one way to corrupt a file. apply returns the new content for damage at the offset at, or nil to delete
+// the file.
 type damage struct {
 	name  string
 	apply func(b []byte, at int) []byte
@@ -36,31 +37,31 @@ type damage struct {
 var damages = []damage{
 	{"delete", func([]byte, int) []byte { return nil }},
 	{"empty", func(b []byte, _ int) []byte { return b[:0] }},
-	{"zero all", func(b []byte, _ int) []byte { return zero(b, 0, len(b)) }},
+	{"zero all", func(b []byte, _ int) []byte { return zeroRange(b, 0, len(b)) }},
 	{"truncate", func(b []byte, at int) []byte { return b[:at] }},
-	{"zero the end", func(b []byte, at int) []byte { return zero(b, at, len(b)) }},
-	{"zero the start", func(b []byte, at int) []byte { return zero(b, 0, at+1) }},
-	{"zero a block", func(b []byte, at int) []byte { return zero(b, at, at+blockSize) }},
+	{"zero the end", func(b []byte, at int) []byte { return zeroRange(b, at, len(b)) }},
+	{"zero the start", func(b []byte, at int) []byte { return zeroRange(b, 0, at+1) }},
+	{"zero a block", func(b []byte, at int) []byte { return zeroRange(b, at, at+blockSize) }},
 	{"zero a block in both halves", func(b []byte, at int) []byte { // both copies of a journal frame
 		at %= max(len(b)/2, 1)
-		return zero(zero(b, at, at+blockSize), len(b)/2+at, len(b)/2+at+blockSize)
+		return zeroRange(zeroRange(b, at, at+blockSize), len(b)/2+at, len(b)/2+at+blockSize)
 	}},
 }
 
-func zero(b []byte, from, to int) []byte {
+func zeroRange(b []byte, from, to int) []byte {
 	clear(b[from:min(to, len(b))])
 	return b
 }
 
-// A fileDamage is one damage to one file. file is a name, or the number of a snapshot.
+// A fileDamage applies one damage to one file. file is a file name, or the index of a snapshot.
 type fileDamage struct {
-	file    string
-	damage  damage
-	aligned bool
+	file         string
+	damage       damage
+	blockAligned bool
 }
 
-// damageCases returns every damage to each file, at a block boundary and at a random offset. For each
-// pair of files it returns the deletion of both, and perPair random combinations.
+// damageCases returns the combinations of damage to test. Each kind of damage is applied to each file, at a block
+// boundary and at a random offset. Each pair of files is also deleted together, and damaged in perPair random ways.
 func damageCases(r *rand.Rand, logStore raftlease.LogStore, perPair int) (cases [][]fileDamage) {
 	files := []string{"raft.db", "journal", "0", "1"}
 	if logStore.String() == "boltdb" {
@@ -70,7 +71,7 @@ func damageCases(r *rand.Rand, logStore raftlease.LogStore, perPair int) (cases 
 	for i, file := range files {
 		for j, d := range damages {
 			cases = append(cases, []fileDamage{{file, d, true}})
-			if j >= 3 { // the others have no offset
+			if j >= 3 { // the first three kinds of damage ignore the offset
 				cases = append(cases, []fileDamage{{file, d, false}})
 			}
 		}
@@ -105,7 +106,7 @@ func damageDir(t *testing.T, r *rand.Rand, dir string, plan []fileDamage) string
 			}
 		}
 		at := used[r.IntN(len(used))]
-		if !d.aligned {
+		if !d.blockAligned {
 			at += r.IntN(min(blockSize, len(b)-at))
 		}
 		b = d.damage.apply(b, at)
@@ -133,9 +134,9 @@ func readFiles(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// preserved reports whether the files are unchanged. raft-boltdb commits an empty transaction when it
-// opens its file, which happens before the snapshots are checked, so that file only must not shrink.
-func preserved(before, after map[string]string) bool {
+// filesPreserved reports whether the files are unchanged. The exception is raft-boltdb's file, which may change but
+// must not shrink: raft-boltdb commits an empty transaction when it opens the file, before the snapshots are checked.
+func filesPreserved(before, after map[string]string) bool {
 	const file = "raft-boltdb.db"
 	if len(before[file]) > 0 && len(after[file]) >= len(before[file]) {
 		after[file] = before[file]
@@ -161,7 +162,7 @@ func eachLogStore(t *testing.T, ids []string, f func(*testing.T, *nodetest.Clust
 	}
 }
 
-func openWith(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raftlease.Node, error) {
+func openWithLogStore(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raftlease.Node, error) {
 	cfg := c.Config(id)
 	cfg.LogStore = logStore
 	n, err := c.OpenConfig(cfg)
@@ -174,7 +175,7 @@ func openWith(c *nodetest.Cluster, id string, logStore raftlease.LogStore) (*raf
 // grantLedger holds the grants that were acknowledged.
 type grantLedger []lease.Grant
 
-func (l *grantLedger) grant(t *testing.T, n *raftlease.Node, count int) {
+func (l *grantLedger) acquireMore(t *testing.T, n *raftlease.Node, count int) {
 	t.Helper()
 	for range count {
 		g, err := n.Acquire(nodetest.Context(t), fmt.Sprintf("job/%05d", len(*l)), "first", time.Hour)
@@ -183,8 +184,8 @@ func (l *grantLedger) grant(t *testing.T, n *raftlease.Node, count int) {
 	}
 }
 
-// check fails unless n has all grants with their tokens.
-func (l grantLedger) check(t *testing.T, n *raftlease.Node, after string) {
+// assertPresent fails the test unless n has all grants with their tokens.
+func (l grantLedger) assertPresent(t *testing.T, n *raftlease.Node, after string) {
 	t.Helper()
 	all, err := n.List(nodetest.Context(t), "job/")
 	same := func(r lease.Record, g lease.Grant) bool { return r.Name == g.Name && r.Token == g.Token }
@@ -197,14 +198,14 @@ func (l grantLedger) check(t *testing.T, n *raftlease.Node, after string) {
 func TestDamage_Alone(t *testing.T) {
 	eachLogStore(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore, r *rand.Rand) {
 		var grants grantLedger
-		for run := range 3 { // a restart moves the journal to the table
-			n, err := openWith(c, "a", logStore)
+		for run := range 3 { // each restart moves the journal's entries into raft.db
+			n, err := openWithLogStore(c, "a", logStore)
 			noError(t, err)
-			grants.grant(t, n, 40)
+			grants.acquireMore(t, n, 40)
 			if run > 0 {
 				nodetest.Parts(n).Replica.Snapshot(100)
 			}
-			grants.grant(t, n, 30)
+			grants.acquireMore(t, n, 30)
 			c.Close(n)
 		}
 		dir, intact := c.Config("a").Dir, t.TempDir()
@@ -214,16 +215,16 @@ func TestDamage_Alone(t *testing.T) {
 			noError(t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(intact)))
 			what := damageDir(t, r, dir, plan)
 			before := readFiles(t, dir)
-			n, err := openWith(c, "a", logStore)
+			n, err := openWithLogStore(c, "a", logStore)
 			if err == nil {
 				outcomes["complete"]++
-				grants.check(t, n, what)
+				grants.assertPresent(t, n, what)
 				c.Close(n)
 				continue
 			}
 			outcomes["refused"]++
 			nodetest.AssertError(t, err, raftlease.ErrDisk, dir, "corruption detected", "restore a backup")
-			if t.Failed() || !preserved(before, readFiles(t, dir)) {
+			if t.Failed() || !filesPreserved(before, readFiles(t, dir)) {
 				t.Fatalf("%s: the refusal is unclear, or has changed a file", what)
 			}
 		}
@@ -234,7 +235,8 @@ func TestDamage_Alone(t *testing.T) {
 	})
 }
 
-// Without a snapshot, only the empty snapshots directory shows that a node has been here.
+// All files are deleted from a directory that has no snapshot. Only the empty snapshots directory still shows that a
+// node has used it, and the node must refuse to start.
 func TestDamage_EveryFileIsDeleted(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		nodetest.Acquire(t, c.Start("a"), "job", "first")
@@ -242,7 +244,7 @@ func TestDamage_EveryFileIsDeleted(t *testing.T) {
 		dir := c.Config("a").Dir
 		for _, file := range []string{"raft.db", "journal"} {
 			noError(t, os.Remove(filepath.Join(dir, file)))
-			_, err := openWith(c, "a", raftlease.LogStore{})
+			_, err := openWithLogStore(c, "a", raftlease.LogStore{})
 			nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")
 			_, err = raftlease.InspectDirectory(dir)
 			nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "the file is missing")

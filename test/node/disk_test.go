@@ -22,11 +22,11 @@ import (
 // faultyDisk is a data directory whose writes can be made to hang or to fail.
 type faultyDisk struct {
 	raftstore.Directory
-	hang       atomic.Pointer[chan struct{}] // if set, writes block until it is closed
-	fail       atomic.Pointer[error]
-	writeDelay time.Duration // duration of each write
-	chunkDelay time.Duration // duration of each write of a snapshot chunk
-	chunks     atomic.Int32  // snapshot chunks started
+	hangUntil     atomic.Pointer[chan struct{}] // if set, writes block until it is closed
+	writeErr      atomic.Pointer[error]
+	writeDelay    time.Duration // duration of each write
+	chunkDelay    time.Duration // duration of each write of a snapshot chunk
+	chunksStarted atomic.Int32  // snapshot chunks started
 }
 
 // Open implements raftstore.Disk.
@@ -37,23 +37,23 @@ func (d *faultyDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.
 
 type faultyVolume struct {
 	raftstore.Volume
-	d *faultyDisk
+	disk *faultyDisk
 }
 
 func (v faultyVolume) Write(r raftstore.Records) error {
-	if hang := v.d.hang.Load(); hang != nil {
+	if hang := v.disk.hangUntil.Load(); hang != nil {
 		<-*hang
 	}
-	<-time.After(v.d.writeDelay)
-	if err := v.d.fail.Load(); err != nil {
+	<-time.After(v.disk.writeDelay)
+	if err := v.disk.writeErr.Load(); err != nil {
 		return *err
 	}
 	return v.Volume.Write(r)
 }
 
 func (v faultyVolume) Append(file string, data []byte) error {
-	v.d.chunks.Add(1)
-	<-time.After(v.d.chunkDelay)
+	v.disk.chunksStarted.Add(1)
+	<-time.After(v.disk.chunkDelay)
 	return v.Volume.Append(file, data)
 }
 
@@ -84,7 +84,7 @@ func TestNode_PutKeepsNoBuffer(t *testing.T) {
 			}
 			copy(data, "the next")
 		})
-		<-time.After(10 * time.Millisecond) // so that they share no log entry
+		<-time.After(10 * time.Millisecond) // put each write in its own log entry
 	}
 	puts.Wait()
 }
@@ -102,7 +102,7 @@ func TestNode_ClosesDuringASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := 0; d.chunks.Load() == 0; i++ {
+	for i := 0; d.chunksStarted.Load() == 0; i++ {
 		g := nodetest.Acquire(t, n, fmt.Sprint("job ", i), "owner")
 		if err := n.Put(nodetest.Context(t), g, make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func TestNode_ClosesWhileASnapshotIsSent(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { slow.Close() })
-		c.Eventually("the new node gets a snapshot", func() bool { return d.chunks.Load() > 0 })
+		c.Eventually("the new node gets a snapshot", func() bool { return d.chunksStarted.Load() > 0 })
 		c.Close(n)
 	})
 }
@@ -176,7 +176,7 @@ func whileCatchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually("it gets a snapshot", func() bool { return d.chunks.Load() > 0 })
+		c.Eventually("it gets a snapshot", func() bool { return d.chunksStarted.Load() > 0 })
 		f(t, c, d)
 		for _, n := range c.Nodes {
 			c.Close(n)
@@ -184,8 +184,8 @@ func whileCatchingUp(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, d *
 	})
 }
 
-// raft refuses every entry while a transfer waits for its target to catch up, and the leader could neither cancel
-// that wait nor stop. So the transfer must not start until then.
+// While a transfer waits for its target to catch up, raft refuses every entry, and the leader can neither cancel the
+// wait nor stop. So the leader must not start the transfer until the target has caught up.
 func TestNode_TransferToALaggingVoter(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -204,8 +204,8 @@ func TestNode_TransferToALaggingVoter(t *testing.T) {
 			}
 			time.Sleep(3500 * time.Millisecond)
 		}
-		if err := <-leads; err != nil || d.chunks.Load() < 5 {
-			t.Errorf("transfer after %d chunks of a snapshot: %v", d.chunks.Load(), err)
+		if err := <-leads; err != nil || d.chunksStarted.Load() < 5 {
+			t.Errorf("transfer after %d chunks of a snapshot: %v", d.chunksStarted.Load(), err)
 		}
 	})
 }
@@ -243,10 +243,10 @@ func TestNode_LeaderWithABadDisk(t *testing.T) {
 				hang := make(chan struct{})
 				t.Cleanup(func() { close(hang) })
 				if what == "hangs" {
-					disks[n].hang.Store(&hang)
+					disks[n].hangUntil.Store(&hang)
 				} else {
 					full := errors.New("no space left on device")
-					disks[n].fail.Store(&full)
+					disks[n].writeErr.Store(&full)
 				}
 				delete(c.Nodes, n.ID())
 				start := time.Now()
@@ -330,7 +330,7 @@ func TestNode_FollowerWithABadDisk(t *testing.T) {
 		}
 		c.Eventually("c has a vote", func() bool { return nodetest.IsVoter(c.Leader(), "c") })
 		full := errors.New("no space left on device")
-		d.fail.Store(&full)
+		d.writeErr.Store(&full)
 		for i := range 3 {
 			nodetest.Acquire(t, c.Leader(), fmt.Sprint("job ", i), "owner")
 		}
@@ -362,7 +362,7 @@ func TestNode_ClosesWhileItsDiskHangs(t *testing.T) {
 			makeLeader(c, leader)
 			hang := make(chan struct{})
 			defer close(hang)
-			d.hang.Store(&hang)
+			d.hangUntil.Store(&hang)
 			ctx, cancel := nodetest.WithTimeout(100 * time.Millisecond)
 			defer cancel()
 			_, _ = n.Acquire(ctx, "job", "owner", nodetest.TTL) // starts a write

@@ -26,7 +26,7 @@ func TestFailover_BetweenDistantHosts(t *testing.T) {
 		t.Skip("slow")
 	}
 	for name, tc := range map[string]struct {
-		distance time.Duration // one way
+		distance time.Duration // one-way network delay
 		silent   bool
 	}{
 		"150 ms, killed": {distance: 150 * time.Millisecond},
@@ -51,7 +51,7 @@ func TestFailover_BetweenDistantHosts(t *testing.T) {
 					killed[id] = new(atomic.Bool)
 					cfg := c.Config(id)
 					on := c.Host(cfg)
-					on.Network = killable{on.Network, killed[id]}
+					on.Network = killableNetwork{on.Network, killed[id]}
 					n, err := raftlease.OpenOn(cfg, on)
 					if err != nil {
 						t.Fatal(err)
@@ -81,8 +81,8 @@ func TestFailover_BetweenDistantHosts(t *testing.T) {
 	}
 }
 
-// runDistantJobs runs jobs, each on a client of its own, and returns when all have renewed their leases.
-// stop ends them. The test fails if one has lost its lease.
+// runDistantJobs starts several jobs, each on its own client, and returns when all have renewed their leases. stop ends
+// the jobs. The test fails if a job loses its lease.
 func runDistantJobs(t *testing.T, c *nodetest.Cluster) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var jobs sync.WaitGroup
@@ -92,7 +92,7 @@ func runDistantJobs(t *testing.T, c *nodetest.Cluster) (stop func()) {
 	for i := range count {
 		addrs := []string{c.Peers[nodetest.ABC[i%3]], c.Peers[nodetest.ABC[(i+1)%3]], c.Peers[nodetest.ABC[(i+2)%3]]}
 		cl := c.Client(client.Config{Addrs: addrs, Secret: c.Secret, Logger: slog.New(slog.DiscardHandler)})
-		// Jobs with different TTLs do not share the ticks of their renewals.
+		// Give each job a different TTL, so that their renewals are not aligned to the same instants.
 		job := lease.Job{Name: fmt.Sprint("job ", i), TTL: lease.DefaultTTL + time.Duration(i)*time.Millisecond, Margin: margin, Logger: slog.New(slog.DiscardHandler)}
 		jobs.Go(func() {
 			defer cl.Close()
@@ -115,13 +115,13 @@ func runDistantJobs(t *testing.T, c *nodetest.Cluster) (stop func()) {
 	}
 }
 
-// killable is the network of a process that opens no connections once it is killed.
-type killable struct {
+// killableNetwork is the network of a process that can be killed. After that, every Dial fails.
+type killableNetwork struct {
 	transport.Network
 	killed *atomic.Bool
 }
 
-func (n killable) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n killableNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.killed.Load() {
 		return nil, net.ErrClosed
 	}

@@ -52,7 +52,7 @@ func TestNode_CloseDrainsJobs(t *testing.T) {
 		}
 		<-result
 		delete(c.Nodes, n.ID())
-		nodetest.Acquire(t, c.Leader(), "job", "another") // released, long before its ttl
+		nodetest.Acquire(t, c.Leader(), "job", "another") // the lease was released, so there is no wait for its TTL
 	})
 }
 
@@ -60,7 +60,7 @@ func TestNode_CloseDrainsJobs(t *testing.T) {
 func TestNode_CloseOfAnIdleFollower(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		fastest := time.Hour
-		for range 5 { // a busy machine may hold up any of them
+		for range 5 { // take the fastest of several attempts, because a busy machine may delay some
 			n := c.Follower()
 			begun := time.Now()
 			nodetest.Eventually(t, "all connections are idle", func() bool { return time.Since(begun) > 1100*time.Millisecond })
@@ -140,7 +140,7 @@ func TestNode_CloseWaitsForTheEndOfCalls(t *testing.T) {
 			ended <- time.Now()
 		})
 		synctest.Wait()
-		nodetest.Parts(n).Cancel(lease.ErrClosed) // before the end of the term can fail the call
+		nodetest.Parts(n).Cancel(lease.ErrClosed) // cancel first, so that the call does not fail because the term ends
 		synctest.Wait()
 		err := n.Close()
 		if closed := time.Now(); err != nil || closed.Before(<-ended) {

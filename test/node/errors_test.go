@@ -24,7 +24,7 @@ func TestNode_ReportsWhyItStopped(t *testing.T) {
 	}{
 		"the disk fails": {raftlease.ErrDisk, func(_ *raftlease.Node, d *faultyDisk) {
 			full := errors.New("no space left on device")
-			d.fail.Store(&full)
+			d.writeErr.Store(&full)
 		}},
 		"the leader sends the state of a newer version": {raftlease.ErrVersion, func(n *raftlease.Node, _ *faultyDisk) {
 			var state bytes.Buffer

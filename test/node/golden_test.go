@@ -18,29 +18,30 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-var newGolden = flag.String("golden.add", "", "add testdata/NAME-journal.zip, NAME-boltdb.zip and NAME.backup, written by this build")
+var newGoldenName = flag.String("golden.add", "", "add testdata/NAME-journal.zip, NAME-boltdb.zip and NAME.backup, written by this build")
 
 // addGolden saves a node's data directory and backup as golden files. The directory has a snapshot with history, and
 // later log entries.
 func addGolden(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore) {
 	sleepToPresent()
-	n, err := openWith(c, "a", logStore)
+	n, err := openWithLogStore(c, "a", logStore)
 	noError(t, err)
 	g := nodetest.Acquire(t, n, "kept", "owner")
-	put(t, n, g, "in the snapshot")
+	putData(t, n, g, "in the snapshot")
 	released := n.Release(nodetest.Context(t), g)
 	nodetest.Parts(n).Replica.Snapshot(0)
-	acquireBoth(t, n, "")
-	put(t, n, nodetest.Acquire(t, n, "one", "owner"), "in the log")
+	assertAcquireAll(t, n, "")
+	putData(t, n, nodetest.Acquire(t, n, "one", "owner"), "in the log")
 	var backup, dir bytes.Buffer
-	z, path := zip.NewWriter(&dir), filepath.Join("testdata", *newGolden)
+	z, path := zip.NewWriter(&dir), filepath.Join("testdata", *newGoldenName)
 	err = errors.Join(released, n.SaveSnapshot(nodetest.Context(t), &backup), n.Close(), z.AddFS(os.DirFS(nodetest.Config(n).Dir)), z.Close())
 	if err := errors.Join(err, os.WriteFile(path+"-"+logStore.String()+".zip", dir.Bytes(), 0o644), os.WriteFile(path+".backup", backup.Bytes(), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// eachGolden calls f for each golden file with this suffix, and a node "a" that is not started yet.
+// eachGolden calls f for each golden file with this suffix. It passes the file's content and a cluster whose only node,
+// "a", is not started yet.
 func eachGolden(t *testing.T, suffix string, f func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader)) {
 	paths, _ := filepath.Glob("testdata/*" + suffix)
 	if len(paths) == 0 {
@@ -61,7 +62,7 @@ func eachGolden(t *testing.T, suffix string, f func(t *testing.T, c *nodetest.Cl
 	}
 }
 
-func wantRecords(t *testing.T, n *raftlease.Node, want string) {
+func assertRecords(t *testing.T, n *raftlease.Node, want string) {
 	t.Helper()
 	records, err := n.List(nodetest.Context(t), "")
 	var got []string
@@ -76,7 +77,7 @@ func wantRecords(t *testing.T, n *raftlease.Node, want string) {
 // G5: a node starts from the data directory of every earlier version, with either log store.
 func TestGolden_Directory(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
-		if *newGolden != "" {
+		if *newGoldenName != "" {
 			nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) { addGolden(t, c, logStore) })
 		}
 		t.Run(logStore.String(), func(t *testing.T) { openGoldenDirectories(t, logStore) })
@@ -92,9 +93,9 @@ func openGoldenDirectories(t *testing.T, logStore raftlease.LogStore) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, err := openWith(c, "a", logStore)
+		n, err := openWithLogStore(c, "a", logStore)
 		noError(t, err)
-		wantRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
+		assertRecords(t, n, "kept//in the snapshot, one/owner/in the log, two/owner/")
 		past, err := n.History(nodetest.Context(t), "kept", 0)
 		if err != nil || len(past) != 1 {
 			t.Fatalf("history %v, %v; want one grant", past, err)
@@ -105,21 +106,22 @@ func openGoldenDirectories(t *testing.T, logStore raftlease.LogStore) {
 	})
 }
 
-// The backup of every earlier version can be restored. A backup has no format level, so it also serves to downgrade.
+// A backup from every earlier version can be restored. A backup has no format level, so it can also be used to
+// downgrade.
 func TestGolden_Backup(t *testing.T) {
 	eachGolden(t, ".backup", func(t *testing.T, c *nodetest.Cluster, file *bytes.Reader) {
 		if _, err := raftlease.RestoreSnapshot(c.Config("a").Dir, file, time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := raftlease.Recover(c.Config("a").Dir, time.Second); err != nil { // the hour has passed
+		if _, err := raftlease.Recover(c.Config("a").Dir, time.Second); err != nil { // shorten the wait, because the hour has passed
 			t.Fatal(err)
 		}
-		deploy(c, oldBuild, "a")
-		wantRecords(t, c.Nodes["a"], "kept//in the snapshot, one//in the log")
+		deployBuild(c, oldBuild, "a")
+		assertRecords(t, c.Nodes["a"], "kept//in the snapshot, one//in the log")
 	})
 }
 
-// The handshake and the quorum check of a link between members are fixed, byte for byte.
+// The handshake and the quorum check on a connection between members must not change by a single byte.
 func TestGolden_Link(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")

@@ -13,16 +13,17 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-const handoverTTL = 3 * time.Second // a holder learns of a handover at its next renewal, within a third of this
+const handoverTTL = 3 * time.Second // the holder learns of a handover at its next renewal, within TTL/3
 
-// tenure is one run of a job of a replica.
+// tenure is one run of a replica's job, while it holds the lease.
 type tenure struct {
 	grant lease.Grant
 	ctx   context.Context
-	end   chan struct{} // close it and the job returns
+	end   chan struct{} // closing it makes the job return
 }
 
-// runCompetitor runs tenures of the lease "job" at n until the test ends.
+// runCompetitor competes for the lease "job" at n until the test ends. It returns a channel that receives each tenure
+// when it begins.
 func runCompetitor(t testing.TB, n *raftlease.Node, owner string) <-chan tenure {
 	t.Helper()
 	begun := make(chan tenure)
@@ -157,7 +158,7 @@ func TestNode_HandoverOfARunningJob(t *testing.T) {
 		if len(got) > 0 {
 			t.Error("another waiter was granted the lease")
 		}
-		back := startHandover(t, n, "holder") // it has queued again, or soon will
+		back := startHandover(t, n, "holder") // the former holder has queued again, or soon will
 		second.awaitHandoverRequest(t, "holder")
 		close(second.end)
 		third := nextTenure(t, holder)
@@ -178,7 +179,7 @@ func TestNode_HandoverTargetLeaves(t *testing.T) {
 		ctx := nodetest.Context(t)
 		result := make(chan error, 1)
 		go func() {
-			for { // retry until the target is queued; that call returns when it leaves
+			for { // retry until the target is queued; Handover then blocks until the target leaves
 				_, err := n.Handover(ctx, "job", "target")
 				if first.ctx.Err() != nil || ctx.Err() != nil {
 					result <- err

@@ -120,7 +120,7 @@ func TestNode_HistoryWithoutALeader(t *testing.T) {
 	})
 }
 
-// History calls have a concurrency limit. During an outage, each of them must not wait for a leader again.
+// History calls have a concurrency limit. During an outage, the queued calls must not each wait for a leader in turn.
 func TestNode_ManyHistoriesWithoutALeader(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		last := c.Follower()

@@ -31,18 +31,19 @@ func (l *logBuffer) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
-// take returns what was logged since the last call.
-func (l *logBuffer) take() []string {
+// takeLines returns what was logged since the last call.
+func (l *logBuffer) takeLines() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.text.Reset()
 	return slices.Collect(strings.Lines(l.text.String()))
 }
 
-// expect compares what all nodes have logged since the last call with patterns, in any order.
-func (l *logBuffer) expect(t *testing.T, when string, want ...string) {
+// expectLines fails the test unless the lines logged since the last call match the regular expressions in want, one
+// line each, in any order.
+func (l *logBuffer) expectLines(t *testing.T, when string, want ...string) {
 	t.Helper()
-	got := l.take()
+	got := l.takeLines()
 	more := slices.Clone(got)
 	for _, w := range want {
 		i := slices.IndexFunc(more, regexp.MustCompile("^"+w+"\n$").MatchString)
@@ -72,7 +73,7 @@ func TestNode_LogsToSlog(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
-	got := log.take()
+	got := log.takeLines()
 	if want := `level=INFO msg="node is listening" node=a addr=` + n.Addr() + " owner=" + n.Owner() + " log_store=journal\n"; !strings.HasSuffix(got[0], want) {
 		t.Errorf("the log begins %q, want %q", got[0], want)
 	}
@@ -91,10 +92,10 @@ func TestNode_LogsPersistentProblemsOnce(t *testing.T) {
 		s.Log = hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn, DisableTime: true})
 		s.StartReplica("a")
 		s.Ready()
-		log.take()
+		log.takeLines()
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})
 		time.Sleep(5 * time.Minute)
-		log.expect(t, "the registry is unavailable", `\[WARN\]  cannot write the cluster record, .*: node=a err=".*" for=1\ds`)
+		log.expectLines(t, "the registry is unavailable", `\[WARN\]  cannot write the cluster record, .*: node=a err=".*" for=1\ds`)
 		s.Places["a"].SetLink(clustertest.Link{})
 		time.Sleep(time.Minute)
 		s.Close(s.Nodes["a"])
@@ -111,14 +112,14 @@ func TestNode_LogsPersistentProblemsOnce(t *testing.T) {
 		open("c")
 		s.Ready()
 		time.Sleep(time.Minute)
-		log.expect(t, "all have the same founders")
+		log.expectLines(t, "all have the same founders")
 		lists["c"] = raftlease.Founders("b:7400", "c:7400", "typo:7400")
 		s.Close(s.Nodes["c"])
 		open("c")
 		s.Ready()
 		time.Sleep(5 * time.Minute)
 		differ := `\[WARN\]  members have different founders, .*: node=%s err="node \\"%s\\" has .*" for=1\ds`
-		log.expect(t, "one has another list", fmt.Sprintf(differ, "b", "c"), fmt.Sprintf(differ, "c", "b"))
+		log.expectLines(t, "one has another list", fmt.Sprintf(differ, "b", "c"), fmt.Sprintf(differ, "c", "b"))
 	})
 }
 
@@ -146,16 +147,16 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		follows := fmt.Sprintf(`\[INFO\]  leader changed: node=%s leader=%s addr=%[2]s:7400 term=\d+`, id, lead)
 
 		time.Sleep(20 * time.Second)
-		log.take()
+		log.takeLines()
 		time.Sleep(20 * time.Second)
-		log.expect(t, "nothing happens")
+		log.expectLines(t, "nothing happens")
 
 		c.Close(n)
 		time.Sleep(time.Minute)
-		log.expect(t, "a member is closed", silent(lead, id), silent(third, id))
+		log.expectLines(t, "a member is closed", silent(lead, id), silent(third, id))
 		c.StartOn(network, id)
 		time.Sleep(20 * time.Second)
-		log.expect(t, "it is back", `\[INFO\]  node is listening: .*`, `\[INFO\]  joined cluster: .*`, follows, back(lead, id), back(third, id))
+		log.expectLines(t, "it is back", `\[INFO\]  node is listening: .*`, `\[INFO\]  joined cluster: .*`, follows, back(lead, id), back(third, id))
 
 		cut := func(cut bool) {
 			for _, other := range []string{lead, third} {
@@ -165,15 +166,15 @@ func TestNode_LogOfAMissingMember(t *testing.T) {
 		}
 		cut(true)
 		time.Sleep(time.Minute)
-		log.expect(t, "a member is cut off", silent(lead, id), silent(third, id), silent(id, lead), silent(id, third),
+		log.expectLines(t, "a member is cut off", silent(lead, id), silent(third, id), silent(id, lead), silent(id, third),
 			`\[WARN\]  no leader is known, .*: node=`+id+` for=1\ds`, `\[INFO\]  waiting for the cluster: node=`+id+` why=".*restore the network path.*`)
 		cut(false)
 		time.Sleep(20 * time.Second)
-		log.expect(t, "it is reached again", back(lead, id), back(third, id), back(id, lead), back(id, third), follows,
+		log.expectLines(t, "it is reached again", back(lead, id), back(third, id), back(id, lead), back(id, third), follows,
 			`\[INFO\]  a leader is known again: node=`+id+` after=\S+`)
 
 		c.Close(c.Leader())
-		for _, line := range log.take() {
+		for _, line := range log.takeLines() {
 			if !strings.HasPrefix(line, "[INFO]") {
 				t.Errorf("while the leader closes: %s", line)
 			}

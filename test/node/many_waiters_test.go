@@ -81,7 +81,7 @@ func TestNode_ManyWaitersSurviveALeaderChange(t *testing.T) {
 	}
 }
 
-// linkTo returns a client's link to n. Its calls take almost no memory on the client's side.
+// linkTo opens a multiplexed client connection to n. Calls on it take almost no memory on the client's side.
 func linkTo(t *testing.T, n *raftlease.Node) *link.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", n.Addr())

@@ -77,7 +77,8 @@ func TestNode_MonitorReportsEvents(t *testing.T) {
 	})
 }
 
-// The loss of a leader is dated at its crash, and not before changes that it still made.
+// The event for a lost leader has the time of the crash. An earlier time would place it before changes that the leader
+// still made.
 func TestNode_DatesTheLossOfALeader(t *testing.T) {
 	for _, uptime := range []time.Duration{11 * time.Second, 13 * time.Second, 14 * time.Second} { // between two discovery probes
 		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {

@@ -37,9 +37,9 @@ func TestNode_ContractAlone(t *testing.T) {
 	}.Run(t)
 }
 
-// The client's node is real, and restarts during the suite.
+// Runs the store contract suite on a client of a real node. The node restarts during the suite.
 func TestClient_ContractOnANode(t *testing.T) {
-	var nodes sync.Map // by client
+	var nodes sync.Map // maps each client to its node
 	dial := func(t testing.TB, n *raftlease.Node) lease.Store {
 		c, err := client.Dial(n.Addr())
 		if err != nil {

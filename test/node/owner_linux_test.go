@@ -15,9 +15,9 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-const serviceUser, nextUser, serviceGroup = 61001, 61002, 61003
+const serviceUser, newServiceUser, serviceGroup = 61001, 61002, 61003
 
-// sharedTempDir returns a directory of root that every user can enter.
+// sharedTempDir returns a temporary directory that belongs to root, and that every user can enter.
 func sharedTempDir(t *testing.T) string {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to act as other users")
@@ -27,15 +27,15 @@ func sharedTempDir(t *testing.T) string {
 	return dir
 }
 
-// asUser runs f with the file access of a user in serviceGroup. That affects the whole process.
+// asUser runs f with the effective user ID uid and the group serviceGroup. The change affects the whole process.
 func asUser(t *testing.T, uid int, f func()) {
 	defer func() { noError(t, syscall.Seteuid(0), syscall.Setegid(0)) }()
 	noError(t, syscall.Setegid(serviceGroup), syscall.Seteuid(uid))
 	f()
 }
 
-// runAs starts a single node on dir as a user, calls f, and closes the node.
-func runAs(t *testing.T, uid int, dir string, logStore raftlease.LogStore, f func(*testing.T, *raftlease.Node)) (err error) {
+// runNodeAsUser starts a single node on dir as a user, calls f, and closes the node.
+func runNodeAsUser(t *testing.T, uid int, dir string, logStore raftlease.LogStore, f func(*testing.T, *raftlease.Node)) (err error) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		sleepToPresent()
 		time.Sleep(time.Hour)
@@ -69,7 +69,7 @@ func eachFile(t *testing.T, dir string, f func(path string, info fs.FileInfo) er
 	}))
 }
 
-func wantOwner(t *testing.T, dir string) {
+func assertOwnedByServiceUser(t *testing.T, dir string) {
 	t.Helper()
 	eachFile(t, dir, func(path string, info fs.FileInfo) error {
 		if s := info.Sys().(*syscall.Stat_t); s.Uid != serviceUser || s.Gid != serviceGroup {
@@ -85,33 +85,34 @@ func TestRestore_AsRootLeavesFilesToTheOwner(t *testing.T) {
 		noError(t, os.Mkdir(home, 0o700), os.Chown(home, serviceUser, serviceGroup))
 		_, err := raftlease.RestoreSnapshot(filepath.Join(home, below), goldenBackup(t), time.Hour)
 		noError(t, err)
-		wantOwner(t, home)
+		assertOwnedByServiceUser(t, home)
 	}
 }
 
 func TestRecover_AsRootLeavesFilesToTheOwner(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
-		dir := sharedTempDir(t) // like the root of a volume, it belongs to root
+		dir := sharedTempDir(t) // owned by root, like the top directory of a volume
 		noError(t, os.Chmod(dir, 0o777))
-		noError(t, runAs(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
-			put(t, n, nodetest.Acquire(t, n, "kept", "owner"), "data")
+		noError(t, runNodeAsUser(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
+			putData(t, n, nodetest.Acquire(t, n, "kept", "owner"), "data")
 		}))
 		noError(t, os.Remove(filepath.Join(dir, "snapshots")))
 		_, err := raftlease.InspectDirectory(dir)
 		noError(t, err)
-		wantOwner(t, filepath.Join(dir, "snapshots"))
+		assertOwnedByServiceUser(t, filepath.Join(dir, "snapshots"))
 		_, err = raftlease.Recover(dir, nodetest.TTL)
 		noError(t, err)
-		noError(t, runAs(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
+		noError(t, runNodeAsUser(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
 			ctx, cancel := nodetest.WithTimeout(time.Hour)
 			defer cancel()
 			noError(t, n.Ready(ctx))
-			wantRecords(t, n, "kept//data")
+			assertRecords(t, n, "kept//data")
 		}))
 	}
 }
 
-// The kubelet gives a volume's files to fsGroup and makes them writable for it. It keeps their owner.
+// The kubelet changes the group of a volume's files to fsGroup and makes them group-writable. It does not change the
+// user that owns them.
 func TestNode_NewUserOnAVolumeWithFSGroup(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
 		dir := sharedTempDir(t)
@@ -125,20 +126,20 @@ func TestNode_NewUserOnAVolumeWithFSGroup(t *testing.T) {
 			})
 		}
 		mount()
-		noError(t, runAs(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
-			put(t, n, nodetest.Acquire(t, n, "kept", "owner"), "data")
+		noError(t, runNodeAsUser(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
+			putData(t, n, nodetest.Acquire(t, n, "kept", "owner"), "data")
 			nodetest.Parts(n).Replica.Snapshot(0)
 		}))
 		check := func(t *testing.T, n *raftlease.Node) {
-			wantRecords(t, n, "kept/owner/data")
+			assertRecords(t, n, "kept/owner/data")
 			nodetest.Parts(n).Replica.Snapshot(0)
 		}
-		nodetest.AssertError(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "belongs to user 61001", "mode 0600", "chown -R 61002")
+		nodetest.AssertError(t, runNodeAsUser(t, newServiceUser, dir, logStore, check), raftlease.ErrDisk, "belongs to user 61001", "mode 0600", "chown -R 61002")
 		mount()
-		noError(t, runAs(t, nextUser, dir, logStore, check))
+		noError(t, runNodeAsUser(t, newServiceUser, dir, logStore, check))
 
 		noError(t, os.Chmod(filepath.Join(dir, "raft.db"), 0o666))
-		nodetest.AssertError(t, runAs(t, nextUser, dir, logStore, check), raftlease.ErrDisk, "mode 0666", "for nobody else")
+		nodetest.AssertError(t, runNodeAsUser(t, newServiceUser, dir, logStore, check), raftlease.ErrDisk, "mode 0666", "for nobody else")
 	}
 }
 

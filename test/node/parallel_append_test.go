@@ -32,7 +32,7 @@ func startOnFaultyDisks(c *nodetest.Cluster, t *testing.T, writeDelay time.Durat
 	return disks
 }
 
-// The leader and its followers write at the same time.
+// The leader and its followers write an entry in parallel, so a grant takes the time of one disk write.
 func TestNode_AGrantTakesOneFlush(t *testing.T) {
 	const flush = 20 * time.Millisecond
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
@@ -56,10 +56,10 @@ func TestNode_EntryThatOnlyFollowersHave(t *testing.T) {
 		disks := startOnFaultyDisks(c, t, 0)
 		n, other := c.Leader(), c.Follower()
 		nodetest.Acquire(t, n, "first", "owner")
-		time.Sleep(time.Second) // both followers have it
+		time.Sleep(time.Second) // let both followers store the first grant
 		last, hang := n.Status().LastIndex, make(chan struct{})
 		t.Cleanup(func() { close(hang) })
-		disks[n].hang.Store(&hang)
+		disks[n].hangUntil.Store(&hang)
 		ctx, cancel := nodetest.WithTimeout(time.Second)
 		defer cancel()
 		if g, err := n.Acquire(ctx, "job", "owner", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {

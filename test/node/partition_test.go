@@ -138,7 +138,7 @@ func TestNode_ReadyAllowsTheNextRestart(t *testing.T) {
 	}
 }
 
-// A partitioned member cannot grant anything, so a client that waits there fails over to another.
+// A partitioned member cannot grant anything, so a client whose acquire waits at that member fails over to another.
 func TestClient_WaitsAtAMemberThatIsCutOff(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// startRemoteWait starts a client's waiting acquire for "job" at n. The returned function waits for the check that
-// the client, which counts from its send time, gets nearly the whole TTL and never more (G4).
+// startRemoteWait starts a blocking acquire of "job" at n, as a remote client would. The returned function waits for
+// the grant. The test fails unless the client, which counts from its send time, gets nearly the whole TTL and never
+// more (G4).
 func startRemoteWait(t *testing.T, n *raftlease.Node) (check func()) {
 	const ttl = 3 * time.Second
 	done := make(chan struct{})

@@ -26,7 +26,7 @@ func TestRecover_FormerMembersComeBack(t *testing.T) {
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		lead := c.Leader()
 		g := nodetest.Acquire(t, lead, "kept", "owner")
-		put(t, lead, g, "data")
+		putData(t, lead, g, "data")
 		c.Ready()
 		old := lead.Status().Cluster
 		for _, n := range c.Nodes {
@@ -81,7 +81,8 @@ func restartStopped(c *nodetest.Cluster, network *memnet.Network) {
 	})
 }
 
-// After a recovery all nodes start at once: one has its old directory, one an empty one.
+// After a recovery all nodes start at once: the recovered node, a node with its old directory, and a node with an empty
+// one.
 func TestRecover_AllStartAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sleepToPresent()
@@ -111,11 +112,11 @@ func TestRecover_MajorityIsBack(t *testing.T) {
 		t.Skip("slow")
 	}
 	for _, order := range []string{"bca", "abc"} {
-		t.Run("started in the order "+order, func(t *testing.T) { majorityIsBack(t, order) })
+		t.Run("started in the order "+order, func(t *testing.T) { testMajorityIsBack(t, order) })
 	}
 }
 
-func majorityIsBack(t *testing.T, order string) {
+func testMajorityIsBack(t *testing.T, order string) {
 	synctest.Test(t, func(t *testing.T) {
 		sleepToPresent()
 		network := memnet.New()
@@ -141,8 +142,8 @@ func majorityIsBack(t *testing.T, order string) {
 	})
 }
 
-// G1, G2: an operator recovers a cluster that was only unreachable. Its members abandon it when they learn of the new
-// cluster, before that grants anything.
+// G1, G2: an operator recovers a cluster that was only unreachable. The members of the old cluster abandon it when they
+// learn of the new cluster, before the new cluster grants anything.
 func TestRecover_WhileTheOthersServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sleepToPresent()
@@ -173,8 +174,8 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 				t.Errorf("node %s ends with %v, want %v", id, n.Err(), raftlease.ErrRemoved)
 			}
 		}
-		// Restart them only now. Earlier, a node with an empty disk could join the old cluster while that has a
-		// leader, and would have to stop again.
+		// Restart b and c only after both have stopped. Otherwise a node with an empty disk could join the old cluster
+		// while it still has a leader, and would have to stop again.
 		c.StartOn(network, "b")
 		c.StartOn(network, "c")
 		next, err := a.AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
@@ -189,14 +190,15 @@ func TestRecover_WhileTheOthersServe(t *testing.T) {
 	})
 }
 
-// G1: a wait that is shorter than the TTL of a known lease is refused. Only a second Recover can shorten it.
+// G1: Recover and RestoreSnapshot refuse a wait before the first grant that is shorter than the TTL of a known lease.
+// Only a second Recover can shorten the wait.
 func TestRecover_WaitCoversKnownLeases(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		sleepToPresent()
 		n := c.Start("a")
 		var file bytes.Buffer
 		g, err := n.Acquire(nodetest.Context(t), "job", "one", time.Hour)
-		put(t, n, g, "data")
+		putData(t, n, g, "data")
 		if err := errors.Join(err, n.SaveSnapshot(nodetest.Context(t), &file)); err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +216,7 @@ func TestRecover_WaitCoversKnownLeases(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		wantRecords(t, c.Start("a"), "job//data")
+		assertRecords(t, c.Start("a"), "job//data")
 	})
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// onEveryPath runs f with three stores: the leader, a follower, and a client whose links are open. host is the
-// store's name on the network.
-func onEveryPath(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string)) {
+// forEachStoreKind runs f with three stores: the leader, a follower, and a client whose connections are already open.
+// host is the store's name on the network.
+func forEachStoreKind(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string)) {
 	for _, path := range []string{"leader", "follower", "client"} {
 		t.Run(path, func(t *testing.T) {
 			nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
@@ -74,7 +74,7 @@ func (c countingClient) Renew(ctx context.Context, g lease.Grant, ttl time.Durat
 }
 
 func TestJobs_CallRenewOfAWrapper(t *testing.T) {
-	onEveryPath(t, func(t *testing.T, _ *nodetest.Cluster, store lease.Store, _ string) {
+	forEachStoreKind(t, func(t *testing.T, _ *nodetest.Cluster, store lease.Store, _ string) {
 		if _, registered := renewal.For[lease.Grant](store); !registered {
 			t.Errorf("jobs need a goroutine for each renewal at a %T", store)
 		}
@@ -98,7 +98,7 @@ func TestJobs_CallRenewOfAWrapper(t *testing.T) {
 // Rules 6 and 7: the response time and the drift allowance are deducted from the holder's TTL.
 func TestJobs_CountFromBeforeTheRenewal(t *testing.T) {
 	const ttl, delay = 6 * time.Second, 50 * time.Millisecond
-	onEveryPath(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string) {
+	forEachStoreKind(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string) {
 		setLinksTo(c, host, memnet.Link{Delay: func() time.Duration { return delay }})
 		renewals := 0
 		job := lease.Job{Name: "job", TTL: ttl, Events: func(e lease.HoldEvent) {
@@ -120,9 +120,10 @@ func TestJobs_CountFromBeforeTheRenewal(t *testing.T) {
 	})
 }
 
-// G4 and rule 11: jobs whose responses are held back end at their deadlines, and stay lost when they arrive.
+// G4 and rule 11: if the responses to renewals are held back, jobs end at their deadlines. Their grants stay lost even
+// when the responses arrive later.
 func TestJobs_EndAtTheirDeadlines(t *testing.T) {
-	onEveryPath(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string) {
+	forEachStoreKind(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, host string) {
 		const ttl = 3 * time.Second
 		cut, healed := make(chan struct{}), make(chan struct{})
 		var jobs sync.WaitGroup
@@ -160,7 +161,7 @@ func TestJobs_EndAtTheirDeadlines(t *testing.T) {
 }
 
 func TestJobs_LearnOfAHandover(t *testing.T) {
-	onEveryPath(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, _ string) {
+	forEachStoreKind(t, func(t *testing.T, c *nodetest.Cluster, store lease.Store, _ string) {
 		ctx, leader := nodetest.Context(t), c.Leader()
 		var others sync.WaitGroup
 		defer others.Wait()

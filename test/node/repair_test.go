@@ -26,15 +26,16 @@ func awaitVoters(c *nodetest.Cluster) {
 	c.Ready()
 }
 
-// A damaged member keeps its server ID only with its whole log and its term. Otherwise it joins as a new server.
+// A damaged member keeps its server ID only if its whole log and its term are intact. Otherwise it joins as a new
+// server.
 func TestDamage_InACluster(t *testing.T) {
 	eachLogStore(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster, logStore raftlease.LogStore, r *rand.Rand) {
 		for _, id := range nodetest.ABC {
-			_, err := openWith(c, id, logStore)
+			_, err := openWithLogStore(c, id, logStore)
 			noError(t, err)
 		}
 		var grants grantLedger
-		grants.grant(t, c.Leader(), 50)
+		grants.acquireMore(t, c.Leader(), 50)
 		outcomes := map[string]int{}
 		for _, plan := range damageCases(r, logStore, 1) {
 			if *damageRounds == 1 && r.IntN(2) == 0 { // a repair is slow, and TestDamage_Alone tries every case
@@ -44,14 +45,14 @@ func TestDamage_InACluster(t *testing.T) {
 			n := c.Nodes[id]
 			for range 2 {
 				nodetest.Parts(n).Replica.Snapshot(100)
-				grants.grant(t, n, 1)
+				grants.acquireMore(t, n, 1)
 			}
 			c.Close(n)
 			old, dir := nodetest.Parts(n).Store, c.Config(id).Dir
 			noError(t, os.RemoveAll(filepath.Join(dir, "damaged")))
 			what := damageDir(t, r, dir, plan)
 			before := readFiles(t, dir)
-			n, err := openWith(c, id, logStore)
+			n, err := openWithLogStore(c, id, logStore)
 			if err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
@@ -65,12 +66,12 @@ func TestDamage_InACluster(t *testing.T) {
 				}
 			} else {
 				outcomes["repaired"]++
-				if !preserved(before, readFiles(t, filepath.Join(dir, "damaged"))) {
+				if !filesPreserved(before, readFiles(t, filepath.Join(dir, "damaged"))) {
 					t.Fatalf("%s: the damaged files were not kept", what)
 				}
 			}
 			awaitVoters(c)
-			grants.check(t, n, what)
+			grants.assertPresent(t, n, what)
 		}
 		t.Log(outcomes)
 		if len(outcomes) < 2 {
@@ -79,12 +80,13 @@ func TestDamage_InACluster(t *testing.T) {
 	})
 }
 
-func deleteTable(c *nodetest.Cluster, id string) {
+func stopAndDeleteRaftDB(c *nodetest.Cluster, id string) {
 	c.Close(c.Nodes[id])
 	noError(c.T, os.Remove(filepath.Join(c.Dir, id, "raft.db")))
 }
 
-// Founders that all emptied their directories would form a new cluster, and grant held leases again.
+// A damaged node must not empty its directory unless a majority runs without it. If all founders emptied their
+// directories, they would form a new cluster and grant held leases again.
 func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
 	for name, damaged := range map[string]int{"two of three": 2, "all": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -93,13 +95,13 @@ func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
 				ids := slices.DeleteFunc(slices.Clone(nodetest.ABC), func(id string) bool { return id == leader })
 				ids = append(ids, leader)[:damaged]
 				for _, id := range ids {
-					deleteTable(c, id)
+					stopAndDeleteRaftDB(c, id)
 				}
 				for _, id := range ids {
 					before := readFiles(t, c.Config(id).Dir)
-					_, err := openWith(c, id, raftlease.LogStore{})
+					_, err := openWithLogStore(c, id, raftlease.LogStore{})
 					nodetest.AssertError(t, err, raftlease.ErrDisk, "raft.db", "no leader with a majority")
-					if !preserved(before, readFiles(t, c.Config(id).Dir)) {
+					if !filesPreserved(before, readFiles(t, c.Config(id).Dir)) {
 						t.Errorf("the directory of node %s has changed", id)
 					}
 				}
@@ -115,17 +117,17 @@ func TestRepair_WithARegistry(t *testing.T) {
 		}
 		s.AwaitVoters(3)
 		var grants grantLedger
-		grants.grant(t, s.Leader(), 3)
+		grants.acquireMore(t, s.Leader(), 3)
 		id, old := s.Leader().ID(), serverID(s.Leader())
-		deleteTable(s.Cluster, id)
+		stopAndDeleteRaftDB(s.Cluster, id)
 		if serverID(s.StartReplica(id)) == old {
 			t.Error("the damaged server has kept its ID")
 		}
 		awaitVoters(s.Cluster)
-		grants.check(t, s.Nodes[id], "the repair")
+		grants.assertPresent(t, s.Nodes[id], "the repair")
 
 		for _, id := range nodetest.ABC[:2] {
-			deleteTable(s.Cluster, id)
+			stopAndDeleteRaftDB(s.Cluster, id)
 		}
 		_, err := s.OpenAt("a", "a", cluster.Recorded(s.Places["a"]))
 		nodetest.AssertError(t, err, raftlease.ErrDisk, "no leader with a majority")

@@ -20,7 +20,7 @@ import (
 // first token from the wall clock.
 func sleepToPresent() { time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) }
 
-// crashAll crashes all nodes, and deletes their data directories except that of kept.
+// crashAll crashes all nodes, and deletes their data directories. If kept names a node, that node keeps its directory.
 func crashAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
 	c.T.Helper()
 	for id := range c.Peers {
@@ -35,8 +35,8 @@ func crashAll(c *nodetest.Cluster, network *memnet.Network, kept ...string) {
 	}
 }
 
-// put stores data with a lease.
-func put(t testing.TB, n *raftlease.Node, g lease.Grant, data string) {
+// putData stores data with a lease.
+func putData(t testing.TB, n *raftlease.Node, g lease.Grant, data string) {
 	t.Helper()
 	if err := n.Put(nodetest.Context(t), g, []byte(data)); err != nil {
 		t.Fatal(err)
@@ -54,12 +54,12 @@ func TestSnapshot_StartsANewCluster(t *testing.T) {
 		network := memnet.New()
 		c := nodetest.OpenOn(t, network, "a", "b", "c")
 		g := nodetest.Acquire(t, c.Leader(), "kept", "owner")
-		put(t, c.Leader(), g, "as it was")
+		putData(t, c.Leader(), g, "as it was")
 		var file bytes.Buffer
 		if err := c.Follower().SaveSnapshot(nodetest.Context(t), &file); err != nil {
 			t.Fatal(err)
 		}
-		put(t, c.Leader(), g, "later")
+		putData(t, c.Leader(), g, "later")
 		last, err := c.Leader().Acquire(nodetest.Context(t), "job", "one", 2*time.Minute)
 		if err != nil {
 			t.Fatal(err)
@@ -121,7 +121,7 @@ func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 		s.Ready()
 		s.AwaitVoters(3)
 		g := nodetest.Acquire(t, s.Leader(), "kept", "owner")
-		put(t, s.Leader(), g, "data")
+		putData(t, s.Leader(), g, "data")
 		var file bytes.Buffer
 		if err := s.Leader().SaveSnapshot(nodetest.Context(t), &file); err != nil {
 			t.Fatal(err)
@@ -167,7 +167,7 @@ func TestRestoreSnapshot_Refuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	put(t, n, nodetest.Acquire(t, n, "job", "owner"), "data")
+	putData(t, n, nodetest.Acquire(t, n, "job", "owner"), "data")
 	var file bytes.Buffer
 	if err := n.SaveSnapshot(nodetest.Context(t), &file); err != nil {
 		t.Fatal(err)

@@ -24,8 +24,8 @@ const (
 	newBuild                       = raftstore.NewestLevel
 )
 
-// probeRound is the time within which all members have probed each other.
-const probeRound = 7 * time.Second
+// probeRoundDuration is the time within which all members have probed each other.
+const probeRoundDuration = 7 * time.Second
 
 // openBuild restarts or starts a node that simulates the given build.
 func openBuild(c *nodetest.Cluster, id string, build raftstore.FormatLevel) error {
@@ -44,8 +44,8 @@ func openBuild(c *nodetest.Cluster, id string, build raftstore.FormatLevel) erro
 	return err
 }
 
-// deploy starts these nodes with the given build, and waits until all members know their format levels.
-func deploy(c *nodetest.Cluster, build raftstore.FormatLevel, ids ...string) {
+// deployBuild starts these nodes with the given build, and waits until all members know their format levels.
+func deployBuild(c *nodetest.Cluster, build raftstore.FormatLevel, ids ...string) {
 	c.T.Helper()
 	for _, id := range ids {
 		if err := openBuild(c, id, build); err != nil {
@@ -53,7 +53,7 @@ func deploy(c *nodetest.Cluster, build raftstore.FormatLevel, ids ...string) {
 		}
 	}
 	c.Ready()
-	time.Sleep(probeRound)
+	time.Sleep(probeRoundDuration)
 }
 
 func makeLeader(c *nodetest.Cluster, id string) {
@@ -63,8 +63,9 @@ func makeLeader(c *nodetest.Cluster, id string) {
 	}
 }
 
-// acquireBoth checks that an AcquireAll is refused because of the member named older, or granted if older is "".
-func acquireBoth(t *testing.T, s lease.MultiStore, older string) {
+// assertAcquireAll acquires the leases "one" and "two" together. If older is "", the call must succeed. Otherwise it
+// must fail with an error that names the member older as too old.
+func assertAcquireAll(t *testing.T, s lease.MultiStore, older string) {
 	t.Helper()
 	_, err := s.AcquireAll(nodetest.Context(t), []string{"one", "two"}, "owner", time.Hour)
 	if older == "" && err != nil || older != "" && (!errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), older+" at ")) {
@@ -72,8 +73,9 @@ func acquireBoth(t *testing.T, s lease.MultiStore, older string) {
 	}
 }
 
-// newerOnDisk makes n take a snapshot, and reports what its disk contains that an old build cannot read.
-func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
+// newFormatsOnDisk makes n take a snapshot, and reports which data on its disk an old build cannot read. together is
+// true if the log has a state.KindTogether command, and notes is true if the snapshot has notes.
+func newFormatsOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 	t.Helper()
 	if err := n.Ready(nodetest.Context(t)); err != nil {
 		t.Fatal(err)
@@ -108,7 +110,7 @@ func newerOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 // just replaced is made the leader. No disk has the new format until every member can read it.
 func TestUpgrade_AndBack(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		deploy(c, oldBuild, nodetest.ABC...)
+		deployBuild(c, oldBuild, nodetest.ABC...)
 		held, err := c.Nodes["a"].Acquire(nodetest.Context(t), "held", "owner", time.Hour)
 		if err != nil {
 			t.Fatal(err)
@@ -120,21 +122,21 @@ func TestUpgrade_AndBack(t *testing.T) {
 			older string
 		}{
 			{"a", newBuild, "b"}, {"b", newBuild, "c"},
-			{"a", oldBuild, "a"}, {"c", newBuild, "a"}, // each has been new, but never all at once
+			{"a", oldBuild, "a"}, {"c", newBuild, "a"}, // each node has run the new build, but never all at once
 			{"b", oldBuild, "b"}, {"c", oldBuild, "c"},
 			{"a", newBuild, "b"}, {"b", newBuild, "c"}, {"c", newBuild, ""},
 		} {
-			deploy(c, step.build, step.id)
+			deployBuild(c, step.build, step.id)
 			makeLeader(c, step.id)
 			nodetest.Acquire(t, c.Nodes[step.id], fmt.Sprint("job ", i), "owner")
-			acquireBoth(t, cl, step.older)
+			assertAcquireAll(t, cl, step.older)
 			for id, n := range c.Nodes {
-				acquireBoth(t, n, step.older)
+				assertAcquireAll(t, n, step.older)
 				held, err = n.Renew(nodetest.Context(t), held, time.Hour)
 				if err != nil {
 					t.Fatalf("step %d: %v", i, err)
 				}
-				if together, notes := newerOnDisk(t, n); together != (step.older == "") || notes != together {
+				if together, notes := newFormatsOnDisk(t, n); together != (step.older == "") || notes != together {
 					t.Fatalf("step %d: node %s has Together %t and notes %t, while %q is older", i, id, together, notes, step.older)
 				}
 			}
@@ -142,34 +144,34 @@ func TestUpgrade_AndBack(t *testing.T) {
 	})
 }
 
-// An older member blocks the new level until it is removed, even if it has no vote, is down, and was never seen by
-// the running processes.
+// A member with an older build blocks the new format level until it is removed. That holds even if it has no vote, is
+// down, and was never seen by the running processes.
 func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		deploy(c, oldBuild, "d")
+		deployBuild(c, oldBuild, "d")
 		for _, n := range c.Nodes {
 			c.Close(n)
 		}
-		deploy(c, newBuild, nodetest.ABC...)
+		deployBuild(c, newBuild, nodetest.ABC...)
 		for _, id := range nodetest.ABC {
 			makeLeader(c, id)
-			acquireBoth(t, c.Nodes[id], "d")
+			assertAcquireAll(t, c.Nodes[id], "d")
 		}
 		if err := c.Leader().RemoveMember(nodetest.Context(t), "d"); err != nil {
 			t.Fatal(err)
 		}
-		acquireBoth(t, c.Leader(), "")
+		assertAcquireAll(t, c.Leader(), "")
 	})
 }
 
-// If all builds are equal, a member that has been down since the start blocks nothing.
+// If all members run the same build, a member that has been down since the start does not block the new format level.
 func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		for _, n := range c.Nodes {
 			c.Close(n)
 		}
 		c.Start("b")
-		acquireBoth(t, c.Start("c"), "")
+		assertAcquireAll(t, c.Start("c"), "")
 	})
 }
 
@@ -184,17 +186,17 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 		}
 		makeLeader(c, "a")
 		c.Close(c.Nodes["c"])
-		acquireBoth(t, c.Nodes["a"], "")
+		assertAcquireAll(t, c.Nodes["a"], "")
 		refused("c", "a member that was down meanwhile")
 		refused("d", "a new node")
 		if got := c.Nodes["a"].Status().Members; len(got) != 3 {
 			t.Errorf("members %v, want three", got)
 		}
-		time.Sleep(probeRound)
+		time.Sleep(probeRoundDuration)
 		c.Close(c.Nodes["a"])
 		refused("b", "a follower that cannot reach another member")
-		deploy(c, newBuild, "b", "c")
-		acquireBoth(t, c.Leader(), "")
+		deployBuild(c, newBuild, "b", "c")
+		assertAcquireAll(t, c.Leader(), "")
 	})
 }
 
@@ -202,16 +204,16 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 // level that the members cannot read.
 func TestUpgrade_ANewerNodeJoins(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
-		deploy(c, oldBuild, nodetest.ABC...)
-		deploy(c, newBuild, "a")
+		deployBuild(c, oldBuild, nodetest.ABC...)
+		deployBuild(c, newBuild, "a")
 		makeLeader(c, "a")
 		c.Network.SetLink("a", "d", memnet.Link{Delay: func() time.Duration { return 20 * time.Millisecond }})
 		if err := openBuild(c, "d", newBuild); err != nil {
 			t.Fatal(err)
 		}
-		acquireBoth(t, c.Nodes["d"], "b")
-		time.Sleep(2 * probeRound)
-		acquireBoth(t, c.Nodes["a"], "b")
-		deploy(c, oldBuild, "b")
+		assertAcquireAll(t, c.Nodes["d"], "b")
+		time.Sleep(2 * probeRoundDuration)
+		assertAcquireAll(t, c.Nodes["a"], "b")
+		deployBuild(c, oldBuild, "b")
 	})
 }

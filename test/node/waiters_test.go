@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// Every node lists all waiters, whichever node they use, including after a leader change.
+// Every node lists all waiters, including those that wait through another node, and also after a leader change.
 func TestNode_Waiters(t *testing.T) {
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		nodetest.Acquire(t, c.Leader(), "job", "holder")
@@ -26,10 +26,10 @@ func TestNode_Waiters(t *testing.T) {
 					for _, w := range waiting {
 						owners = append(owners, w.Owner)
 						if w.Waited <= 0 {
-							return false // it has only just arrived
+							return false // the waiter has only just arrived
 						}
 					}
-					slices.Sort(owners) // they come back in any order after an election
+					slices.Sort(owners) // after an election, the waiters queue again in any order
 					return slices.Equal(owners, want)
 				})
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-// A replacement cluster starts a new log. A watch from an index of the old cluster must get the current state,
-// instead of waiting until the new log is as long.
+// A replacement cluster starts a new log. A watch that resumes from an index of the old cluster must get the current
+// state at once, instead of waiting until the new log reaches that index.
 func TestNode_WatchFromBeyondTheLog(t *testing.T) {
 	n := nodetest.OpenOne(t, lease.Limits{})
 	nodetest.Acquire(t, n, "job", "owner")

@@ -62,8 +62,8 @@ func Acquire(t testing.TB, n *raftlease.Node, name, owner string) lease.Grant {
 	return g
 }
 
-// AssertError checks that err contains each string in want, and that it matches exactly those node errors, such as
-// raftlease.ErrDisk, that are in want.
+// AssertError checks err against want, which holds strings and errors. The text of err must contain each string. Of the
+// errors that stop a node, such as raftlease.ErrDisk, err must match those in want and no others.
 func AssertError(t testing.TB, err error, want ...any) {
 	t.Helper()
 	for _, w := range want {

@@ -38,7 +38,7 @@ type Cluster struct {
 	Network *memnet.Network // nil for loopback
 	Peers   map[string]string
 	Nodes   map[string]*raftlease.Node // the open nodes, by ID
-	Log     raftlease.Logger           // of all nodes
+	Log     raftlease.Logger           // the logger of all nodes
 
 	// These fields apply to nodes that are opened later.
 	Secret string
@@ -46,7 +46,7 @@ type Cluster struct {
 	Rules  string
 }
 
-// ABC is the IDs of a cluster of three.
+// ABC holds the node IDs of a three-node cluster.
 var ABC = []string{"a", "b", "c"}
 
 // InMemory calls f in virtual time, with a cluster on an in-memory network whose nodes are not started yet. It closes
@@ -115,7 +115,7 @@ func (c *Cluster) Start(id string) *raftlease.Node {
 	return n
 }
 
-// Open is Start for a node that may fail to open. The caller closes it.
+// Open is like Start, but returns an error if the node fails to open. The caller must close the node.
 func (c *Cluster) Open(id string) (*raftlease.Node, error) { return c.OpenConfig(c.Config(id)) }
 
 // OpenConfig opens a node with any configuration on the cluster's network.
@@ -123,7 +123,7 @@ func (c *Cluster) OpenConfig(cfg raftlease.Config) (*raftlease.Node, error) {
 	return raftlease.OpenOn(cfg, c.Host(cfg))
 }
 
-// Host returns the machine for a node on the cluster's network.
+// Host returns the host environment (disk, network and clocks) for a node on the cluster's network.
 func (c *Cluster) Host(cfg raftlease.Config) host.Host {
 	on := host.Machine(cfg.Dir)
 	if c.Network != nil {
@@ -143,7 +143,7 @@ func (virtualClock) Now() clock.Reading {
 	return clock.Reading{Boot: now, Wall: now}
 }
 
-// Addr returns an address for another node.
+// Addr returns a listen address for an additional node with this host name.
 func (c *Cluster) Addr(host string) string {
 	if c.Network != nil {
 		return host + ":7400"
@@ -230,7 +230,7 @@ func (c *Cluster) Eventually(what string, ok func() bool) {
 	Eventually(c.T, what, ok)
 }
 
-// OpenOne opens a cluster of one.
+// OpenOne opens a single-node cluster on loopback, and waits until it is ready.
 func OpenOne(t testing.TB, limits lease.Limits) *raftlease.Node {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Limits: limits, Logger: Logger(t)})
@@ -259,7 +259,7 @@ func OpenOn(t testing.TB, network *memnet.Network, ids ...string) *Cluster {
 	return c
 }
 
-// StartOn is Start on network, with frequent snapshots.
+// StartOn is like Start, but uses the given network and makes the node take frequent snapshots.
 func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
 	c.T.Helper()
 	on := host.Machine(filepath.Join(c.Dir, id))

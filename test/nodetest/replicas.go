@@ -18,8 +18,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// Replicas simulates a service that uses a registry, and whose replicas come and go. All have the same configuration,
-// and each has a disk that is lost with it.
+// Replicas simulates a service that uses a registry, and whose replicas come and go. All replicas have the same
+// configuration. Each has its own volume, which is lost when the replica is retired or destroyed.
 type Replicas struct {
 	*Cluster
 	Memory  *clustertest.Memory
@@ -27,18 +27,18 @@ type Replicas struct {
 	Places  map[string]*clustertest.Place
 	Loads   atomic.Int64 // reads of the cluster record, by all nodes
 
-	mu      sync.Mutex
-	written cluster.Record // the last record that a node wrote
+	mu                sync.Mutex
+	lastWrittenRecord cluster.Record // the last record that a node wrote
 }
 
 // checkedRegistry counts the reads of the cluster record, and checks its writes.
 type checkedRegistry struct {
 	cluster.Registry
-	s *Replicas
+	replicas *Replicas
 }
 
 func (w checkedRegistry) Load(ctx context.Context) (cluster.Record, error) {
-	w.s.Loads.Add(1)
+	w.replicas.Loads.Add(1)
 	return w.Registry.Load(ctx)
 }
 
@@ -50,13 +50,14 @@ func (w checkedRegistry) Swap(ctx context.Context, from, to cluster.Record) erro
 	if err != nil {
 		return err
 	}
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	ours := from.Equal(w.s.written) && from.Cluster == to.Cluster // no other writer has changed it
+	w.replicas.mu.Lock()
+	defer w.replicas.mu.Unlock()
+	// Skip the check if the test has replaced the record since the last swap.
+	ours := from.Equal(w.replicas.lastWrittenRecord) && from.Cluster == to.Cluster
 	if ours && len(from.Voters) == 1 && len(to.Voters) == 1 && !slices.EqualFunc(from.Voters[0], to.Voters[0], sameServer) {
-		w.s.T.Errorf("the record goes from voters %v to %v at once", from.Voters, to.Voters)
+		w.replicas.T.Errorf("the record goes from voters %v to %v at once", from.Voters, to.Voters)
 	}
-	w.s.written = to
+	w.replicas.lastWrittenRecord = to
 	return nil
 }
 
@@ -79,7 +80,7 @@ func InReplicas(t *testing.T, f func(t *testing.T, s *Replicas)) {
 	})
 }
 
-// StartReplica starts a replica. A new one gets a new volume, and a known one keeps its disk.
+// StartReplica starts the replica id. A replica that has run before keeps its volume, and a new replica gets a new one.
 func (s *Replicas) StartReplica(id string) *raftlease.Node {
 	s.T.Helper()
 	if s.Places[id] == nil {
