@@ -17,7 +17,7 @@ type sender func(ctx context.Context, m *member) error
 type attemptOutcome int
 
 const (
-	definiteAnswer attemptOutcome = iota // a definite answer: executed or refused
+	definiteAnswer attemptOutcome = iota // the member executed or refused the request
 	notSent                              // the request never left this process
 	notExecuted                          // the member reports that it did not execute the request
 	outcomeUnknown                       // the request may have been executed
@@ -36,8 +36,8 @@ func (c *Client) tryMember(ctx context.Context, spec callSpec, m *member, send s
 	return attempt{m, m.sendLimited(withEarlyDeadline(attemptCtx), spec.class, send)}
 }
 
-// recordAttempt classifies an attempt and reports it to the outage tracker. For a definite answer, the error is one
-// of package lease.
+// recordAttempt classifies an attempt and reports it to the outage tracker. If the member refused the request, the
+// returned error is an error of package lease.
 func (c *Client) recordAttempt(ctx context.Context, spec callSpec, a attempt) (attemptOutcome, error) {
 	outcome, err := classifyError(a.err)
 	switch {
@@ -55,8 +55,8 @@ func (c *Client) attemptContext(ctx context.Context, spec callSpec) (context.Con
 	if spec.blocking {
 		return ctx, func() {}
 	}
-	if spec.attemptLimit > 0 {
-		return context.WithTimeout(ctx, spec.attemptLimit)
+	if spec.attemptTimeout > 0 {
+		return context.WithTimeout(ctx, spec.attemptTimeout)
 	}
 	limit := c.attemptTimeout
 	if at, ok := ctx.Deadline(); ok && c.members.count() > 1 && !spec.atMostOnce && spec.onlyMember == nil {
@@ -86,9 +86,10 @@ func classifyError(err error) (attemptOutcome, error) {
 	return definiteAnswer, remoteErr
 }
 
-// earlyDeadlineContext reports an earlier deadline than it really has. A member responds by the deadline that it is
-// sent. If the client stopped listening at that same moment, every call that timed out at the member would have an
-// unknown outcome (G6), and a waiter might be granted the lease just then.
+// earlyDeadlineContext is a context whose Deadline method reports a time slightly before its real deadline. The
+// reported deadline is sent to the member, which responds by then. Without the margin, the client would stop listening
+// just as the member responds. Every call that timed out at the member would then have an unknown outcome (G6), and a
+// waiter might be granted the lease at that moment.
 type earlyDeadlineContext struct {
 	context.Context
 	deadline time.Time

@@ -13,15 +13,15 @@ const (
 
 // backoff produces the delays between attempts, which grow from minBackoff to maxBackoff. The zero value is ready to
 // use.
-type backoff struct{ next time.Duration }
+type backoff struct{ nextDelay time.Duration }
 
-// pause waits for the next delay, or until ctx ends. The delay is jittered, so that clients that lost the same member
-// do not all reach the next one at once.
+// pause waits for the next delay, or until ctx ends. The delay is randomized, so that the clients of a failed member do
+// not all reach the next member at once.
 func (b *backoff) pause(ctx context.Context) {
-	b.next = min(max(b.next, minBackoff), maxBackoff)
-	timer := time.NewTimer(b.next/2 + rand.N(b.next/2))
+	b.nextDelay = min(max(b.nextDelay, minBackoff), maxBackoff)
+	timer := time.NewTimer(b.nextDelay/2 + rand.N(b.nextDelay/2))
 	defer timer.Stop()
-	b.next *= 2
+	b.nextDelay *= 2
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
@@ -29,4 +29,4 @@ func (b *backoff) pause(ctx context.Context) {
 }
 
 // reset returns to the shortest delay, after a success.
-func (b *backoff) reset() { b.next = 0 }
+func (b *backoff) reset() { b.nextDelay = 0 }

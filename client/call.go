@@ -18,16 +18,16 @@ type callSpec struct {
 	class      callClass // the concurrency limit that applies
 	atMostOnce bool      // do not retry after an attempt with an unknown outcome
 	onlyMember *member   // make a single attempt at this member; nil for any member
-	// acquires marks an acquire, which fails once the cluster has been replaced. It would otherwise be retried
-	// forever.
-	acquires bool
+	// isAcquire makes the call fail once the client's cluster has been replaced by a new one. Without this, an acquire
+	// would be retried forever.
+	isAcquire bool
 	// lastingEffect means that an executed attempt keeps its effect even if a later attempt is refused. A refusal
 	// after an unknown outcome is then reported as an unknown outcome (G6).
 	lastingEffect bool
 
-	// A loop of a hedged renewal chooses its own members and attempt limit. Both are zero for other calls.
-	pick         func() *member
-	attemptLimit time.Duration
+	// Only the retry loops of a hedged renewal set these two fields, to choose their own members and attempt timeout.
+	pickMember     func() *member
+	attemptTimeout time.Duration
 }
 
 // String describes the call for error messages.
@@ -38,8 +38,9 @@ func (spec callSpec) String() string {
 	return fmt.Sprintf("%s %q", spec.operation, spec.name)
 }
 
-// call tries one member after another, until one gives a definite answer or ctx ends. The error is a
-// refusal, or else says whether the call was not executed or has an unknown outcome, and describes the last failure.
+// call tries one member after another, until a member gives a definite answer or ctx ends. If a member refuses the
+// call, call returns that refusal. Any other error states whether the call was not executed or has an unknown outcome,
+// and describes the last failed attempt.
 func (c *Client) call(ctx context.Context, spec callSpec, send sender) error {
 	ctx, end, err := c.beginCall(ctx, spec)
 	if err != nil {
@@ -52,10 +53,10 @@ func (c *Client) call(ctx context.Context, spec callSpec, send sender) error {
 // retry is the retry loop of a registered call. If the first attempt was already made, last is its result.
 func (c *Client) retry(ctx context.Context, spec callSpec, send sender, last attempt) error {
 	var (
-		unknown    bool
-		sincePause int // attempts since the last pause
-		denied     authFailures
-		delay      backoff
+		mayHaveExecuted bool
+		sincePause      int // attempts since the last pause
+		authFailed      authFailures
+		delay           backoff
 	)
 	for ; ; last = (attempt{}) {
 		if last.member == nil {
@@ -68,23 +69,23 @@ func (c *Client) retry(ctx context.Context, spec callSpec, send sender, last att
 		}
 		switch outcome {
 		case definiteAnswer:
-			if unknown && err != nil && (spec.lastingEffect || errors.Is(err, lease.ErrUnavailable)) {
+			if mayHaveExecuted && err != nil && (spec.lastingEffect || errors.Is(err, lease.ErrUnavailable)) {
 				return spec.giveUpError(ctx, true, fmt.Errorf("an earlier attempt may have taken effect, and the last one was refused: %v", err))
 			}
 			return refusalError(spec, err)
 		case outcomeUnknown:
-			unknown = unknown || !spec.readOnly
+			mayHaveExecuted = mayHaveExecuted || !spec.readOnly
 		}
 		c.failOver(ctx, spec, m)
-		if final := denied.record(ctx, c, spec, m, err); final != nil && !unknown {
+		if final := authFailed.record(ctx, c, spec, m, err); final != nil && !mayHaveExecuted {
 			return final
 		}
-		if spec.acquires && c.outage.clusterReplaced() {
+		if spec.isAcquire && c.outage.clusterReplaced() {
 			return fmt.Errorf("%s: %w: this client's cluster no longer exists; open a new client: %v", spec, lease.ErrClosed, err)
 		}
 		err = fmt.Errorf("member %q: %w", m.addr, err)
-		if spec.atMostOnce && unknown || spec.onlyMember != nil {
-			return spec.giveUpError(ctx, unknown, err)
+		if spec.atMostOnce && mayHaveExecuted || spec.onlyMember != nil {
+			return spec.giveUpError(ctx, mayHaveExecuted, err)
 		}
 		sincePause++
 		if outcome != notSent || sincePause >= c.members.count() {
@@ -92,7 +93,7 @@ func (c *Client) retry(ctx context.Context, spec callSpec, send sender, last att
 			delay.pause(ctx)
 		}
 		if outOfTime(ctx) {
-			return spec.giveUpError(ctx, unknown, err)
+			return spec.giveUpError(ctx, mayHaveExecuted, err)
 		}
 	}
 }
@@ -102,14 +103,14 @@ func (c *Client) pickMember(spec callSpec) *member {
 	switch {
 	case spec.onlyMember != nil:
 		return spec.onlyMember
-	case spec.pick != nil:
-		return spec.pick()
+	case spec.pickMember != nil:
+		return spec.pickMember()
 	}
 	return c.members.first()
 }
 
-// failOver makes this call and later ones start at a member other than m, which gave no definite answer. It does
-// nothing if the caller gave up, because that is no evidence against m.
+// failOver makes this call and later calls start at a member other than m, which gave no definite answer. It does
+// nothing if the caller gave up, because m may then be healthy.
 func (c *Client) failOver(ctx context.Context, spec callSpec, m *member) {
 	callerGaveUp := errors.Is(ctx.Err(), context.Canceled) || ctx.Err() != nil && spec.blocking
 	if spec.onlyMember == nil && !callerGaveUp {
@@ -134,8 +135,8 @@ func refusalError(spec callSpec, err error) error {
 	return fmt.Errorf("%s: %w", spec, err)
 }
 
-// giveUpError returns the error of a call that got no definite answer. It quotes last without wrapping it, so that
-// the caller cannot mistake the timeout of an attempt for its own.
+// giveUpError returns the error of a call that got no definite answer. It includes the text of the last attempt's error
+// but does not wrap that error, so that the caller cannot mistake an attempt's timeout for the end of its own context.
 func (spec callSpec) giveUpError(ctx context.Context, unknown bool, last error) error {
 	kind := lease.ErrUnavailable
 	if unknown {
@@ -151,11 +152,12 @@ func (spec callSpec) giveUpError(ctx context.Context, unknown bool, last error) 
 	return fmt.Errorf("%s: %w: %w (last attempt: %v)", spec, kind, cause, last)
 }
 
-// minAttemptTime is the time that must be left in a context for another attempt. An attempt that the context
-// interrupts has an unknown outcome, so a hopeless one does harm.
+// minAttemptTime is the time that must be left in a context for another attempt. An attempt with less time would
+// probably be interrupted, which would make the outcome of the call unknown.
 const minAttemptTime = 10 * time.Millisecond
 
-// outOfTime reports whether ctx has ended. If it is about to end, outOfTime waits for that.
+// outOfTime reports whether ctx has ended. If less than minAttemptTime is left, it waits for ctx to end and returns
+// true.
 func outOfTime(ctx context.Context) bool {
 	if at, ok := ctx.Deadline(); ok && time.Until(at) < minAttemptTime {
 		<-ctx.Done()

@@ -17,16 +17,16 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// verb is a client call, with the name under which a member's hooks see it.
-type verb struct {
-	name  string
-	reads bool
-	call  func(ctx context.Context, c *client.Client) error
+// clientCall is one method call of the client. Its name is the verb that a fake member passes to its hooks.
+type clientCall struct {
+	name     string
+	readOnly bool
+	call     func(ctx context.Context, c *client.Client) error
 }
 
 var someGrant = lease.Grant{Name: "x", Owner: "a", Token: 1}
 
-var verbs = []verb{
+var clientCalls = []clientCall{
 	{"acquire", false, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Acquire(ctx, "x", "a", time.Minute)
 		return err
@@ -60,10 +60,10 @@ var (
 	errRemoteClosed      = wireError(lease.ErrClosed)
 	errRemoteUnknown     = wireError(lease.ErrUnknownOutcome)
 	errNoDetail          = connect.NewError(connect.CodeUnavailable, errors.New("a proxy says no"))
-	errEnough            = errors.New("the test has seen enough")
+	errStopTest          = errors.New("the test has seen enough")
 )
 
-// holdSomeGrant makes someGrant live in the member's store.
+// holdSomeGrant returns a member option that makes someGrant a live grant in the member's store.
 func holdSomeGrant(t testing.TB) func(*member) {
 	return func(m *member) {
 		if g, err := m.store.Acquire(bg, "x", "a", time.Minute); err != nil || g.Token != someGrant.Token {
@@ -72,8 +72,9 @@ func holdSomeGrant(t testing.TB) func(*member) {
 	}
 }
 
-// scripted fails the calls of a verb with these errors in order, and executes later ones. It counts all of them.
-func scripted(verb string, calls *atomic.Int64, responses ...error) func(*member) {
+// respondWithErrors returns a member option that fails the first calls of verb with the given errors, in order, and
+// executes later calls. It counts all calls of verb in calls.
+func respondWithErrors(verb string, calls *atomic.Int64, responses ...error) func(*member) {
 	return func(m *member) {
 		m.intercept = func(_ context.Context, got string) error {
 			if got != verb {
@@ -92,10 +93,10 @@ func TestClient_RetriesUntilADefiniteAnswer(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	for _, v := range verbs {
+	for _, v := range clientCalls {
 		t.Run(v.name, func(t *testing.T) {
 			var calls atomic.Int64
-			m := startMember(t, newStore(t), holdSomeGrant(t), scripted(v.name, &calls, errRemoteUnavailable, errRemoteClosed, errRemoteUnknown, errNoDetail, errRemoteUnavailable))
+			m := startMember(t, newStore(t), holdSomeGrant(t), respondWithErrors(v.name, &calls, errRemoteUnavailable, errRemoteClosed, errRemoteUnknown, errNoDetail, errRemoteUnavailable))
 			if err := v.call(testContext(t), dial(t, client.Config{}, m.addr)); err != nil {
 				t.Errorf("got %v, want the sixth response", err)
 			}
@@ -107,7 +108,7 @@ func TestClient_RetriesUntilADefiniteAnswer(t *testing.T) {
 }
 
 func TestClient_RefusalsAreFinal(t *testing.T) {
-	for _, v := range verbs {
+	for _, v := range clientCalls {
 		for _, refusal := range []error{
 			&lease.HeldError{Name: "x", Owner: "b", Token: 9, Remaining: time.Second},
 			&lease.LostError{Name: "x", Owner: "a", Token: 1, Reason: lease.ReasonTaken, NewOwner: "b", NewToken: 9},
@@ -116,7 +117,7 @@ func TestClient_RefusalsAreFinal(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%s, %T", v.name, refusal), func(t *testing.T) {
 				var calls atomic.Int64
-				m := startMember(t, newStore(t), scripted(v.name, &calls, errRemoteUnknown, wireError(refusal)))
+				m := startMember(t, newStore(t), respondWithErrors(v.name, &calls, errRemoteUnknown, wireError(refusal)))
 				err := v.call(testContext(t), dial(t, client.Config{}, m.addr))
 				if n := calls.Load(); n != 2 {
 					t.Errorf("%d attempts, want 2", n)
@@ -155,63 +156,64 @@ func TestClient_DistinguishesNotExecutedFromUnknown(t *testing.T) {
 		{"unknown at first", []error{errRemoteUnknown, errRemoteUnavailable, errRemoteUnavailable}, true},
 		{"an error without a detail", []error{errNoDetail, errRemoteUnavailable}, true},
 	} {
-		for _, v := range verbs {
+		for _, v := range clientCalls {
 			t.Run(c.name+", "+v.name, func(t *testing.T) {
 				ctx, cancel := context.WithCancelCause(testContext(t))
 				var calls atomic.Int64
-				m := startMember(t, newStore(t), scripted(v.name, &calls, c.responses...))
+				m := startMember(t, newStore(t), respondWithErrors(v.name, &calls, c.responses...))
 				other := loopback.Addr(t)
 				cl := dial(t, client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 					if addr == other && int(calls.Load()) == len(c.responses) {
-						cancel(errEnough)
+						cancel(errStopTest)
 					}
 					return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 				}}, m.addr, other)
 				cl.DisableTracking()
 				want := lease.ErrUnavailable
-				if c.unknown && !v.reads {
+				if c.unknown && !v.readOnly {
 					want = lease.ErrUnknownOutcome
 				}
-				wantEndedAs(t, v.call(ctx, cl), want)
+				wantInterruptedError(t, v.call(ctx, cl), want)
 			})
 		}
 	}
 }
 
 func TestClient_InterruptedAttemptHasAnUnknownOutcome(t *testing.T) {
-	for _, v := range verbs {
+	for _, v := range clientCalls {
 		t.Run(v.name, func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(testContext(t))
 			m := startMember(t, newStore(t), func(m *member) {
 				m.intercept = func(ctx context.Context, _ string) error {
-					cancel(errEnough)
+					cancel(errStopTest)
 					<-ctx.Done()
 					return ctx.Err()
 				}
 			})
 			want := lease.ErrUnavailable
-			if !v.reads {
+			if !v.readOnly {
 				want = lease.ErrUnknownOutcome
 			}
-			wantEndedAs(t, v.call(ctx, dial(t, client.Config{}, m.addr)), want)
+			wantInterruptedError(t, v.call(ctx, dial(t, client.Config{}, m.addr)), want)
 		})
 	}
 }
 
-// wantEndedAs checks the error of a call whose context ended with errEnough.
-func wantEndedAs(t *testing.T, err, want error) {
+// wantInterruptedError checks the error of a call whose context was canceled with the cause errStopTest. The error must
+// match want, which is either ErrUnavailable or ErrUnknownOutcome.
+func wantInterruptedError(t *testing.T, err, want error) {
 	t.Helper()
 	for _, kind := range []error{lease.ErrUnavailable, lease.ErrUnknownOutcome} {
 		if errors.Is(err, kind) != (kind == want) {
 			t.Errorf("got %v, want %v alone", err, want)
 		}
 	}
-	if !errors.Is(err, errEnough) || !strings.Contains(err.Error(), "last attempt: member") {
+	if !errors.Is(err, errStopTest) || !strings.Contains(err.Error(), "last attempt: member") {
 		t.Errorf("got %v, want the cause and the last attempt", err)
 	}
 }
 
-// G6: a response that a member sends at the deadline it was given still reaches the caller.
+// G6: if a member responds exactly at the deadline that the client sent, the response still reaches the caller.
 func TestClient_SendsAnEarlierDeadline(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -246,10 +248,10 @@ func TestClient_EndedContextSendsNothing(t *testing.T) {
 	})
 	c := dial(t, client.Config{}, m.addr)
 	ctx, cancel := context.WithCancelCause(bg)
-	cancel(errEnough)
-	for _, v := range verbs {
+	cancel(errStopTest)
+	for _, v := range clientCalls {
 		err := v.call(ctx, c)
-		if !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, errEnough) || errors.Is(err, lease.ErrUnknownOutcome) {
+		if !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, errStopTest) || errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("%s: got %v, want ErrUnavailable and the cause", v.name, err)
 		}
 	}

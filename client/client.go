@@ -29,7 +29,7 @@ type Client struct {
 	rpc            *rpc.Clients
 	members        *memberList
 	outage         outageTracker
-	cluster        *rpc.Cluster // the first cluster that responded
+	cluster        *rpc.Cluster // binds the client to the first cluster that responded
 	resolve        resolver     // nil if Config.Dial resolves names
 	credentials    secure.Credentials
 
@@ -41,15 +41,15 @@ type Client struct {
 	writerID uint64        // identifies this client in its puts
 	putCount atomic.Uint64 // number of Put calls so far
 
-	schedule renewal.Schedule // renewal timers of the jobs that use this client
-	backlog  backlog
-	timeouts async.Timeouts // for renewals on links (multiplexed connections)
+	renewalSchedule renewal.Schedule // renewal timers of the jobs that use this client
+	backlog         renewalBacklog
+	hedgeTimeouts   async.Timeouts // for renewals on links (multiplexed connections)
 
 	mu             sync.Mutex
 	closed         bool
-	trackerStarted bool           // the memberTracker has been started
-	cancels        list.List      // of async.Canceller: one for each call in flight
-	calls          sync.WaitGroup // calls in flight; Add only under mu, or within a call
+	trackerStarted bool           // whether the memberTracker has been started
+	callCancellers list.List      // of async.Canceller: one for each call in flight
+	callsInFlight  sync.WaitGroup // counts the calls in flight; call Add only with mu held, or from a call that is already counted
 }
 
 // Dial is shorthand for [Open] with only [Config.Addrs] set. It has no credentials, so the addresses
@@ -110,15 +110,15 @@ func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
 	var inFlight []async.Canceller
-	for e := c.cancels.Front(); e != nil; e = e.Next() {
+	for e := c.callCancellers.Front(); e != nil; e = e.Next() {
 		inFlight = append(inFlight, e.Value.(async.Canceller))
 	}
 	c.mu.Unlock()
 	for _, call := range inFlight {
-		call.Cancel(lease.ErrClosed) // outside c.mu, because a call that ends takes it
+		call.Cancel(lease.ErrClosed) // c.mu must not be held, because a canceled call locks it to unregister
 	}
 	c.cancel()
-	c.calls.Wait()
+	c.callsInFlight.Wait()
 	c.rpc.Close()
 	if c.dnsCache != nil {
 		c.dnsCache.Close()
@@ -150,7 +150,8 @@ func (c *Client) beginCall(ctx context.Context, spec callSpec) (_ context.Contex
 	}, nil
 }
 
-// register makes Close cancel a call, and wait until the returned element is passed to unregister.
+// register records a call as in flight. Close then cancels the call, and waits until the returned element has been
+// passed to unregister.
 func (c *Client) register(ctx context.Context, spec callSpec, cancel async.Canceller) (*list.Element, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -160,19 +161,19 @@ func (c *Client) register(ctx context.Context, spec callSpec, cancel async.Cance
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s: %w: %w", spec, lease.ErrUnavailable, context.Cause(ctx))
 	}
-	if !c.trackerStarted && spec.onlyMember == nil { // a call to one address needs no other members
+	if !c.trackerStarted && spec.onlyMember == nil { // a call to one specific member does not need the member list
 		c.trackerStarted = true
-		c.calls.Go((&memberTracker{Client: c}).run)
+		c.callsInFlight.Go((&memberTracker{Client: c}).run)
 	}
-	c.calls.Add(1)
-	return c.cancels.PushBack(cancel), nil
+	c.callsInFlight.Add(1)
+	return c.callCancellers.PushBack(cancel), nil
 }
 
 func (c *Client) unregister(entry *list.Element) {
 	c.mu.Lock()
-	c.cancels.Remove(entry)
+	c.callCancellers.Remove(entry)
 	c.mu.Unlock()
-	c.calls.Done()
+	c.callsInFlight.Done()
 }
 
 var _ lease.FullStore = (*Client)(nil)

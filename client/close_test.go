@@ -16,12 +16,12 @@ import (
 // countedConn decrements a count of open connections when it is closed.
 type countedConn struct {
 	net.Conn
-	once sync.Once
-	open *atomic.Int64
+	once      sync.Once
+	openCount *atomic.Int64
 }
 
 func (c *countedConn) Close() error {
-	c.once.Do(func() { c.open.Add(-1) })
+	c.once.Do(func() { c.openCount.Add(-1) })
 	return c.Conn.Close()
 }
 
@@ -41,22 +41,22 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		if err == nil {
 			open.Add(1)
-			conn = &countedConn{Conn: conn, open: &open}
+			conn = &countedConn{Conn: conn, openCount: &open}
 		}
 		return conn, err
 	}}, m.addr)
-	all := append([]verb{{"watch", true, func(ctx context.Context, c *client.Client) error {
+	all := append([]clientCall{{"watch", true, func(ctx context.Context, c *client.Client) error {
 		return c.Watch(ctx, "", 0, func(lease.Event) error { return nil })
 	}}, {"break", false, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Break(ctx, "x")
 		return err
-	}}}, verbs...)
+	}}}, clientCalls...)
 	results := make([]chan error, len(all))
 	for i, v := range all {
 		results[i] = make(chan error, 1)
 		go func() { results[i] <- v.call(bg, c) }()
 	}
-	for range len(all) - 1 { // intercept does not see break
+	for range len(all) - 1 { // the break call never reaches the intercept hook
 		<-arrived
 	}
 	var closing sync.WaitGroup
@@ -70,13 +70,13 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 	closing.Wait()
 	for i, v := range all {
 		if v.name == "break" {
-			continue // it either failed at once or was closed
+			continue // the break call may have failed before Close was called
 		}
 		err := <-results[i]
 		if !errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("%s: %v, want ErrClosed", v.name, err)
 		}
-		if got, want := errors.Is(err, lease.ErrUnknownOutcome), !v.reads; got != want {
+		if got, want := errors.Is(err, lease.ErrUnknownOutcome), !v.readOnly; got != want {
 			t.Errorf("%s: %v, is of unknown outcome: %v, want %v (G6)", v.name, err, got, want)
 		}
 	}
@@ -125,13 +125,14 @@ func TestClient_ClosesALateConnection(t *testing.T) {
 	m := startMember(t, newStore(t))
 	var open atomic.Int64
 	dialling, proceed := make(chan struct{}), make(chan struct{})
-	began := sync.OnceFunc(func() { close(dialling) }) // the client also asks for the members
+	// Dial is called more than once, because the client also requests the member list.
+	began := sync.OnceFunc(func() { close(dialling) })
 	c := dial(t, client.Config{Dial: func(_ context.Context, addr string) (net.Conn, error) {
 		open.Add(1)
 		began()
 		<-proceed
 		conn, err := net.Dial("tcp", addr)
-		return &countedConn{Conn: conn, open: &open}, err
+		return &countedConn{Conn: conn, openCount: &open}, err
 	}}, m.addr)
 	done := make(chan error, 1)
 	go func() {
@@ -147,7 +148,7 @@ func TestClient_ClosesALateConnection(t *testing.T) {
 	eventually(t, "the late connection is closed", func() bool { return open.Load() == 0 })
 }
 
-// eventually waits for a condition.
+// eventually polls done until it returns true, and fails the test after testTimeout.
 func eventually(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)

@@ -131,7 +131,8 @@ func TestClient_BreakIsNotRetriedAfterAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// G6: the first attempt may have handed over, and the new holder may have finished since.
+// G6: a refusal after an unknown outcome proves nothing. The first attempt may have handed the lease over, and the new
+// holder may already have released it.
 func TestClient_HandoverRefusedAfterAnUnknownOutcome(t *testing.T) {
 	c, _ := dialAdmin(t, errRemoteUnknown, wireError(lease.ErrNotFound))
 	if token, err := c.Handover(testContext(t), "x", "b"); !errors.Is(err, lease.ErrUnknownOutcome) || errors.Is(err, lease.ErrNotFound) || token != 0 {
@@ -139,7 +140,8 @@ func TestClient_HandoverRefusedAfterAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// G6: these errors mean "not executed", which is true only of the last attempt.
+// G6: FullError and DeniedError mean "not executed", but only for the last attempt. An earlier attempt with an unknown
+// outcome makes the outcome of the whole call unknown.
 func TestClient_NotExecutedAfterAnUnknownOutcome(t *testing.T) {
 	fault := lease.Fault{Field: "f", Value: "v", Allowed: "a"}
 	for _, last := range []error{&lease.FullError{Fault: fault}, &lease.DeniedError{Fault: fault}} {
@@ -165,7 +167,8 @@ func TestClient_StatusOfOneMember(t *testing.T) {
 			t.Errorf("status of %q: %q, %v", m.addr, s.ID, err)
 		}
 	}
-	if s, err := c.Status(bg, loopback.Addr(t)); !errors.Is(err, lease.ErrUnavailable) { // without retries
+	// This call is not retried, so it returns at once.
+	if s, err := c.Status(bg, loopback.Addr(t)); !errors.Is(err, lease.ErrUnavailable) {
 		t.Errorf("status of a dead member: %+v, %v, want ErrUnavailable", s, err)
 	}
 	b.stop(t)

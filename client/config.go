@@ -108,11 +108,11 @@ func (c Config) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), plain(c))
 }
 
-// secretAdvice says what a client needs for an address that is not loopback.
+// secretAdvice is the part of an error message that tells the user how to connect to a non-loopback address.
 const secretAdvice = "the cluster's secret for %s, which is not loopback, or Insecure if the network is trusted"
 
-// loopbackOnly reports whether c cannot authenticate members and has not opted out of that, so that only loopback
-// addresses are safe.
+// loopbackOnly reports whether the client may connect only to loopback addresses. That is the case if c has no
+// credentials, and sets neither Insecure nor Dial.
 func (c Config) loopbackOnly() bool {
 	return c.Secret == "" && c.TLS == nil && !c.Insecure && c.Dial == nil
 }

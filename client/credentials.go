@@ -10,7 +10,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// authFailures lists the members at which authentication failed, in an unbroken series of such attempts.
+// authFailures lists the members at which consecutive attempts have failed to authenticate. Any other kind of failure
+// clears the list.
 type authFailures []*member
 
 // record notes the error of a failed attempt at m. It returns the call's final error if no member is left that could

@@ -20,14 +20,14 @@ import (
 type authDialer struct {
 	env *testNetwork
 
-	mu     sync.Mutex
-	denies []string
-	open   []net.Conn
+	mu          sync.Mutex
+	deniedAddrs []string
+	openConns   []net.Conn
 }
 
 func (g *authDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 	g.mu.Lock()
-	denied := slices.Contains(g.denies, addr)
+	denied := slices.Contains(g.deniedAddrs, addr)
 	g.mu.Unlock()
 	if denied {
 		return nil, &secure.DeniedError{Reason: "it has another secret"}
@@ -36,7 +36,7 @@ func (g *authDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err == nil {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.open = append(g.open, conn)
+		g.openConns = append(g.openConns, conn)
 	}
 	return conn, err
 }
@@ -45,13 +45,14 @@ func (g *authDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (g *authDialer) deny(addrs ...string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, c := range g.open {
+	for _, c := range g.openConns {
 		c.Close()
 	}
-	g.denies, g.open = addrs, nil
+	g.deniedAddrs, g.openConns = addrs, nil
 }
 
-// A name resolves to several nodes, and dialing it reaches one that has another secret.
+// A host name resolves to several nodes. Dialing the name itself reaches a node that has a different secret, so the
+// client must try the other addresses.
 func TestClient_AuthFailsAtOneAddressOfAName(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		t.cluster("ours", "good")

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/lease/leasetest"
 )
 
-// Case 13 (G4).
+// Case 13 (G4): a holder that is cut off from every member stops before its grant can expire.
 func TestClient_CutOff(t *testing.T) {
 	for _, attempt := range []time.Duration{50 * time.Millisecond, time.Minute} {
 		t.Run(attempt.String(), func(t *testing.T) {

@@ -82,7 +82,7 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 }
 
 // A holder allows a fifth of its TTL for a renewal, which may be less than AttemptTimeout. Unresponsive members must
-// neither use up that time nor stay first in the list.
+// not use up all of that time, and must not stay first in the member list.
 func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
 	m := startMember(t, newStore(t))
 	for _, silent := range []int{1, 3} {
@@ -193,8 +193,8 @@ func TestClient_WatchSkipsAnUnreachableMember(t *testing.T) {
 		}
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	}}, "198.51.100.1:7000", m.addr)
-	err := c.Watch(testContext(t), "", 0, func(lease.Event) error { return errEnough })
-	if err != errEnough {
+	err := c.Watch(testContext(t), "", 0, func(lease.Event) error { return errStopTest })
+	if err != errStopTest {
 		t.Errorf("watch: %v", err)
 	}
 }
@@ -210,7 +210,7 @@ func TestClient_BacksOffWhenAllMembersAreUnreachable(t *testing.T) {
 	if _, err := c.Get(ctx, "x"); !errors.Is(err, lease.ErrUnavailable) {
 		t.Errorf("get: %v", err)
 	}
-	// The shortest pause is 5 ms, after both were tried.
+	// The client pauses for at least 5 ms each time it has tried both members.
 	if n := dials.Load(); n < 2 || n > 100 {
 		t.Errorf("%d dials in 200ms, want both members tried, with pauses", n)
 	}

@@ -36,18 +36,19 @@ type member struct {
 	raftleasev1connect.UnimplementedLeaseServiceHandler
 	raftleasev1connect.UnimplementedPeerServiceHandler
 
-	addr  string
-	id    string // the cluster's ID
-	store *memstore.Store
-	// intercept, if set, is called before a call is executed. If it returns an error, that is the response.
+	addr      string
+	clusterID string // the cluster's ID
+	store     *memstore.Store
+	// intercept, if set, is called before a call is executed. If it returns an error, the member responds with that
+	// error instead of executing the call.
 	intercept func(ctx context.Context, verb string) error
 	// beforeReply, if set, is called after a call is executed. It may delay the response or replace it with an error.
 	beforeReply func(ctx context.Context, verb string) error
 	lease       raftleasev1connect.LeaseServiceHandler // defaults to one that serves store
 	cluster     raftleasev1connect.ClusterServiceHandler
 	server      *rpc.Server
-	served      chan error
-	once        sync.Once
+	serveErr    chan error
+	stopOnce    sync.Once
 }
 
 // trustedListener gives every connection the role of a member, which may make any call.
@@ -74,13 +75,13 @@ func startMember(t testing.TB, store *memstore.Store, set ...func(*member)) *mem
 
 func startMemberOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...func(*member)) *member {
 	t.Helper()
-	m := &member{addr: ln.Addr().String(), store: store, served: make(chan error, 1)}
+	m := &member{addr: ln.Addr().String(), store: store, serveErr: make(chan error, 1)}
 	m.lease, m.cluster = leaseService{m}, m
 	for _, f := range set {
 		f(m)
 	}
-	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Start: m.startCall, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.id }})
-	go func() { m.served <- m.server.Serve(trustedListener{ln}) }()
+	m.server = rpc.NewServer(rpc.ServerConfig{Lease: m.lease, Start: m.startCall, Cluster: m.cluster, Peer: m, ClusterID: func() string { return m.clusterID }})
+	go func() { m.serveErr <- m.server.Serve(trustedListener{ln}) }()
 	t.Cleanup(func() { m.stop(t) })
 	return m
 }
@@ -88,16 +89,16 @@ func startMemberOn(t testing.TB, ln net.Listener, store *memstore.Store, set ...
 // stop closes the member and all its connections at once.
 func (m *member) stop(t testing.TB) { m.shutDown(t, 0) }
 
-// shutDown stops the member, and gives its calls the time grace to finish.
+// shutDown stops the member, after waiting up to grace for its calls to finish.
 func (m *member) shutDown(t testing.TB, grace time.Duration) {
 	t.Helper()
-	m.once.Do(func() {
+	m.stopOnce.Do(func() {
 		ctx, cancel := context.WithTimeout(bg, grace)
 		defer cancel()
 		if err := m.server.Close(ctx); err != nil {
 			t.Errorf("close member: %v", err)
 		}
-		if err := <-m.served; err != nil {
+		if err := <-m.serveErr; err != nil {
 			t.Errorf("serve: %v", err)
 		}
 	})
@@ -128,8 +129,8 @@ func wireError(err error) error { return rpc.Error(wire.Detail(err), err.Error()
 // leaseService is the lease service of a member.
 type leaseService struct{ *member }
 
-// serve executes one call, between the member's hooks.
-func serve[Resp any](ctx context.Context, m *member, verb string, do func() (*Resp, error)) (*Resp, error) {
+// serveWithHooks executes one call by running do, and calls the member's intercept and beforeReply hooks around it.
+func serveWithHooks[Resp any](ctx context.Context, m *member, verb string, do func() (*Resp, error)) (*Resp, error) {
 	if m.intercept != nil {
 		if err := m.intercept(ctx, verb); err != nil {
 			return nil, err
@@ -152,7 +153,7 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 	if req.Wait {
 		verb = "wait"
 	}
-	return serve(ctx, l.member, verb, func() (*pb.AcquireResponse, error) {
+	return serveWithHooks(ctx, l.member, verb, func() (*pb.AcquireResponse, error) {
 		ttl := req.Ttl.AsDuration()
 		sentAt := lease.NewAnchor()
 		acquire := l.store.Acquire
@@ -172,7 +173,7 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 }
 
 func (l leaseService) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
-	return serve(ctx, l.member, "acquire all", func() (*pb.AcquireAllResponse, error) {
+	return serveWithHooks(ctx, l.member, "acquire all", func() (*pb.AcquireAllResponse, error) {
 		grants, err := l.store.AcquireAll(ctx, req.Names, req.Owner, req.Ttl.AsDuration())
 		resp := &pb.AcquireAllResponse{Ttl: req.Ttl}
 		for _, g := range grants {
@@ -191,7 +192,7 @@ func grantOf(req interface {
 }
 
 func (l leaseService) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
-	return serve(ctx, l.member, "renew", func() (*pb.RenewResponse, error) {
+	return serveWithHooks(ctx, l.member, "renew", func() (*pb.RenewResponse, error) {
 		_, err := l.store.Renew(ctx, grantOf(req), req.Ttl.AsDuration())
 		return &pb.RenewResponse{}, err
 	})
@@ -202,13 +203,13 @@ func (leaseService) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewM
 }
 
 func (l leaseService) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
-	return serve(ctx, l.member, "release", func() (*pb.ReleaseResponse, error) {
+	return serveWithHooks(ctx, l.member, "release", func() (*pb.ReleaseResponse, error) {
 		return &pb.ReleaseResponse{}, l.store.Release(ctx, grantOf(req))
 	})
 }
 
 func (l leaseService) Put(ctx context.Context, req *pb.PutRequest) (*pb.PutResponse, error) {
-	return serve(ctx, l.member, "put", func() (*pb.PutResponse, error) {
+	return serveWithHooks(ctx, l.member, "put", func() (*pb.PutResponse, error) {
 		return &pb.PutResponse{}, l.store.Put(ctx, grantOf(req), req.Data)
 	})
 }
@@ -218,28 +219,28 @@ func (l leaseService) Get(ctx context.Context, req *pb.GetRequest) (*pb.GetRespo
 	if req.Stale {
 		verb = "get stale"
 	}
-	return serve(ctx, l.member, verb, func() (*pb.GetResponse, error) {
+	return serveWithHooks(ctx, l.member, verb, func() (*pb.GetResponse, error) {
 		r, err := l.store.Get(ctx, req.Name)
 		return &pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: 77}, err
 	})
 }
 
-// listPage is small, so that the tests see many pages.
-const listPage = 2
+// listPageSize is small, so that the tests see many pages.
+const listPageSize = 2
 
 func (l leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListResponse, error) {
 	verb := "list"
 	if req.Stale {
 		verb = "list stale"
 	}
-	return serve(ctx, l.member, verb, func() (*pb.ListResponse, error) {
+	return serveWithHooks(ctx, l.member, verb, func() (*pb.ListResponse, error) {
 		rs, err := l.store.List(ctx, req.Prefix)
 		resp := &pb.ListResponse{AppliedIndex: 77}
 		for _, r := range rs {
 			if r.Name <= req.After {
 				continue
 			}
-			resp.More = len(resp.Leases) == listPage
+			resp.More = len(resp.Leases) == listPageSize
 			if resp.More {
 				break
 			}
@@ -250,7 +251,7 @@ func (l leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListRe
 }
 
 func (l leaseService) Watch(ctx context.Context, req *pb.WatchRequest, stream *connect.ServerStream[pb.WatchResponse]) error {
-	_, err := serve(ctx, l.member, "watch", func() (*struct{}, error) {
+	_, err := serveWithHooks(ctx, l.member, "watch", func() (*struct{}, error) {
 		return nil, l.store.Watch(ctx, req.Prefix, req.After, func(e lease.Event) error {
 			return stream.Send(wire.WatchResponse(e))
 		})

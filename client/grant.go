@@ -18,7 +18,7 @@ import (
 // another cluster, Acquire, AcquireAll and AcquireWait return [lease.ErrClosed]. Open a new client in
 // that case.
 func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, callSpec{acquires: true, class: classAcquire}, name, owner, ttl)
+	return c.acquire(ctx, callSpec{isAcquire: true, class: classAcquire}, name, owner, ttl)
 }
 
 // AcquireWait is like [Client.Acquire], but waits in a queue while another owner holds name. See
@@ -28,7 +28,7 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 // A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is certain that
 // nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, callSpec{acquires: true, blocking: true}, name, owner, ttl)
+	return c.acquire(ctx, callSpec{isAcquire: true, blocking: true}, name, owner, ttl)
 }
 
 func (c *Client) acquire(ctx context.Context, spec callSpec, name, owner string, ttl time.Duration) (lease.Grant, error) {
@@ -58,7 +58,7 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	}
 	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
 	grants := make([]lease.Grant, len(names))
-	err := c.call(ctx, callSpec{acquires: true, class: classAcquire, operation: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+	err := c.call(ctx, callSpec{isAcquire: true, class: classAcquire, operation: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
 		sentAt := lease.NewAnchor()
 		resp, err := m.lease.AcquireAll(ctx, req)
 		if err != nil {

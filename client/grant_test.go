@@ -13,14 +13,15 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// memberDelay is how long the members in these tests take to respond. Its value affects only how reliably a wrong
-// send time is detected.
+// memberDelay is how long the members in these tests take to respond. A longer delay makes the tests more likely to
+// detect a grant that counts from the wrong send time.
 const memberDelay = 100 * time.Millisecond
 
-// attemptSpan is when a member began and ended an attempt.
+// attemptSpan holds the times at which a member began and finished handling an attempt.
 type attemptSpan struct{ began, ended time.Time }
 
-// slowMember makes a member delay each attempt, fail it with the result of refuse, and record its span.
+// slowMember returns a member option that delays each acquire and renewal by memberDelay, and appends its times to
+// attempts. The nth attempt fails if refuse(n) returns an error.
 func slowMember(attempts *[]attemptSpan, refuse func(n int) error) func(*member) {
 	var mu sync.Mutex
 	return func(m *member) {
@@ -42,14 +43,14 @@ func slowMember(attempts *[]attemptSpan, refuse func(n int) error) func(*member)
 // wantCountedFrom checks that g's TTL counts from a time between earliest and latest.
 func wantCountedFrom(t *testing.T, g lease.Grant, earliest, latest time.Time) {
 	t.Helper()
-	const steady = 20 * time.Millisecond // a wall clock may be set during the test
+	const tolerance = 20 * time.Millisecond // allows for an adjustment of the wall clock during the test
 	before := time.Now()
 	remaining := g.Remaining()
 	after := time.Now()
 	if upper := lease.Shorter(g.TTL) - before.Sub(latest); remaining > upper {
 		t.Errorf("%v remain of %v, want at most %v: the response time counts against the TTL (G4)", remaining, g.TTL, upper)
 	}
-	if lower := lease.Shorter(g.TTL) - after.Sub(earliest) - steady; remaining < lower {
+	if lower := lease.Shorter(g.TTL) - after.Sub(earliest) - tolerance; remaining < lower {
 		t.Errorf("%v remain of %v, want at least %v: earlier attempts do not count against the TTL", remaining, g.TTL, lower)
 	}
 }

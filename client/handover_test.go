@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// threeNodes opens a cluster and returns the addresses of its members.
-func threeNodes(t testing.TB) []string {
+// startThreeNodes opens a cluster and returns the addresses of its members.
+func startThreeNodes(t testing.TB) []string {
 	t.Helper()
 	peers := map[string]string{}
 	for _, id := range []string{"a", "b", "c"} {
@@ -47,7 +47,7 @@ func TestClient_HandsOver(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	addrs := threeNodes(t)
+	addrs := startThreeNodes(t)
 	clients := make([]*client.Client, len(addrs))
 	for i, addr := range addrs {
 		clients[i] = dial(t, client.Config{}, addr)
@@ -100,7 +100,8 @@ func TestClient_HandsOver(t *testing.T) {
 	}
 	for _, c := range clients {
 		waiting, err := c.Waiters(ctx, "x")
-		for ; err == nil && len(waiting) == 0; waiting, err = c.Waiters(ctx, "x") { // after an election
+		// After an election, the waiter needs time to queue again.
+		for ; err == nil && len(waiting) == 0; waiting, err = c.Waiters(ctx, "x") {
 		}
 		if err != nil || len(waiting) != 1 || waiting[0].Owner != "target" || waiting[0].Waited <= 0 {
 			t.Errorf("waiting: %+v, error %v, want target", waiting, err)
@@ -127,7 +128,7 @@ func TestClient_HandoverTimesOutWithoutARelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	addrs := threeNodes(t)
+	addrs := startThreeNodes(t)
 	c := dial(t, client.Config{}, addrs...)
 	ctx := testContext(t)
 	if _, err := c.Acquire(ctx, "x", "holder", time.Minute); err != nil {

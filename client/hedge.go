@@ -19,39 +19,40 @@ import (
 // maxHedges is how many members one renewal may wait for at a time.
 const maxHedges = 3
 
-// hedgePlan is the timing of a renewal. It has width loops that each retry until there is a response.
-// They start one after the other, delay apart, and use different members.
+// hedgePlan describes how one renewal is hedged. The renewal runs up to loopCount retry loops in parallel, each with a
+// different member. Each loop starts delay later than the previous loop.
 type hedgePlan struct {
-	width int
-	delay time.Duration
+	loopCount int
+	delay     time.Duration
 }
 
 // planHedges returns the plan for a caller that waits for timeout; 0 means forever.
 func (c *Client) planHedges(timeout time.Duration) hedgePlan {
-	p := hedgePlan{width: min(c.members.count(), maxHedges), delay: c.attemptTimeout}
-	if timeout > 0 && p.width > 1 {
-		p.delay = min(p.delay, max(timeout/time.Duration(p.width), 1))
+	p := hedgePlan{loopCount: min(c.members.count(), maxHedges), delay: c.attemptTimeout}
+	if timeout > 0 && p.loopCount > 1 {
+		p.delay = min(p.delay, max(timeout/time.Duration(p.loopCount), 1))
 	}
 	return p
 }
 
-// attemptLimit is how long one attempt may take. If all members hang, another is tried after each delay.
-func (p hedgePlan) attemptLimit() time.Duration {
-	return max(p.delay*time.Duration(p.width), p.delay) // which may overflow
+// attemptTimeout returns how long one attempt may take. It is chosen so that, if all members hang, a further member is
+// tried after each delay.
+func (p hedgePlan) attemptTimeout() time.Duration {
+	return max(p.delay*time.Duration(p.loopCount), p.delay) // max guards against an overflow of the product
 }
 
-// renewResult is the result of an attempt, or of a loop and its last attempt.
+// renewResult is the result of one attempt at a renewal, or of a whole retry loop.
 type renewResult struct {
 	attempt
 	grant lease.Grant
 }
 
-// hedge runs the loops of p, the first of which was due at began. The first loop that returns cancels the
-// others. hedge waits for them, and returns the most informative result.
+// hedge runs the retry loops of a renewal that started at the time began, with the delays that p specifies. As soon as
+// one loop returns, hedge cancels the other loops and waits for them. It returns the most informative of their results.
 func (c *Client) hedge(ctx context.Context, p hedgePlan, began time.Time, loop func(ctx context.Context, i int) renewResult) renewResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan renewResult, p.width)
+	results := make(chan renewResult, p.loopCount)
 	started := 0
 	due := time.NewTimer(0)
 	defer due.Stop()
@@ -61,13 +62,13 @@ func (c *Client) hedge(ctx context.Context, p hedgePlan, began time.Time, loop f
 			go func(i int) { results <- loop(ctx, i) }(started)
 			started++
 			began = began.Add(p.delay)
-			if started < p.width {
+			if started < p.loopCount {
 				due.Reset(time.Until(began))
 			}
 		case best := <-results:
 			cancel()
 			for range started - 1 {
-				if other := <-results; certainty(other.err) > certainty(best.err) {
+				if other := <-results; resultRank(other.err) > resultRank(best.err) {
 					best = other
 				}
 			}
@@ -79,9 +80,9 @@ func (c *Client) hedge(ctx context.Context, p hedgePlan, began time.Time, loop f
 	}
 }
 
-// certainty ranks the results of loops. A renewal is reported as not executed only if no loop may have
-// executed it (G6).
-func certainty(err error) int {
+// resultRank ranks the error of a retry loop; hedge returns the result with the highest rank. "Not executed" ranks
+// lowest, so it is reported only if no loop can have executed the renewal (G6).
+func resultRank(err error) int {
 	switch {
 	case err == nil:
 		return 3
@@ -93,39 +94,39 @@ func certainty(err error) int {
 	return 2 // a refusal
 }
 
-// memberPicker gives the loops of one renewal their members. It does not rely on the shared order of members
-// alone, which other calls change meanwhile. It is safe for concurrent use.
+// memberPicker assigns a different member to each retry loop of one renewal. It tracks the assignments itself, because
+// other calls reorder the client's member list meanwhile. It is safe for concurrent use.
 type memberPicker struct {
 	members *memberList
 
-	mu     sync.Mutex
-	using  [maxHedges]*member // by loop
-	failed []*member          // since all were last tried
+	mu       sync.Mutex
+	assigned [maxHedges]*member // the member that each loop is using
+	failed   []*member          // members whose attempts failed; cleared once every member has been tried
 }
 
-// forget undoes the choice for a loop that has not used its member.
-func (p *memberPicker) forget(loop int) {
+// unassign takes back the member of a loop that has not used it, without counting that member as failed.
+func (p *memberPicker) unassign(loop int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.using[loop] = nil
+	p.assigned[loop] = nil
 }
 
-// next returns a member for a loop, whose previous attempt, if any, has failed.
+// next returns the member for a loop's next attempt. It counts the loop's previous member, if any, as failed.
 func (p *memberPicker) next(loop int) *member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.using[loop] != nil {
-		p.failed = append(p.failed, p.using[loop])
-		p.using[loop] = nil
+	if p.assigned[loop] != nil {
+		p.failed = append(p.failed, p.assigned[loop])
+		p.assigned[loop] = nil
 	}
-	m := p.members.firstExcept(slices.Concat(p.using[:], p.failed))
+	m := p.members.firstExcept(slices.Concat(p.assigned[:], p.failed))
 	if m == nil {
 		p.failed = nil
-		m = p.members.firstExcept(p.using[:])
+		m = p.members.firstExcept(p.assigned[:])
 	}
 	if m == nil { // the cluster has shrunk
 		m = p.members.first()
 	}
-	p.using[loop] = m
+	p.assigned[loop] = m
 	return m
 }

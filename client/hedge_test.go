@@ -14,18 +14,18 @@ import (
 // hedgeClient is a client with a grant, whose members handle renewals as the test specifies.
 type hedgeClient struct {
 	*client.Client
-	grant   lease.Grant
-	arrived []atomic.Int64 // renewals, by member
+	grant         lease.Grant
+	renewalCounts []atomic.Int64 // number of renewals that each member has received
 }
 
-// onBothPaths runs test with a client that asks members in the given order, first over HTTP and then with a
-// link to the first member.
-func onBothPaths(t *testing.T, members []func(context.Context) error, test func(t *testNetwork, h *hedgeClient)) {
+// overHTTPAndLink runs test twice: first with renewals over HTTP, and then with a link to the first member. Each
+// function in members handles the renewals at one member, and the client tries the members in that order.
+func overHTTPAndLink(t *testing.T, members []func(context.Context) error, test func(t *testNetwork, h *hedgeClient)) {
 	for path, links := range map[string]int{"http": 0, "link": 2} {
 		t.Run(path, func(t *testing.T) {
 			withNetwork(t, func(t *testNetwork) {
 				hosts := []string{"a", "b", "c", "d", "e"}[:len(members)]
-				cluster, h := t.cluster("ours", hosts...), &hedgeClient{arrived: make([]atomic.Int64, len(members))}
+				cluster, h := t.cluster("ours", hosts...), &hedgeClient{renewalCounts: make([]atomic.Int64, len(members))}
 				var addrs []string
 				for i, host := range hosts {
 					addrs = append(addrs, addrOf(host))
@@ -33,7 +33,7 @@ func onBothPaths(t *testing.T, members []func(context.Context) error, test func(
 						if verb != "renew" {
 							return nil
 						}
-						h.arrived[i].Add(1)
+						h.renewalCounts[i].Add(1)
 						return members[i](ctx)
 					}
 				}
@@ -52,7 +52,7 @@ func onBothPaths(t *testing.T, members []func(context.Context) error, test func(
 	}
 }
 
-// renew returns how long a renewal took, and how long before its end the attempt that succeeded was sent.
+// renew renews the grant. It returns how long the renewal took, and how long ago the successful attempt was sent.
 func (h *hedgeClient) renew(timeout time.Duration) (took, age time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(bg, timeout)
 	defer cancel()
@@ -72,18 +72,18 @@ func respondAfter(d time.Duration) func(context.Context) error {
 	}
 }
 
-func unavailable(context.Context) error { return errRemoteUnavailable }
+func respondUnavailable(context.Context) error { return errRemoteUnavailable }
 
 // Rule 6: the grant counts from the slow attempt, not from a later one.
 func TestHedge_TakesASlowResponse(t *testing.T) {
-	members := []func(context.Context) error{respondAfter(7 * time.Second), untilCanceled, untilCanceled}
-	onBothPaths(t, members, func(t *testNetwork, h *hedgeClient) {
+	members := []func(context.Context) error{respondAfter(7 * time.Second), hangUntilCanceled, hangUntilCanceled}
+	overHTTPAndLink(t, members, func(t *testNetwork, h *hedgeClient) {
 		took, age, err := h.renew(9 * time.Second)
 		if err != nil || took != 7*time.Second || age != took {
 			t.Errorf("%v after %v, with a grant that is %v old, want success after 7s", err, took, age)
 		}
-		for i := range h.arrived {
-			if n := h.arrived[i].Load(); n != 1 {
+		for i := range h.renewalCounts {
+			if n := h.renewalCounts[i].Load(); n != 1 {
 				t.Errorf("member %d got %d renewals, want 1", i, n)
 			}
 		}
@@ -91,8 +91,8 @@ func TestHedge_TakesASlowResponse(t *testing.T) {
 }
 
 func TestHedge_StaysWithTheMemberThatResponded(t *testing.T) {
-	members := []func(context.Context) error{untilCanceled, unavailable, respondAfter(time.Second)}
-	onBothPaths(t, members, func(t *testNetwork, h *hedgeClient) {
+	members := []func(context.Context) error{hangUntilCanceled, respondUnavailable, respondAfter(time.Second)}
+	overHTTPAndLink(t, members, func(t *testNetwork, h *hedgeClient) {
 		took, age, err := h.renew(9 * time.Second)
 		if err != nil || took > 4*time.Second+100*time.Millisecond || age != time.Second {
 			t.Errorf("%v after %v, with a grant that is %v old, want success after about 4s and 1s", err, took, age)
@@ -111,9 +111,9 @@ func TestHedge_GetsPastMoreHungMembersThanItWaitsFor(t *testing.T) {
 			t.Errorf("%d attempts are in flight", n)
 		}
 		defer inFlight.Add(-1)
-		return untilCanceled(ctx)
+		return hangUntilCanceled(ctx)
 	}
-	onBothPaths(t, []func(context.Context) error{hang, hang, hang, hang, respondAfter(0)}, func(t *testNetwork, h *hedgeClient) {
+	overHTTPAndLink(t, []func(context.Context) error{hang, hang, hang, hang, respondAfter(0)}, func(t *testNetwork, h *hedgeClient) {
 		took, _, err := h.renew(time.Hour)
 		if err != nil || took > 21*time.Second {
 			t.Errorf("%v after %v, want success after four times AttemptTimeout", err, took)
@@ -121,13 +121,13 @@ func TestHedge_GetsPastMoreHungMembersThanItWaitsFor(t *testing.T) {
 	})
 }
 
-// G6: one loop was only refused, but the other may have been executed.
+// G6: all attempts of one retry loop were not executed, but an attempt of the other loop may have been.
 func TestHedge_ReportsAnUnknownOutcomeOfAnyLoop(t *testing.T) {
 	silent := func(context.Context) error {
 		time.Sleep(3 * time.Second)
 		return errRemoteUnknown
 	}
-	onBothPaths(t, []func(context.Context) error{silent, unavailable}, func(t *testNetwork, h *hedgeClient) {
+	overHTTPAndLink(t, []func(context.Context) error{silent, respondUnavailable}, func(t *testNetwork, h *hedgeClient) {
 		for range 10 {
 			if _, _, err := h.renew(2 * time.Second); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Errorf("got %v, want ErrUnknownOutcome", err)

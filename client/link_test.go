@@ -32,7 +32,7 @@ func (t *testNetwork) linkedClient() (*client.Client, *member) {
 	return c, m
 }
 
-// G8: a client that was busy once does not keep one of the member's few links forever.
+// G8: a client that was busy once does not occupy one of the member's few links (multiplexed connections) forever.
 func TestClient_IdleLinkEnds(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		c, m := t.linkedClient()
@@ -55,7 +55,8 @@ func TestClient_IdleLinkEnds(t *testing.T) {
 	})
 }
 
-// Otherwise a waiter whose machine is gone would get the lease, and block all others for its TTL.
+// A member drops a waiter whose link has gone silent. Otherwise a waiter whose machine is gone would get the lease, and
+// block all other waiters for its TTL.
 func TestClient_WaiterOnALinkGoesSilent(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		c, m := t.linkedClient()
@@ -87,15 +88,15 @@ func TestClient_ManyWaitersUseALink(t *testing.T) {
 	})
 }
 
-// G8: a member reads a connection in order, and slowly during a flood. So renewals do not share one with
-// many other calls.
+// G8: a member reads the requests on a connection in order, and reads slowly during a flood. So renewals must not share
+// a connection with many other calls.
 func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
 	refused := func(c *client.Client) { _, _ = c.Acquire(bg, "x", "rival", time.Hour) }
 	granted := func(c *client.Client) { _, _ = c.Acquire(bg, "y", "holder", time.Hour) }
 	read := func(c *client.Client) { _, _ = c.Get(bg, "x") }
 	for name, test := range map[string]struct {
 		calls         []func(*client.Client)
-		before, after int // links, before and after a renewal
+		before, after int // expected number of links before and after a renewal
 	}{
 		"refused acquires move to a link":        {[]func(*client.Client){refused}, 1, 1},
 		"grants on a link open one for renewals": {[]func(*client.Client){granted}, 2, 2},
@@ -125,7 +126,8 @@ func TestClient_RenewalsAvoidOtherCalls(t *testing.T) {
 	}
 }
 
-// The renewals of many jobs fall on one tick, so all are sent before the first response arrives.
+// The renewals of many jobs are due at the same moment, so the client sends all of them before the first response
+// arrives.
 func TestClient_ABurstOpensALink(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		m, c := t.cluster("ours", "a").members[addrOf("a")], t.client("client", addrOf("a"))

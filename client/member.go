@@ -14,8 +14,8 @@ import (
 // lost their leases.
 const maxInFlight = 256
 
-// callClass is a class of calls that share a concurrency limit. Each class has its own, so that a holder does not
-// wait behind acquires, and a renewal does not wait behind disk writes.
+// callClass is a class of calls that share a concurrency limit. Each class has its own limit, so that a holder's calls
+// do not wait behind acquires, and renewals do not wait behind disk writes.
 type callClass int
 
 const (

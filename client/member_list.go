@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// memberList is the ordered list of members that a client tries. Calls start at the first member, and move to the
-// next if it does not respond. Configured addresses stay in the list forever, and others for as long as the cluster
-// or DNS reports them. It is safe for concurrent use.
+// memberList is the ordered list of members that a client tries. Calls start at the first member, and move to the next
+// if it does not respond. Configured addresses stay in the list forever. Other addresses stay for as long as the
+// cluster or DNS reports them. It is safe for concurrent use.
 type memberList struct {
 	newMember  func(addr string) *member
 	configured []string // Config.Addrs
@@ -54,12 +54,12 @@ func (m *memberList) rotatePast(failed *member) {
 }
 
 // setAdvertised replaces the addresses that the cluster reported.
-func (m *memberList) setAdvertised(addrs []string) { m.replace(&m.advertised, addrs) }
+func (m *memberList) setAdvertised(addrs []string) { m.replaceAddrs(&m.advertised, addrs) }
 
 // setResolved replaces the addresses to which the configured names resolve.
-func (m *memberList) setResolved(addrs []string) { m.replace(&m.resolved, addrs) }
+func (m *memberList) setResolved(addrs []string) { m.replaceAddrs(&m.resolved, addrs) }
 
-func (m *memberList) replace(old *[]string, addrs []string) {
+func (m *memberList) replaceAddrs(old *[]string, addrs []string) {
 	slices.Sort(addrs)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,9 +69,10 @@ func (m *memberList) replace(old *[]string, addrs []string) {
 	}
 }
 
-// reorder rebuilds the list from all known addresses. The current first member stays first. The others are shuffled,
-// so that the clients of a dead member do not all move to the same one. Advertised addresses alternate with
-// configured and resolved ones, because the former may be unreachable from here, and the latter may be out of date.
+// reorder rebuilds the list from all known addresses. The current first member stays first. The other members are
+// shuffled, so that the clients of a dead member do not all fail over to the same member. Advertised addresses
+// alternate with configured and resolved addresses, because either kind may be useless: an advertised address may be
+// unreachable from this client, and a configured or resolved address may be out of date.
 func (m *memberList) reorder() {
 	var current []*member
 	if all := m.all.Load(); all != nil {
@@ -113,7 +114,7 @@ func shuffle(addrs []string) {
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 }
 
-// prefer makes calls begin at first, if that is still a member.
+// prefer rotates the list so that calls start at the given member. It does nothing if that member is no longer listed.
 func (m *memberList) prefer(first *member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

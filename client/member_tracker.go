@@ -17,7 +17,8 @@ const (
 	// learns nothing between calls, and a rollout may replace all members within a second.
 	minFollowInterval = 100 * time.Millisecond
 
-	// The delay after a round in which no member responded grows from minRoundDelay to maxRoundDelay.
+	// After every member has been tried once without a response, the tracker pauses. The pause grows from minRoundDelay
+	// to maxRoundDelay.
 	minRoundDelay = time.Second
 	maxRoundDelay = 10 * time.Second
 )
@@ -31,7 +32,7 @@ type memberTracker struct {
 	appliedIndex uint64 // applied index of the member that sent that list
 	clusterID    string // that member's cluster; a replacement cluster restarts at index 0
 
-	addrs []string // addresses from that list, and from stale lists received since
+	addrs []string // the addresses in that list, plus those in any stale lists received since
 }
 
 // run tracks the members until the client closes.
@@ -54,8 +55,9 @@ func (t *memberTracker) run() {
 	}
 }
 
-// awaitUpdate waits for an update from m, and reports whether m is worth following further. If not, it moves all
-// calls on to the next member. If m is merely at its limit of Follow calls, awaitUpdate polls its status instead.
+// awaitUpdate waits for a new member list from m, and reports whether the tracker should keep using m. If it returns
+// false, all calls of the client fail over to the next member. If m only rejects the request because it has too many
+// Follow calls, awaitUpdate polls the status of m instead.
 func (t *memberTracker) awaitUpdate(m *member) bool {
 	resp, err := m.cluster.Follow(t.ctx, &pb.FollowRequest{Members: t.version})
 	if t.ctx.Err() != nil {
@@ -96,10 +98,12 @@ func (t *memberTracker) sleep(d time.Duration) bool {
 	}
 }
 
-// applyStatus updates the member list from a member's status, and reports whether that status is current. A
-// partitioned or lagging member may miss the latest changes, so a status is stale if it names no leader, or has a
-// lower applied index than the last current one. A stale status adds addresses but removes none. It cannot be
-// ignored, because a stopping leader may know no successor, and yet be the last source of the others' addresses.
+// applyStatus updates the member list from a member's status, and reports whether that status is current. A partitioned
+// or lagging member may miss the latest changes. A status therefore counts as stale if it names no leader, or has a
+// lower applied index than the last current status.
+//
+// A stale status adds addresses but removes none. It cannot be ignored: a stopping leader may not know the next leader,
+// and yet be the client's last source of the other members' addresses.
 func (t *memberTracker) applyStatus(s *pb.StatusResponse) bool {
 	if s.GetClusterId() == "" {
 		return false

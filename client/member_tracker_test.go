@@ -79,8 +79,8 @@ func TestClient_FollowsAFastRollout(t *testing.T) {
 		t.Skip("slow")
 	}
 	for name, c := range map[string]struct {
-		pace, patient time.Duration
-		updates       int // in a row
+		pace, shutdownGrace time.Duration
+		rollouts            int // number of consecutive rollouts
 	}{
 		"stopped at once":         {10 * time.Millisecond, time.Second, 1},
 		"killed, a second apart":  {time.Second, 0, 3},
@@ -89,15 +89,15 @@ func TestClient_FollowsAFastRollout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withNetwork(t, func(t *testNetwork) {
 				b := t.cluster("ours", "a0", "b0", "c0")
-				b.shutdownGrace = c.patient
+				b.shutdownGrace = c.shutdownGrace
 				cl := t.client("client", addrOf("a0"))
 				for i := range 30 {
 					if _, err := cl.List(testContext(t), ""); err != nil {
 						t.Fatalf("after %d updates: %v", i, err)
 					}
 					time.Sleep(time.Minute)
-					for again := range c.updates {
-						b.replaceAll(i*c.updates+again, c.pace)
+					for again := range c.rollouts {
+						b.replaceAll(i*c.rollouts+again, c.pace)
 					}
 				}
 			})
@@ -177,18 +177,18 @@ func TestClient_NeverFollowsAnotherCluster(t *testing.T) {
 	})
 }
 
-// A service name resolves to all members, which stop at once and restart at new addresses. The name then also
-// resolves to an unreachable host, to which dialing the name leads, and to a node of another cluster.
+// A service name resolves to all members, which stop at once and restart at new addresses. The name then also resolves
+// to an unreachable host and to a node of another cluster. Dialing the name itself leads to the unreachable host.
 func TestClient_ResolvesNamesAgain(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a0", "b0")
 		t.cluster("theirs", "foreign")
 		t.network.SetLink("client", "unreachable", memnet.Link{Cut: true})
-		var now atomic.Pointer[[]string] // the hosts to which the name resolves
-		now.Store(&[]string{"a0", "b0"})
+		var resolvedHosts atomic.Pointer[[]string] // the hosts to which the name resolves
+		resolvedHosts.Store(&[]string{"a0", "b0"})
 		c := dial(t, client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			if addr == addrOf("service") {
-				addr = addrOf((*now.Load())[0])
+				addr = addrOf((*resolvedHosts.Load())[0])
 			}
 			return t.network.Host("client").Dial(ctx, addr)
 		}}, addrOf("service"))
@@ -198,7 +198,7 @@ func TestClient_ResolvesNamesAgain(t *testing.T) {
 				return nil, fmt.Errorf("no host %q", host)
 			}
 			lookups.Add(1)
-			return *now.Load(), nil
+			return *resolvedHosts.Load(), nil
 		})
 		lost := t.runJobs(c, 10)
 		time.Sleep(time.Minute)
@@ -212,7 +212,7 @@ func TestClient_ResolvesNamesAgain(t *testing.T) {
 			for _, host := range []string{"a", "b"} {
 				b.addMember(fmt.Sprint(host, i+1))
 			}
-			now.Store(&[]string{"unreachable", "foreign", fmt.Sprint("a", i+1), fmt.Sprint("b", i+1)})
+			resolvedHosts.Store(&[]string{"unreachable", "foreign", fmt.Sprint("a", i+1), fmt.Sprint("b", i+1)})
 			time.Sleep(time.Minute)
 		}
 		if n := lost(); n > 0 {
@@ -254,7 +254,8 @@ func TestClient_KeepsAddressesDespiteAStaleStatus(t *testing.T) {
 	}
 }
 
-// Clients poll rarely and not all at once, and those of a dead member spread over the others.
+// Clients make few Follow calls, and not all at the same time. The clients of a dead member spread over the remaining
+// members.
 func TestClient_ManyClientsFollow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -262,9 +263,9 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		const clients = 60
 		b := t.cluster("ours", "a", "b", "c", "d")
-		var ends []func() int
+		var stopJobs []func() int
 		for i := range clients {
-			ends = append(ends, t.runJobs(t.client(fmt.Sprint("client", i), addrOf("a")), 1))
+			stopJobs = append(stopJobs, t.runJobs(t.client(fmt.Sprint("client", i), addrOf("a")), 1))
 		}
 		time.Sleep(time.Minute)
 		b.takeFollowCalls()
@@ -284,7 +285,7 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 				t.Errorf("no client of the member that is gone came to %q", host)
 			}
 		}
-		for _, lost := range ends {
+		for _, lost := range stopJobs {
 			if lost() > 0 {
 				t.Error("a lease was lost")
 			}
@@ -292,12 +293,12 @@ func TestClient_ManyClientsFollow(t *testing.T) {
 	})
 }
 
-// A member at its limit of Follow calls still serves: holders stay with it, and the client still learns the other
-// members from it.
+// A member that rejects further Follow calls still serves other calls. Holders keep renewing at that member, and the
+// client still learns the other members' addresses from it.
 func TestClient_FollowsAMemberAtItsFollowLimit(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		b := t.cluster("ours", "a", "b", "c")
-		b.followLimited = []string{"a"}
+		b.hostsAtFollowLimit = []string{"a"}
 		lost := t.runJobs(t.client("client", addrOf("a")), 10)
 		time.Sleep(5 * time.Minute)
 		if b.renewals("b")+b.renewals("c") > 0 || b.renewals("a") == 0 {

@@ -18,8 +18,8 @@ type Logger interface {
 	Warn(msg string, args ...any)
 }
 
-// outageGrace is how long attempts must fail before that is logged, unless no member accepts connections. A leader
-// change takes less time.
+// outageGrace is how long attempts must keep failing before an outage is logged. It is longer than a leader change
+// takes. If no member accepts connections, the outage is logged at once.
 const outageGrace = 3 * time.Second
 
 // outageTracker logs when no member responds, and when one responds again. Without it, calls that wait forever would
@@ -31,11 +31,11 @@ type outageTracker struct {
 	mu             sync.Mutex
 	failingSince   time.Time // time of the first such failure
 	unreachable    []*member // members whose latest attempt could not connect
-	reachableSince time.Time // since when some member has accepted connections; zero if none is known to
-	logged         outageKind
+	reachableSince time.Time // when a member was first seen to accept connections; zero if none does
+	loggedKind     outageKind
 
 	foreign         []*member // members whose latest response came from another cluster
-	allForeignSince time.Time // since when that has been true of all members, or zero
+	allForeignSince time.Time // when the last member was added to foreign; zero unless it lists all members
 }
 
 // clusterReplaced reports whether the client's cluster is permanently gone: for outageGrace, all members have
@@ -81,15 +81,15 @@ func (o *outageTracker) recordFailure(all *memberList, m *member, outcome attemp
 	} else if o.reachableSince.IsZero() {
 		o.reachableSince = time.Now()
 	}
-	kind := o.logged
+	kind := o.loggedKind
 	switch {
 	case all.allIn(o.unreachable):
 		kind, o.reachableSince = outageUnreachable, time.Time{}
 	case time.Since(o.failingSince) > outageGrace && time.Since(o.reachableSince) > outageGrace:
 		kind = outageUnresponsive
 	}
-	if kind != o.logged {
-		o.logged = kind
+	if kind != o.loggedKind {
+		o.loggedKind = kind
 		msg := "no cluster member is responding, retrying"
 		if _, denied := errors.AsType[*secure.DeniedError](err); denied {
 			msg = "authentication with the cluster failed"
@@ -107,10 +107,10 @@ func (o *outageTracker) recordSuccess() {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.logged != outageNone {
+	if o.loggedKind != outageNone {
 		o.log.Info("cluster is responding again", "after", time.Since(o.failingSince).Round(time.Millisecond))
 	}
-	o.unreachable, o.reachableSince, o.logged = nil, time.Time{}, outageNone
+	o.unreachable, o.reachableSince, o.loggedKind = nil, time.Time{}, outageNone
 	o.foreign, o.allForeignSince = nil, time.Time{}
 	o.failing.Store(false)
 }

@@ -22,14 +22,14 @@ func (s repeatingPages) List(ctx context.Context, req *pb.ListRequest) (*pb.List
 func TestClient_ListInPages(t *testing.T) {
 	store := newStore(t)
 	var want []string
-	for i := range 2*listPage + 1 {
+	for i := range 2*listPageSize + 1 {
 		want = append(want, fmt.Sprintf("a/%d", i))
 		if _, err := store.Acquire(bg, want[i], "x", time.Minute); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var calls atomic.Int64
-	good := startMember(t, store, scripted("list", &calls, nil, errRemoteUnavailable))
+	good := startMember(t, store, respondWithErrors("list", &calls, nil, errRemoteUnavailable))
 	bad := startMember(t, store, func(m *member) { m.lease = repeatingPages{leaseService{m}} })
 	for what, addrs := range map[string][]string{
 		"retries a failed page":              {good.addr},

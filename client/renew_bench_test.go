@@ -9,7 +9,7 @@ import (
 
 // BenchmarkClient_Renew measures the cost of one renewal over loopback, for client and member together.
 func BenchmarkClient_Renew(b *testing.B) {
-	m := startMember(b, newStore(b), func(m *member) { m.id = "ours" })
+	m := startMember(b, newStore(b), func(m *member) { m.clusterID = "ours" })
 	c := dial(b, client.Config{}, m.addr)
 	g, err := c.Acquire(testContext(b), "x", "a", time.Minute)
 	if err != nil {

@@ -17,25 +17,25 @@ import (
 // linkRenewer is a client that holds a grant, and has a link for renewals to its first member.
 type linkRenewer struct {
 	*client.Client
-	first     *member
-	grant     lease.Grant
-	arrived   atomic.Int64                                    // renewals at the first member, once intercept is set
-	intercept atomic.Pointer[func(ctx context.Context) error] // runs before the first member executes one
+	firstMember  *member
+	grant        lease.Grant
+	renewalCount atomic.Int64                                    // number of renewals at the first member since intercept was set
+	intercept    atomic.Pointer[func(ctx context.Context) error] // runs before the first member executes a renewal
 }
 
 func newLinkRenewer(t *testNetwork, hosts ...string) *linkRenewer {
 	cluster := t.cluster("ours", hosts...)
-	r := &linkRenewer{first: cluster.members[addrOf(hosts[0])]}
-	r.first.intercept = func(ctx context.Context, verb string) error {
+	r := &linkRenewer{firstMember: cluster.members[addrOf(hosts[0])]}
+	r.firstMember.intercept = func(ctx context.Context, verb string) error {
 		intercept := r.intercept.Load()
 		if intercept == nil || verb != "renew" {
 			return nil
 		}
-		r.arrived.Add(1)
+		r.renewalCount.Add(1)
 		return (*intercept)(ctx)
 	}
 	r.Client = t.client("client", addrOf(hosts[0]))
-	for r.first.usage("links of clients") < 2 {
+	for r.firstMember.usage("links of clients") < 2 {
 		g, err := r.Acquire(testContext(t), "x", "holder", time.Minute)
 		if err != nil {
 			t.Fatal(err)
@@ -52,19 +52,19 @@ func (r *linkRenewer) renew(ctx context.Context) (lease.Grant, error) {
 	return r.Renew(ctx, r.grant, time.Minute)
 }
 
-func untilCanceled(ctx context.Context) error {
+func hangUntilCanceled(ctx context.Context) error {
 	<-ctx.Done()
 	return errRemoteUnknown
 }
 
-// Rules 6 and 7.
+// Rules 6 and 7: a renewed grant counts from the send time of the successful attempt, less the drift allowance.
 func TestRenewOnLink_CountsFromTheAttemptThatSucceeded(t *testing.T) {
 	for failures := range int64(2) {
 		withNetwork(t, func(t *testNetwork) {
 			r := newLinkRenewer(t, "a")
 			r.setIntercept(func(context.Context) error {
 				time.Sleep(time.Second)
-				if r.arrived.Load() <= failures {
+				if r.renewalCount.Load() <= failures {
 					return errRemoteUnavailable
 				}
 				return nil
@@ -83,8 +83,8 @@ func TestRenewOnLink_ReturnsARefusal(t *testing.T) {
 		r.setIntercept(func(context.Context) error { return nil })
 		r.grant.Token++
 		_, err := r.renew(bg)
-		if _, lost := errors.AsType[*lease.LostError](err); !lost || r.arrived.Load() != 1 {
-			t.Errorf("%v after %d attempts, want a *LostError after one", err, r.arrived.Load())
+		if _, lost := errors.AsType[*lease.LostError](err); !lost || r.renewalCount.Load() != 1 {
+			t.Errorf("%v after %d attempts, want a *LostError after one", err, r.renewalCount.Load())
 		}
 	})
 }
@@ -101,12 +101,13 @@ func TestRenewOnLink_LeavesTimeForAnotherMember(t *testing.T) {
 	})
 }
 
-// G6: the first attempt counts, although it was not made by the loop that reports the outcome.
+// G6: the unknown outcome of the first attempt on the link is reported, although the retry loop did not make that
+// attempt.
 func TestRenewOnLink_RemembersAnUnknownOutcome(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		r := newLinkRenewer(t, "a")
 		r.setIntercept(func(context.Context) error {
-			if r.arrived.Load() == 1 {
+			if r.renewalCount.Load() == 1 {
 				return errRemoteUnknown
 			}
 			return errRemoteUnavailable
@@ -133,7 +134,7 @@ func TestRenewOnLink_RespectsTheConcurrencyLimit(t *testing.T) {
 				}
 			})
 		}
-		if n := r.first.usage("urgent calls on links"); n != 256 {
+		if n := r.firstMember.usage("urgent calls on links"); n != 256 {
 			t.Errorf("%d renewals are in flight on the link, want 256", n)
 		}
 		ctx, cancel := context.WithTimeout(bg, time.Second)
@@ -144,7 +145,7 @@ func TestRenewOnLink_RespectsTheConcurrencyLimit(t *testing.T) {
 		close(respond)
 		all.Wait()
 		synctest.Wait()
-		if n := r.arrived.Load(); n != 1000 {
+		if n := r.renewalCount.Load(); n != 1000 {
 			t.Errorf("%d renewals arrived, want 1000", n)
 		}
 	})
@@ -153,7 +154,7 @@ func TestRenewOnLink_RespectsTheConcurrencyLimit(t *testing.T) {
 func TestRenewOnLink_EndsWithClose(t *testing.T) {
 	withNetwork(t, func(t *testNetwork) {
 		r := newLinkRenewer(t, "a")
-		r.setIntercept(untilCanceled)
+		r.setIntercept(hangUntilCanceled)
 		var all sync.WaitGroup
 		var unknown atomic.Int64
 		for range 300 {
@@ -171,8 +172,8 @@ func TestRenewOnLink_EndsWithClose(t *testing.T) {
 		began := time.Now()
 		r.Close()
 		all.Wait()
-		if took := time.Since(began); took > 0 || unknown.Load() < r.arrived.Load() {
-			t.Errorf("closed in %v; %d renewals arrived, %d have an unknown outcome", took, r.arrived.Load(), unknown.Load())
+		if took := time.Since(began); took > 0 || unknown.Load() < r.renewalCount.Load() {
+			t.Errorf("closed in %v; %d renewals arrived, %d have an unknown outcome", took, r.renewalCount.Load(), unknown.Load())
 		}
 	})
 }

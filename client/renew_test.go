@@ -13,29 +13,29 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// renewalBurst is many leases that are renewed at once, at a member that holds back its responses until all renewals
-// have started.
+// renewalBurst is a test fixture that renews many leases at once. Its member holds back all responses until every
+// renewal has started.
 type renewalBurst struct {
-	client   *client.Client
-	member   *member
-	grants   []lease.Grant
-	arrived  chan struct{} // signaled when a request arrives
-	respond  chan struct{} // close it to let the member respond
-	messages atomic.Int64
+	client         *client.Client
+	member         *member
+	grants         []lease.Grant
+	requestArrived chan struct{} // signaled when a request arrives
+	allowResponses chan struct{} // close it to let the member respond
+	requestCount   atomic.Int64
 }
 
 const burstSize = 300
 
 func newRenewalBurst(t *testing.T, set ...func(*member)) *renewalBurst {
-	c := &renewalBurst{arrived: make(chan struct{}, 1), respond: make(chan struct{})}
+	c := &renewalBurst{requestArrived: make(chan struct{}, 1), allowResponses: make(chan struct{})}
 	gate := func(m *member) {
 		m.intercept = func(ctx context.Context, verb string) error {
-			c.messages.Add(1)
+			c.requestCount.Add(1)
 			select {
-			case c.arrived <- struct{}{}:
+			case c.requestArrived <- struct{}{}:
 			default:
 			}
-			<-c.respond
+			<-c.allowResponses
 			return nil
 		}
 	}
@@ -63,13 +63,13 @@ func (c *renewalBurst) renewAll(ctx context.Context) ([]lease.Grant, []error) {
 		})
 	}
 	started.Wait()
-	<-c.arrived
-	close(c.respond)
+	<-c.requestArrived
+	close(c.allowResponses)
 	done.Wait()
 	return grants, errs
 }
 
-// Each renewal gets its own result, even when there are more than the concurrency limit.
+// Each renewal gets its own result, even when the number of renewals exceeds the concurrency limit.
 func TestClient_ManyRenewals(t *testing.T) {
 	c := newRenewalBurst(t)
 	lost := map[int]bool{3: true, 77: true, burstSize - 1: true}
@@ -101,8 +101,8 @@ func TestClient_QueuedRenewalTimesOutAsNotExecuted(t *testing.T) {
 			}
 		})
 	}
-	for c.messages.Load() < 256 {
-		<-c.arrived
+	for c.requestCount.Load() < 256 {
+		<-c.requestArrived
 	}
 	ctx, cancel := context.WithTimeout(bg, 50*time.Millisecond)
 	defer cancel()
@@ -110,9 +110,9 @@ func TestClient_QueuedRenewalTimesOutAsNotExecuted(t *testing.T) {
 	if !errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("got %v, want ErrUnavailable", err)
 	}
-	close(c.respond)
+	close(c.allowResponses)
 	first.Wait()
-	if n := c.messages.Load(); n != 256 {
+	if n := c.requestCount.Load(); n != 256 {
 		t.Errorf("%d messages, want 256", n)
 	}
 }

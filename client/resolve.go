@@ -14,8 +14,9 @@ import (
 // lookupTimeout limits one call of resolveNames.
 const lookupTimeout = 2 * time.Second
 
-// prefetchedMembers limits the queries that each client of a large cluster sends to DNS.
-const prefetchedMembers = 8
+// maxPrefetchedMembers limits how many members' names a client resolves in advance, and with that the DNS load that the
+// clients of a large cluster cause.
+const maxPrefetchedMembers = 8
 
 // newDNSCache returns the cache through which a client without Config.Dial connects.
 func newDNSCache() *dnscache.Cache {
@@ -26,16 +27,16 @@ func newDNSCache() *dnscache.Cache {
 // defaultDial returns the default of Config.Dial.
 func defaultDial(dnsCache *dnscache.Cache, loopbackOnly bool) rpc.Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		if loopbackOnly && !secure.Loopback(addr) { // a member has advertised it
+		if loopbackOnly && !secure.Loopback(addr) { // such an address can only come from a member's status
 			return nil, &secure.DeniedError{Reason: "this client has no secret, want " + fmt.Sprintf(secretAdvice, addr)}
 		}
 		return dnsCache.Dial(ctx, addr)
 	}
 }
 
-// prefetch resolves the configured names and those of the members that would be tried next. A client
-// connects to one member only, so it would otherwise know no other address when that member crashes
-// while DNS fails. names is nil if Config.Dial resolves the names.
+// prefetch resolves the configured host names, and the names of the members that would be tried next. A client connects
+// to only one member. Without prefetching, it would know no other IP address if that member crashed while DNS is
+// failing. dnsCache is nil if Config.Dial resolves the names.
 func (m *memberList) prefetch(dnsCache *dnscache.Cache) {
 	if dnsCache == nil {
 		return
@@ -44,7 +45,7 @@ func (m *memberList) prefetch(dnsCache *dnscache.Cache) {
 		dnsCache.Prefetch(addr)
 	}
 	all := *m.all.Load()
-	for _, next := range all[:min(len(all), prefetchedMembers)] {
+	for _, next := range all[:min(len(all), maxPrefetchedMembers)] {
 		dnsCache.Prefetch(next.addr)
 	}
 }
@@ -67,7 +68,7 @@ func (c *Client) resolveNames(ctx context.Context) {
 		}
 		ips, err := c.resolve(ctx, host)
 		if err != nil {
-			continue // it has never resolved, but the other names may
+			continue // this name has never resolved, but the other names may resolve
 		}
 		for _, ip := range ips {
 			found = append(found, net.JoinHostPort(ip, port))

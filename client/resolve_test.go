@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// clientWithDNS returns a client with the default Dial. The address "192.0.2.N" leads to the Nth host
-// of "abc".
+// clientWithDNS returns a client that uses the default Dial with the given resolver. The IP addresses 192.0.2.1,
+// 192.0.2.2 and 192.0.2.3 lead to the hosts a, b and c.
 func clientWithDNS(t *testNetwork, resolve func(context.Context, string) ([]string, error), addrs ...string) *client.Client {
 	c, err := client.Open(client.Config{Addrs: addrs, Insecure: true})
 	if err != nil {

@@ -26,7 +26,7 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		defer stream.Close()
-		defer cancel() // first, so that Close does not read the rest
+		defer cancel() // runs before stream.Close, which would otherwise read the rest of the stream
 		begun := false
 		for stream.Receive() {
 			begun = true

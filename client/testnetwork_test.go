@@ -24,15 +24,15 @@ import (
 // testNetwork is an in-memory network of fake clusters, in virtual time.
 type testNetwork struct {
 	testing.TB
-	network *memnet.Network
-	jobs    int
+	network  *memnet.Network
+	jobCount int
 }
 
 func withNetwork(t *testing.T, f func(t *testNetwork)) {
 	synctest.Test(t, func(t *testing.T) { f(&testNetwork{TB: t, network: memnet.New()}) })
 }
 
-// client returns a client on a host of its own.
+// client returns a client that runs on the given host of the network.
 func (t *testNetwork) client(host string, addrs ...string) *client.Client {
 	return dial(t, client.Config{Dial: t.network.Host(host).Dial}, addrs...)
 }
@@ -45,17 +45,17 @@ type fakeCluster struct {
 
 	shutdownGrace time.Duration // how long a closing member may take to finish its calls
 
-	mu            sync.Mutex
-	members       map[string]*member // by address
-	former        []string           // addresses of closed members that are still advertised
-	index         uint64             // rises with every change of members
-	followCalls   int                // number of Follow calls
-	renewed       map[string]int     // number of renewals, by address
-	followLimited []string           // hosts that are at their limit of Follow calls
+	mu                 sync.Mutex
+	members            map[string]*member // by address
+	formerAddrs        []string           // addresses of closed members that are still advertised
+	index              uint64             // rises with every change of members
+	followCalls        int                // number of Follow calls
+	renewalCounts      map[string]int     // number of renewals, by address
+	hostsAtFollowLimit []string           // hosts that are at their limit of Follow calls
 }
 
 func (t *testNetwork) cluster(id string, hosts ...string) *fakeCluster {
-	b := &fakeCluster{env: t, id: id, store: newStore(t), members: map[string]*member{}, renewed: map[string]int{}}
+	b := &fakeCluster{env: t, id: id, store: newStore(t), members: map[string]*member{}, renewalCounts: map[string]int{}}
 	for _, host := range hosts {
 		b.addMember(host)
 	}
@@ -72,12 +72,12 @@ func (b *fakeCluster) addMember(host string) {
 		b.env.Fatal(err)
 	}
 	m := startMemberOn(b.env, ln, b.store, func(m *member) {
-		m.id, m.cluster = b.id, &statusService{fakeCluster: b, id: host}
+		m.clusterID, m.cluster = b.id, &statusService{fakeCluster: b, id: host}
 		m.intercept = func(_ context.Context, verb string) error {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			if verb == "renew" {
-				b.renewed[addrOf(host)]++
+				b.renewalCounts[addrOf(host)]++
 			}
 			return nil
 		}
@@ -93,7 +93,7 @@ func (b *fakeCluster) removeMember(host string) {
 	b.mu.Lock()
 	m := b.members[addrOf(host)]
 	delete(b.members, addrOf(host))
-	b.former = append(b.former, addrOf(host))
+	b.formerAddrs = append(b.formerAddrs, addrOf(host))
 	b.index++
 	b.mu.Unlock()
 	m.shutDown(b.env, b.shutdownGrace)
@@ -104,10 +104,11 @@ func (b *fakeCluster) replace(old, replacement string) {
 	b.removeMember(old)
 }
 
-// replaceAll replaces the members a, b and c of one round by those of the next.
+// replaceAll replaces the members aN, bN and cN, where N is round, by members with the next number. It sleeps for pace
+// before each replacement.
 func (b *fakeCluster) replaceAll(round int, pace time.Duration) {
 	b.mu.Lock()
-	b.former = nil
+	b.formerAddrs = nil
 	b.mu.Unlock()
 	for _, host := range []string{"b", "c", "a"} {
 		time.Sleep(pace)
@@ -122,7 +123,7 @@ func (b *fakeCluster) freezeStatus(host string, change func(*pb.StatusResponse))
 	defer b.mu.Unlock()
 	s := service.status()
 	change(s)
-	service.frozen = s
+	service.frozenStatus = s
 }
 
 // takeFollowCalls returns the number of Follow calls since it was last called.
@@ -137,15 +138,15 @@ func (b *fakeCluster) takeFollowCalls() int {
 func (b *fakeCluster) renewals(host string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.renewed[addrOf(host)]
+	return b.renewalCounts[addrOf(host)]
 }
 
 // statusService reports the status of one member.
 type statusService struct {
 	raftleasev1connect.UnimplementedClusterServiceHandler
 	*fakeCluster
-	id     string
-	frozen *pb.StatusResponse // if set, the member always reports this status
+	id           string
+	frozenStatus *pb.StatusResponse // if set, the member always reports this status
 }
 
 // Status implements ClusterServiceHandler.
@@ -161,7 +162,7 @@ func (c *statusService) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.
 	defer cancel()
 	c.mu.Lock()
 	c.followCalls++
-	full := slices.Contains(c.followLimited, c.id)
+	full := slices.Contains(c.hostsAtFollowLimit, c.id)
 	c.mu.Unlock()
 	if full {
 		return nil, rpc.Error(&pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNAVAILABLE}, "too many calls")
@@ -180,13 +181,13 @@ func (c *statusService) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.
 	}
 }
 
-// status is called with mu held.
+// status returns the member's status. The caller holds mu.
 func (c *statusService) status() *pb.StatusResponse {
-	if c.frozen != nil {
-		return c.frozen
+	if c.frozenStatus != nil {
+		return c.frozenStatus
 	}
 	s := &pb.StatusResponse{Id: c.id, ClusterId: c.fakeCluster.id, LeaderId: c.id, AppliedIndex: c.index}
-	for _, addr := range slices.AppendSeq(slices.Clone(c.former), maps.Keys(c.members)) {
+	for _, addr := range slices.AppendSeq(slices.Clone(c.formerAddrs), maps.Keys(c.members)) {
 		s.Members = append(s.Members, &pb.Member{Address: addr})
 	}
 	return s
@@ -199,8 +200,8 @@ func (t *testNetwork) runJobs(c *client.Client, jobs int) (lost func() int) {
 	var mu sync.Mutex
 	var losses []error
 	for range jobs {
-		t.jobs++
-		job := lease.Job{Name: fmt.Sprint("job ", t.jobs)}
+		t.jobCount++
+		job := lease.Job{Name: fmt.Sprint("job ", t.jobCount)}
 		all.Go(func() {
 			err := lease.Run(ctx, c, job, func(ctx context.Context, _ lease.Grant) error {
 				<-ctx.Done()

@@ -33,14 +33,14 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 	w := &watch{client: c, prefix: prefix, fn: fn, cursor: newWatchCursor(after)}
 	var (
 		full    []*member // consecutive members that are at their limit of watches
-		skipped []*member // members that only this watch avoids, because they still serve other calls
+		skipped []*member // members that this watch avoids; the client's other calls keep using them
 	)
 	for {
 		m := c.members.firstExcept(skipped)
 		if m == nil {
 			m, skipped = c.members.first(), nil
 		}
-		outcome, err := c.recordAttempt(ctx, spec, c.tryMember(ctx, spec, m, w.stream))
+		outcome, err := c.recordAttempt(ctx, spec, c.tryMember(ctx, spec, m, w.readStream))
 		switch {
 		case w.callbackErr != nil:
 			return w.callbackErr
@@ -55,10 +55,10 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 		if skipped != nil {
 			skipped = append(skipped, m)
 		}
-		if final := w.denied.record(ctx, c, spec, m, err); final != nil {
+		if final := w.authFailed.record(ctx, c, spec, m, err); final != nil {
 			return final
 		}
-		w.delay.pause(ctx)
+		w.retryBackoff.pause(ctx)
 		if ctx.Err() != nil {
 			return spec.giveUpError(ctx, false, fmt.Errorf("member %q: %w", m.addr, err))
 		}
@@ -67,38 +67,38 @@ func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func
 
 // watch is the state of a running Watch call.
 type watch struct {
-	client      *Client
-	prefix      string
-	fn          func(lease.Event) error
-	callbackErr error  // the error that fn returned
-	cluster     string // the cluster to which the cursor's indexes belong; "" until known
-	cursor      watchCursor
-	delay       backoff
-	denied      authFailures
+	client       *Client
+	prefix       string
+	fn           func(lease.Event) error
+	callbackErr  error  // the error that fn returned
+	clusterID    string // the cluster to which the cursor's indexes belong; "" until known
+	cursor       watchCursor
+	retryBackoff backoff
+	authFailed   authFailures
 }
 
 var errStreamEnded = errors.New("the member ended the stream")
 
-// stream reads a watch stream from m, and passes its events to fn. It never returns nil.
-func (w *watch) stream(ctx context.Context, m *member) error {
+// readStream reads a watch stream from m, and passes its events to fn. It never returns nil.
+func (w *watch) readStream(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithCancel(ctx)
-	req := &pb.WatchRequest{Prefix: w.prefix, After: w.cursor.after, ClusterId: w.cluster}
+	req := &pb.WatchRequest{Prefix: w.prefix, After: w.cursor.resumeAfter, ClusterId: w.clusterID}
 	stream, err := m.lease.Watch(ctx, req)
 	if err != nil {
 		cancel()
 		return err
 	}
 	defer stream.Close()
-	defer cancel() // first, so that Close does not read the rest
+	defer cancel() // runs before stream.Close, which would otherwise read the rest of the stream
 	w.cursor.startStream()
 	for stream.Receive() {
 		w.client.outage.recordSuccess()
-		w.delay.reset()
-		if id := stream.Msg().GetClusterId(); id != w.cluster {
-			if w.cluster != "" { // the cluster was lost, and this one replaced it
+		w.retryBackoff.reset()
+		if id := stream.Msg().GetClusterId(); id != w.clusterID {
+			if w.clusterID != "" { // the cluster was lost, and this one replaced it
 				w.cursor.reset()
 			}
-			w.cluster = id
+			w.clusterID = id
 		}
 		event, ok := wire.Event(stream.Msg())
 		if !ok {

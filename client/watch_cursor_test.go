@@ -19,7 +19,7 @@ func drawHistory(t *rapid.T) eventHistory {
 		index += rapid.Uint64Range(1, 3).Draw(t, "step")
 		for range rapid.IntRange(1, 4).Draw(t, "of one index") {
 			kind := rapid.SampledFrom([]lease.EventKind{lease.EventGranted, lease.EventExtended, ""}).Draw(t, "kind")
-			// Events of one index differ only in their position, which the token makes visible.
+			// Give each event a unique token, so that events with the same index can be told apart.
 			h = append(h, lease.Event{Index: index, Kind: kind, Record: lease.Record{Name: "x", Token: uint64(len(h) + 1)}})
 		}
 	}
@@ -47,7 +47,8 @@ func (h eventHistory) stream(after uint64, upTo int, forgotten bool) []lease.Eve
 	return out
 }
 
-// endOfIndex advances a position to the end of its index, because a state includes only whole entries.
+// endOfIndex advances the position upTo past the remaining events with the same index, because a state includes only
+// whole log entries.
 func (h eventHistory) endOfIndex(upTo int) int {
 	for upTo > 0 && upTo < len(h) && h[upTo].Index == h[upTo-1].Index {
 		upTo++
@@ -62,7 +63,7 @@ func TestWatchCursor_LosesNothingAndRepeatsNothing(t *testing.T) {
 		p := newWatchCursor(0)
 		for cuts := rapid.IntRange(0, 8).Draw(t, "cuts"); cuts >= 0; cuts-- {
 			upTo := h.endOfIndex(rapid.IntRange(0, len(h)).Draw(t, "member knows"))
-			all := h.stream(p.after, upTo, rapid.Bool().Draw(t, "forgotten"))
+			all := h.stream(p.resumeAfter, upTo, rapid.Bool().Draw(t, "forgotten"))
 			if cuts > 0 {
 				all = all[:rapid.IntRange(0, len(all)).Draw(t, "cut")]
 			}
@@ -72,8 +73,8 @@ func TestWatchCursor_LosesNothingAndRepeatsNothing(t *testing.T) {
 			}
 		}
 
-		// Replay what was reported: each state stands for all changes up to its
-		// index, and each change has to be the next one.
+		// Check the reported events against h. A state covers all changes up to its index, and any other event must be
+		// the next change in h.
 		at := 0 // number of events of h that were reported
 		for i, e := range seen {
 			switch e.Kind {

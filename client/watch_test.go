@@ -23,19 +23,19 @@ type replayService struct {
 	leaseService
 	events []lease.Event // all events, starting with the state at index 3
 
-	mu    sync.Mutex
-	cuts  []int // messages after which each stream breaks; later streams do not
-	after []uint64
+	mu            sync.Mutex
+	breakAfter    []int // for each stream in turn, the number of messages after which it breaks; further streams do not break
+	resumeIndexes []uint64
 }
 
 func (r *replayService) Watch(ctx context.Context, req *pb.WatchRequest, stream *connect.ServerStream[pb.WatchResponse]) error {
 	r.mu.Lock()
-	r.after = append(r.after, req.After)
+	r.resumeIndexes = append(r.resumeIndexes, req.After)
 	cut, how := -1, error(errNoDetail)
-	if len(r.cuts) > 0 {
-		cut, r.cuts = r.cuts[0], r.cuts[1:]
+	if len(r.breakAfter) > 0 {
+		cut, r.breakAfter = r.breakAfter[0], r.breakAfter[1:]
 	}
-	if len(r.after)%2 == 0 {
+	if len(r.resumeIndexes)%2 == 0 {
 		how = nil // as in a graceful shutdown
 	}
 	r.mu.Unlock()
@@ -64,7 +64,7 @@ func TestClient_WatchResumesWithoutLossOrRepetition(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		cuts  []int
-		after []uint64 // where the streams begin
+		after []uint64 // the expected After field of each stream's request
 	}{
 		"never":                      {nil, []uint64{0}},
 		"within the state":           {[]int{0, 1, 2}, []uint64{0, 0, 0, 0}},
@@ -75,24 +75,24 @@ func TestClient_WatchResumesWithoutLossOrRepetition(t *testing.T) {
 		"within a later index":       {[]int{9, 1, 2}, []uint64{0, 7, 7, 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &replayService{events: events, cuts: slices.Clone(c.cuts)}
+			r := &replayService{events: events, breakAfter: slices.Clone(c.cuts)}
 			m := startMember(t, newStore(t), func(m *member) { m.lease = r })
 			var got []lease.Event
 			err := dial(t, client.Config{}, m.addr, loopback.Addr(t)).Watch(testContext(t), "", 0, func(e lease.Event) error {
 				got = append(got, e)
 				if e.Record.Name == "end" {
-					return errEnough
+					return errStopTest
 				}
 				return nil
 			})
-			if err != errEnough {
+			if err != errStopTest {
 				t.Fatalf("watch: %v", err)
 			}
 			if fmt.Sprint(got) != fmt.Sprint(events) {
 				t.Errorf("got\n%v\nwant\n%v", got, events)
 			}
-			if !slices.Equal(r.after, c.after) {
-				t.Errorf("streams began after %v, want %v", r.after, c.after)
+			if !slices.Equal(r.resumeIndexes, c.after) {
+				t.Errorf("streams began after %v, want %v", r.resumeIndexes, c.after)
 			}
 		})
 	}
@@ -108,7 +108,7 @@ func TestClient_WatchFailsOver(t *testing.T) {
 			names = append(names, e.Record.Name)
 		}
 		if len(names) == 20 {
-			return errEnough
+			return errStopTest
 		}
 		if len(names) == 10 {
 			a.stop(t)
@@ -116,7 +116,7 @@ func TestClient_WatchFailsOver(t *testing.T) {
 		_, err := store.Acquire(bg, fmt.Sprint(len(names)), "a", time.Minute)
 		return err
 	})
-	if err != errEnough {
+	if err != errStopTest {
 		t.Fatalf("watch: %v", err)
 	}
 	for i, name := range names {
@@ -152,17 +152,18 @@ func TestClient_WatchSkipsFullMembers(t *testing.T) {
 		})
 		addrs = append(addrs, full.addr)
 	}
-	enough := func(lease.Event) error { return errEnough }
+	enough := func(lease.Event) error { return errStopTest }
 	if err := dial(t, client.Config{}, addrs...).Watch(testContext(t), "", 0, enough); !errors.As(err, new(*lease.FullError)) {
 		t.Errorf("all are full: got %v, want the refusal", err)
 	}
 	addrs = append(addrs, loopback.Addr(t), startMember(t, store).addr) // nothing listens at the third address
-	if err := dial(t, client.Config{}, addrs...).Watch(testContext(t), "", 0, enough); err != errEnough {
+	if err := dial(t, client.Config{}, addrs...).Watch(testContext(t), "", 0, enough); err != errStopTest {
 		t.Errorf("one has capacity: got %v, want its events", err)
 	}
 }
 
-// During its first call a client learns the members, which reorders the list while the watch goes through it.
+// During its first call, a client learns the members' addresses. That reorders the member list while the watch is
+// trying one member after another.
 func TestClient_WatchSkipsFullMembersWhileTheOrderChanges(t *testing.T) {
 	for range 20 {
 		withNetwork(t, func(t *testNetwork) {
@@ -177,11 +178,11 @@ func TestClient_WatchSkipsFullMembersWhileTheOrderChanges(t *testing.T) {
 			time.AfterFunc(3*time.Second, func() { // the attempt at b is in flight
 				b.mu.Lock()
 				defer b.mu.Unlock()
-				b.members[addrOf("a")].cluster.(*statusService).frozen = nil
+				b.members[addrOf("a")].cluster.(*statusService).frozenStatus = nil
 				b.index++
 			})
 			c := t.client("client", addrOf("a"), addrOf("b"), addrOf("c"))
-			if err := c.Watch(testContext(t), "", 0, func(lease.Event) error { return errEnough }); err != errEnough {
+			if err := c.Watch(testContext(t), "", 0, func(lease.Event) error { return errStopTest }); err != errStopTest {
 				t.Errorf("one has capacity: got %v, want its events", err)
 			}
 		})
@@ -189,7 +190,7 @@ func TestClient_WatchSkipsFullMembersWhileTheOrderChanges(t *testing.T) {
 }
 
 func TestClient_WatchWithoutAMemberEndsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithTimeoutCause(bg, memberDelay, errEnough)
+	ctx, cancel := context.WithTimeoutCause(bg, memberDelay, errStopTest)
 	defer cancel()
-	wantEndedAs(t, dial(t, client.Config{}, loopback.Addr(t), loopback.Addr(t)).Watch(ctx, "", 0, nil), lease.ErrUnavailable)
+	wantInterruptedError(t, dial(t, client.Config{}, loopback.Addr(t), loopback.Addr(t)).Watch(ctx, "", 0, nil), lease.ErrUnavailable)
 }

@@ -15,7 +15,7 @@ const (
 	defaultBackoff      = time.Second
 	maxBackoff          = time.Minute
 	defaultLoopAttempts = 3
-	maxPoll             = 2 * time.Second
+	maxPollInterval     = 2 * time.Second
 	maxURLLen           = 512
 )
 
@@ -98,14 +98,14 @@ func (c Config) validate(store Store) error {
 	return f.Err()
 }
 
-// leaseJob returns the settings for the lease of a job. Outcomes go into the job's record, not into
-// the history of the lease, where a replica that found nothing to do would appear to have succeeded.
+// leaseJob returns the settings for the lease of a job. Outcomes go into the job's record, not into the history of the
+// lease. In that history, a replica that acquired the lease but found nothing to do would appear to have succeeded.
 func (c Config) leaseJob(name string) lease.Job {
 	return lease.Job{Name: name, Owner: c.Replica, TTL: c.TTL, Margin: c.Margin, Require: c.Require, Logger: c.Logger, RecordFailuresOnly: true}
 }
 
 // pollInterval returns the interval at which a replica reads state that it cannot watch.
-func (c Config) pollInterval() time.Duration { return min(c.TTL/3, maxPoll) }
+func (c Config) pollInterval() time.Duration { return min(c.TTL/3, maxPollInterval) }
 
 func (o Options) validate(f *lease.Faults, cron bool) {
 	if o.Attempts < 0 {

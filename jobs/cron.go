@@ -17,14 +17,14 @@ const (
 	reasonOnce     = "a caller of lease.Once or lease.RunSchedule has run this or a later time"
 )
 
-// maxCountedSkips bounds the work of counting skipped times, of which a wrong clock can cause billions.
+// maxCountedSkips limits how many skipped times are counted, because a wrong clock can cause billions of them.
 const maxCountedSkips = 100_000
 
 // cronPlanner decides what a cron job does next.
 //
-// It keeps one invariant: every time of the record's schedule, from its start up to the latest one in
-// Record.Times, has an outcome or is the current run. So whatever adds a time to Record.Times also
-// records the times that it passes over.
+// It keeps one invariant: every time of the record's schedule, from the start of that schedule up to the latest time in
+// Record.Times, has an outcome or belongs to the current run. So code that adds a time to Record.Times must also record
+// the earlier times that were missed.
 type cronPlanner struct {
 	*job
 	registeredAt time.Time // when this replica registered the job
@@ -55,19 +55,20 @@ func (c *cronPlanner) plan(p *plan) {
 	if paused {
 		p.wakeAt(r.Pause.Until)
 	} else if r.Pause != nil {
-		r.Pause, p.changed = nil, true
+		r.Pause, p.recordChanged = nil, true
 	}
 	switch failure := r.LastFailure; {
 	case r.Retry == nil:
 	case !due.IsZero() || failure == nil || paused && !failure.Manual:
-		r.Retry, p.changed = nil, true
-	case c.retry.expired(c.job, p):
+		r.Retry, p.recordChanged = nil, true
+	case c.retry.checkDue(c.job, p):
 		p.run = &Result{ScheduledAt: failure.ScheduledAt, Manual: failure.Manual, Attempt: failure.Attempt + 1}
 	}
 	p.wakeAt(c.schedule.next(p.now))
 }
 
-// dueTime returns the latest time of this replica's schedule if it is due and may still run.
+// dueTime returns the latest time of this replica's schedule that is due and may still run, or the zero time if there
+// is none.
 func (c *cronPlanner) dueTime(p *plan) time.Time {
 	times := p.closedTimes()
 	after := times.Before(p.now)
@@ -75,17 +76,18 @@ func (c *cronPlanner) dueTime(p *plan) time.Time {
 		after = c.registeredAt
 	}
 	due := slotmark.LatestDue(c.schedule.next, after, p.now).UTC()
-	// A time below a recorded one may run only if that was recorded by a fast clock. It must be further
-	// ahead than this time is late; otherwise a slightly slow clock here would run a stale time.
+	// If a later time is already recorded, due may run only if a replica with a fast clock recorded that later time. To
+	// be sure of that, the later time must be further in the future than due is in the past. Otherwise a slightly slow
+	// clock on this replica would run an outdated time.
 	if due.After(p.now) || !times.IsOpen(due, p.now.Add(p.now.Sub(due))) {
 		return time.Time{}
 	}
 	return due
 }
 
-// takeOverSchedule is called when a time of the record's schedule is due, and this replica has another schedule.
-// The replicas with the record's schedule go first. If none acts within a TTL, takeOverSchedule assumes that they
-// are gone, replaces the schedule and returns true.
+// takeOverSchedule is called when a time of the record's schedule is due, and this replica has a different schedule.
+// Replicas with the record's schedule get one TTL to act. If none does, takeOverSchedule assumes that they are gone,
+// writes this replica's schedule into the record and returns true.
 func (c *cronPlanner) takeOverSchedule(p *plan, due time.Time) bool {
 	idleSince := p.record.Next
 	if recent := p.record.Recent; len(recent) > 0 && recent[0].Ended.After(idleSince) && !recent[0].Ended.After(p.now) {
@@ -112,22 +114,22 @@ func (c *cronPlanner) startOrSkip(p *plan, due time.Time) {
 		if paused(due) && !first.Before(r.Pause.Since) {
 			reason = reasonPaused
 		}
-		p.skip(c.schedule.next, first, due.Add(-1), reason)
+		p.recordSkipped(c.schedule.next, first, due.Add(-1), reason)
 	}
 	switch {
 	case !p.mark.IsOpen(due, p.now):
-		p.skip(c.schedule.next, due, due, reasonOnce)
+		p.recordSkipped(c.schedule.next, due, due, reasonOnce)
 	case paused(due):
-		p.skip(c.schedule.next, due, due, reasonPaused)
+		p.recordSkipped(c.schedule.next, due, due, reasonPaused)
 	case c.options.CatchUp > 0 && p.now.Sub(due) > c.options.CatchUp:
-		p.skip(c.schedule.next, due, due, fmt.Sprintf("it would have started more than %v late", c.options.CatchUp))
+		p.recordSkipped(c.schedule.next, due, due, fmt.Sprintf("it would have started more than %v late", c.options.CatchUp))
 	default:
 		p.run = &Result{ScheduledAt: due, Attempt: 1}
 	}
 	times = times.With(due)
-	r.Times, p.changed = string(times.Encode()), true
+	r.Times, p.recordChanged = string(times.Encode()), true
 	if c.hasSchedule(r) {
-		r.Next = nextOpen(c.schedule.next, times, due)
+		r.Next = nextOpenTime(c.schedule.next, times, due)
 	}
 }
 
@@ -137,8 +139,8 @@ func (p *plan) closedTimes() slotmark.Mark {
 	return times
 }
 
-// skip records the times of s from first up to limit as skipped.
-func (p *plan) skip(s lease.Schedule, first, limit time.Time, reason string) {
+// recordSkipped records the times of s from first up to limit as skipped.
+func (p *plan) recordSkipped(s lease.Schedule, first, limit time.Time, reason string) {
 	if first.IsZero() || first.After(limit) {
 		return
 	}
@@ -153,24 +155,25 @@ func (p *plan) skip(s lease.Schedule, first, limit time.Time, reason string) {
 	p.skipped = append(p.skipped, result)
 }
 
-// replaceSchedule makes s the record's schedule, with its first time after start. The times of the
-// former schedule that were due by then are skipped. s is zero if the job has no schedule any more.
+// replaceSchedule makes s the record's schedule, beginning with the first time of s after start. Times of the former
+// schedule that were due by start are recorded as skipped. s is zero if the job no longer has a schedule.
 func (p *plan) replaceSchedule(s schedule, start time.Time) {
 	r, times := p.record, p.closedTimes()
 	if !r.Next.IsZero() && !r.Next.After(start) {
-		p.skip(recordedSchedule(r), r.Next, start, reasonReplaced)
+		p.recordSkipped(recordedSchedule(r), r.Next, start, reasonReplaced)
 	}
-	r.Schedule, r.Zone, r.Next, p.changed = s.expression, s.zone, time.Time{}, true
+	r.Schedule, r.Zone, r.Next, p.recordChanged = s.expression, s.zone, time.Time{}, true
 	if s.next == nil {
 		return
 	}
 	if times.IsOpen(start, start) {
 		times = times.With(start) // closes all earlier times
 	}
-	r.Times, r.Next = string(times.Encode()), nextOpen(s.next, times, start)
+	r.Times, r.Next = string(times.Encode()), nextOpenTime(s.next, times, start)
 }
 
-// recordedSchedule parses the record's schedule. One that this replica cannot evaluate has no times.
+// recordedSchedule parses the record's schedule. If this replica cannot evaluate it, the result is a schedule without
+// any times.
 func recordedSchedule(r *jobrecord.Record) lease.Schedule {
 	zone, err := time.LoadLocation(r.Zone)
 	s := parseSchedule(r.Schedule, zone, new(lease.Faults))
@@ -180,8 +183,9 @@ func recordedSchedule(r *jobrecord.Record) lease.Schedule {
 	return s.next
 }
 
-// nextOpen returns the first time of s after t, or a later one if a fast clock has already closed it.
-func nextOpen(s lease.Schedule, times slotmark.Mark, t time.Time) time.Time {
+// nextOpenTime returns the first time of s after t that may still run. It passes over times that a replica with a fast
+// clock has already closed.
+func nextOpenTime(s lease.Schedule, times slotmark.Mark, t time.Time) time.Time {
 	for range 8 {
 		t = s(t)
 		if t.IsZero() || times.IsOpen(t, t) {

@@ -20,10 +20,10 @@ func TestCron_FailuresEndNeitherTheScheduleNorTheRunner(t *testing.T) {
 			runtime.Goexit()
 			return nil
 		},
-		"timed out after 1m0s": untilStopped,
+		"timed out after 1m0s": runUntilCanceled,
 	} {
-		inService(t, func(t *testing.T, s *service) {
-			s.start(3, func(r *jobs.Runner, _ string) {
+		withService(t, func(t *testing.T, s *service) {
+			s.startReplicas(3, func(r *jobs.Runner, _ string) {
 				r.Cron("nightly", "30 2 * * *", f, jobs.Options{Attempts: 3, Timeout: time.Minute})
 			})
 			time.Sleep(day + 3*time.Hour)
@@ -37,12 +37,12 @@ func TestCron_FailuresEndNeitherTheScheduleNorTheRunner(t *testing.T) {
 }
 
 func TestCron_ReportsAFunctionThatIgnoresItsTimeout(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		hang := func(context.Context, *jobs.Run) error {
 			time.Sleep(time.Hour)
 			return nil
 		}
-		s.start(1, func(r *jobs.Runner, _ string) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
 			r.Cron("nightly", "30 2 * * *", hang, jobs.Options{Timeout: time.Minute})
 		})
 		time.Sleep(3 * time.Hour)
@@ -53,12 +53,12 @@ func TestCron_ReportsAFunctionThatIgnoresItsTimeout(t *testing.T) {
 }
 
 func TestCron_CrashUsesAnAttemptAndKeepsTheCheckpoint(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
-		s.start(3, func(r *jobs.Runner, _ string) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(3, func(r *jobs.Runner, _ string) {
 			r.Cron("hourly", "@hourly", func(ctx context.Context, run *jobs.Run) error {
-				s.note("attempt %d from %q", run.Attempt, run.LastCheckpoint())
+				s.recordEvent("attempt %d from %q", run.Attempt, run.LastCheckpoint())
 				s.must(run.Checkpoint(ctx, []byte("row 17")))
-				return untilStopped(ctx, run)
+				return runUntilCanceled(ctx, run)
 			}, jobs.Options{Attempts: 2})
 		})
 		time.Sleep(time.Hour)
@@ -66,15 +66,15 @@ func TestCron_CrashUsesAnAttemptAndKeepsTheCheckpoint(t *testing.T) {
 			s.holder("hourly").kill()
 			time.Sleep(time.Minute)
 		}
-		s.wantNotes(`attempt 1 from ""`, `attempt 2 from "row 17"`)
+		s.wantEvents(`attempt 1 from ""`, `attempt 2 from "row 17"`)
 		s.wantStatus("hourly", "failed {0 0 0 2 0}")
 		s.wantLog(`level=ERROR msg="run crashed" job=hourly`)
 	})
 }
 
 func TestCron_ReaderSeesACrashThatNoReplicaHasRecorded(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
-		s.start(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", untilStopped) })
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", runUntilCanceled) })
 		time.Sleep(time.Hour)
 		s.wantStatus("hourly", "running {0 0 0 0 0}")
 		s.replicas[0].kill()
@@ -85,18 +85,18 @@ func TestCron_ReaderSeesACrashThatNoReplicaHasRecorded(t *testing.T) {
 
 func TestCron_CatchesUpOnlyTheLatestTime(t *testing.T) {
 	for catchUp, want := range map[time.Duration][]string{0: {"01:00", "05:00", "06:00"}, 10 * time.Minute: {"01:00", "06:00"}} {
-		inService(t, func(t *testing.T, s *service) {
+		withService(t, func(t *testing.T, s *service) {
 			register := func(r *jobs.Runner, _ string) {
-				r.Cron("hourly", "@hourly", s.noteTime, jobs.Options{CatchUp: catchUp})
+				r.Cron("hourly", "@hourly", s.recordScheduledTime, jobs.Options{CatchUp: catchUp})
 			}
-			s.start(3, register)
+			s.startReplicas(3, register)
 			time.Sleep(90 * time.Minute)
 			s.stopAll()
 			time.Sleep(4 * time.Hour)
 			s.wantStatus("hourly", "overdue {1 0 0 0 0}")
-			s.start(3, register)
+			s.startReplicas(3, register)
 			time.Sleep(time.Hour)
-			s.wantNotes(want...)
+			s.wantEvents(want...)
 			if skipped := s.status("hourly").Counts.Skipped; int(skipped) != 6-len(want) {
 				t.Errorf("%d times are skipped, want %d", skipped, 6-len(want))
 			}
@@ -106,25 +106,26 @@ func TestCron_CatchesUpOnlyTheLatestTime(t *testing.T) {
 }
 
 func TestCron_ChangedScheduleStartsWithItsNextTime(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		version := func(expression string) func(*jobs.Runner, string) {
-			return func(r *jobs.Runner, _ string) { r.Cron("report", expression, s.noteTime) }
+			return func(r *jobs.Runner, _ string) { r.Cron("report", expression, s.recordScheduledTime) }
 		}
-		s.start(1, version("10 * * * *"))
+		s.startReplicas(1, version("10 * * * *"))
 		time.Sleep(50 * time.Minute)
-		s.start(1, version("40 * * * *"))
+		s.startReplicas(1, version("40 * * * *"))
 		time.Sleep(time.Hour)
-		s.wantNotes("00:10", "01:10", "01:40")
+		s.wantEvents("00:10", "01:10", "01:40")
 		s.replicas[0].stop()
 		time.Sleep(time.Hour)
-		s.wantNotes("02:40")
+		s.wantEvents("02:40")
 		s.wantStatus("report", "idle {4 0 0 0 0}")
 
-		// A canary with a third schedule is rolled back. The remaining replica restores its own.
-		s.start(1, version("20 * * * *"))
+		// A canary replica with a third schedule starts and is rolled back. The remaining replica restores its own
+		// schedule.
+		s.startReplicas(1, version("20 * * * *"))
 		s.replicas[2].stop()
 		time.Sleep(time.Hour)
-		s.wantNotes("03:40")
+		s.wantEvents("03:40")
 		if status := s.wantStatus("report", "idle {5 0 0 0 1}"); status.Schedule != "40 * * * *" {
 			t.Errorf("the schedule is %q", status.Schedule)
 		}
@@ -132,22 +133,22 @@ func TestCron_ChangedScheduleStartsWithItsNextTime(t *testing.T) {
 }
 
 func TestCron_SharesTimesWithRunSchedule(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		ctx, cancel := context.WithTimeout(t.Context(), day+time.Minute)
 		defer cancel()
-		s.start(2, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.noteTime) })
+		s.startReplicas(2, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.recordScheduledTime) })
 		// The caller of Once has a correct clock, but reaches the store first only for even hours.
 		for hour := 1; hour <= 24; hour++ {
 			slot := time.Now().Truncate(time.Hour).Add(time.Hour)
 			time.Sleep(time.Until(slot) + time.Duration(hour%2*2-1)*time.Second)
 			_, err := lease.Once(ctx, s.store, lease.Job{Name: "hourly"}, slot, func(context.Context, lease.Grant) error {
-				s.note("old")
+				s.recordEvent("old")
 				return nil
 			})
 			s.must(err)
 			time.Sleep(2 * time.Second)
 		}
-		if notes := s.takeNotes(); len(notes) != 24 {
+		if notes := s.takeEvents(); len(notes) != 24 {
 			t.Errorf("%d runs in a day: %q", len(notes), notes)
 		}
 		s.wantStatus("hourly", "idle {12 0 0 0 12}")
@@ -155,8 +156,8 @@ func TestCron_SharesTimesWithRunSchedule(t *testing.T) {
 }
 
 func TestCron_SurvivesPutInsideARun(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
-		s.start(2, func(r *jobs.Runner, _ string) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(2, func(r *jobs.Runner, _ string) {
 			r.Cron("hourly", "@hourly", func(ctx context.Context, run *jobs.Run) error { return s.store.Put(ctx, run.Grant, []byte("mine")) })
 		})
 		time.Sleep(3 * time.Hour)
@@ -165,23 +166,23 @@ func TestCron_SurvivesPutInsideARun(t *testing.T) {
 }
 
 func TestCron_WritesNothingBetweenRuns(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		register := func(r *jobs.Runner, _ string) {
 			r.Startup("migrate", "v1", func(context.Context, *jobs.Run) error { return nil })
 			for _, name := range lease.Numbered(20) {
-				r.Cron("report/"+name, "@hourly", s.noteTime)
+				r.Cron("report/"+name, "@hourly", s.recordScheduledTime)
 			}
 		}
-		s.start(2, register)
+		s.startReplicas(2, register)
 		time.Sleep(61 * time.Minute)
-		before := s.writes.Load()
-		s.start(1, register)
+		before := s.writeCount.Load()
+		s.startReplicas(1, register)
 		time.Sleep(58 * time.Minute)
-		if writes, runs := s.writes.Load()-before, len(s.takeNotes()); writes != 0 || runs != 20 {
+		if writes, runs := s.writeCount.Load()-before, len(s.takeEvents()); writes != 0 || runs != 20 {
 			t.Errorf("%d writes after %d runs, want 0 after 20", writes, runs)
 		}
 		s.must(jobs.Trigger(t.Context(), s.store, "report/7"))
 		time.Sleep(3 * time.Second)
-		s.wantNotes("01:59")
+		s.wantEvents("01:59")
 	})
 }

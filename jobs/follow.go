@@ -10,21 +10,22 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// maxSingleReads is the number of jobs up to which a poll reads each record instead of listing leases.
-const maxSingleReads = 16
+// maxIndividualReads is the largest number of jobs for which a poll reads each record separately. With more jobs, a
+// poll lists the leases instead.
+const maxIndividualReads = 16
 
-// followRecords notifies each job when its record changes, until ctx ends or the store closes. It uses
-// one watch for all jobs, because a node allows few, and polls while it has none. Notifications only
-// reduce delays: a job reads its record again under its lease.
+// followRecords notifies each job when its record changes, until ctx ends or the store closes. It uses one watch for
+// all jobs, because a node allows only a few watches. While no watch is running, it polls. Notifications only reduce
+// delays: a job reads its record again once it holds its lease.
 func (r *Runner) followRecords(ctx context.Context) error {
 	prefix := r.commonPrefix()
-	seen := map[string]uint64{} // by companion lease, the token that wrote the record
+	lastWriters := map[string]uint64{} // for each companion lease, the token that last wrote the record
 	watcher, _ := r.store.(lease.Watcher)
 	for {
 		if watcher != nil {
-			_ = watcher.Watch(ctx, prefix, 0, r.handleEvent) // a lasting error also fails the poll
+			_ = watcher.Watch(ctx, prefix, 0, r.handleEvent) // if the error persists, the poll below reports it
 		}
-		if err := r.pollRecords(ctx, prefix, seen); errors.Is(err, lease.ErrClosed) {
+		if err := r.pollRecords(ctx, prefix, lastWriters); errors.Is(err, lease.ErrClosed) {
 			return err
 		}
 		if !sleep(ctx, r.config.pollInterval(), nil) {
@@ -47,11 +48,11 @@ func (r *Runner) handleEvent(e lease.Event) error {
 	return nil
 }
 
-func (r *Runner) pollRecords(ctx context.Context, prefix string, seen map[string]uint64) error {
+func (r *Runner) pollRecords(ctx context.Context, prefix string, lastWriters map[string]uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	writers := map[string]uint64{}
-	if len(r.jobs) > maxSingleReads {
+	if len(r.jobs) > maxIndividualReads {
 		leases, err := r.store.List(ctx, prefix)
 		if err != nil {
 			return err
@@ -62,22 +63,22 @@ func (r *Runner) pollRecords(ctx context.Context, prefix string, seen map[string
 	}
 	for name, j := range r.jobs {
 		name += jobrecord.Suffix
-		if len(r.jobs) <= maxSingleReads {
+		if len(r.jobs) <= maxIndividualReads {
 			l, err := getLease(ctx, r.store, name)
 			if err != nil {
 				return err
 			}
 			writers[name] = l.DataToken
 		}
-		if seen[name] != writers[name] {
-			seen[name] = writers[name]
+		if lastWriters[name] != writers[name] {
+			lastWriters[name] = writers[name]
 			j.notify()
 		}
 	}
 	return nil
 }
 
-// commonPrefix returns the longest prefix of the companion leases of all jobs.
+// commonPrefix returns the longest common prefix of the names of all jobs' companion leases.
 func (r *Runner) commonPrefix() string {
 	prefix, first := "", true
 	for name := range r.jobs {

@@ -26,18 +26,18 @@ const day = 24 * time.Hour
 
 // service is a set of replicas on one store, in virtual time that starts on 2000-01-01 at 00:00 UTC.
 type service struct {
-	t        *testing.T
-	store    *memstore.Store
-	polled   bool // the replicas see a store without Watch, like the SQL store
-	replicas []*replica
-	writes   atomic.Int64
+	t            *testing.T
+	store        *memstore.Store
+	withoutWatch bool // the replicas see a store without Watch, like the SQL store
+	replicas     []*replica
+	writeCount   atomic.Int64
 
-	mu    sync.Mutex
-	log   strings.Builder
-	notes []string
+	mu     sync.Mutex
+	log    strings.Builder
+	events []string
 }
 
-func inService(t *testing.T, f func(t *testing.T, s *service)) {
+func withService(t *testing.T, f func(t *testing.T, s *service)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &service{t: t, store: memstore.New()}
 		defer s.store.Close()
@@ -46,12 +46,12 @@ func inService(t *testing.T, f func(t *testing.T, s *service)) {
 	})
 }
 
-// onBothStores runs f with and without notifications from the store.
-func onBothStores(t *testing.T, f func(t *testing.T, s *service)) {
+// withAndWithoutWatch runs f twice: with a store that supports Watch, and with a store that the runners must poll.
+func withAndWithoutWatch(t *testing.T, f func(t *testing.T, s *service)) {
 	for _, polled := range []bool{false, true} {
 		t.Run(fmt.Sprint("polled=", polled), func(t *testing.T) {
-			inService(t, func(t *testing.T, s *service) {
-				s.polled = polled
+			withService(t, func(t *testing.T, s *service) {
+				s.withoutWatch = polled
 				f(t, s)
 			})
 		})
@@ -74,7 +74,7 @@ func (r *replica) write(f func() error) error {
 	if r.disconnected.Load() {
 		return lease.ErrUnavailable
 	}
-	r.service.writes.Add(1)
+	r.service.writeCount.Add(1)
 	return f()
 }
 
@@ -108,18 +108,18 @@ func (r *replica) stop() {
 	<-r.done
 }
 
-// kill ends the replica without a further write.
+// kill simulates a crash: it stops the replica and lets none of its further writes reach the store.
 func (r *replica) kill() {
 	r.disconnected.Store(true)
 	r.stop()
 }
 
-// start starts n replicas, named r0, r1 and so on, each with the URL http://NAME.
-func (s *service) start(n int, register func(r *jobs.Runner, replica string)) {
+// startReplicas starts n replicas, named r0, r1 and so on, each with the URL http://NAME.
+func (s *service) startReplicas(n int, register func(r *jobs.Runner, replica string)) {
 	for range n {
 		r := &replica{Store: s.store, service: s, name: fmt.Sprint("r", len(s.replicas)), done: make(chan struct{})}
 		var store jobs.Store = r
-		if !s.polled {
+		if !s.withoutWatch {
 			store = struct {
 				jobs.Store
 				lease.Watcher
@@ -186,35 +186,36 @@ func (s *service) wantLog(texts ...string) {
 	}
 }
 
-func (s *service) note(format string, args ...any) {
+func (s *service) recordEvent(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.notes = append(s.notes, fmt.Sprintf(format, args...))
+	s.events = append(s.events, fmt.Sprintf(format, args...))
 }
 
-// noteTime is a job that notes its scheduled time.
-func (s *service) noteTime(_ context.Context, run *jobs.Run) error {
-	s.note("%s", run.ScheduledAt.Format("15:04"))
+// recordScheduledTime is a job function that records its scheduled time as an event.
+func (s *service) recordScheduledTime(_ context.Context, run *jobs.Run) error {
+	s.recordEvent("%s", run.ScheduledAt.Format("15:04"))
 	return nil
 }
 
-// takeNotes returns the notes since the last call.
-func (s *service) takeNotes() []string {
+// takeEvents returns the events that were recorded since the last call.
+func (s *service) takeEvents() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	notes := s.notes
-	s.notes = nil
+	notes := s.events
+	s.events = nil
 	return notes
 }
 
-func (s *service) wantNotes(want ...string) {
+func (s *service) wantEvents(want ...string) {
 	s.t.Helper()
-	if got := s.takeNotes(); !slices.Equal(got, want) {
+	if got := s.takeEvents(); !slices.Equal(got, want) {
 		s.t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// wantStatus compares the state and the counts: succeeded, failed, interrupted, crashed, skipped.
+// wantStatus checks a job's state and its counts. want has the form "STATE {succeeded failed interrupted crashed
+// skipped}".
 func (s *service) wantStatus(name, want string) jobs.Status {
 	s.t.Helper()
 	status := s.status(name)
@@ -224,7 +225,7 @@ func (s *service) wantStatus(name, want string) jobs.Status {
 	return status
 }
 
-func untilStopped(ctx context.Context, _ *jobs.Run) error {
+func runUntilCanceled(ctx context.Context, _ *jobs.Run) error {
 	<-ctx.Done()
 	return nil
 }

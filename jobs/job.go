@@ -15,27 +15,28 @@ const (
 	callTimeout     = 10 * time.Second // the timeout of one read or update of a record
 	firstRetryDelay = 50 * time.Millisecond
 
-	// maxIdle is the longest sleep. It bounds the delay after a step of the clock or a suspend.
-	maxIdle = time.Minute
+	// maxIdleTime is the longest time that a job sleeps. It limits how late the job wakes up after the clock was
+	// changed or the machine was suspended.
+	maxIdleTime = time.Minute
 )
 
 // job is one registered job on one replica.
 type job struct {
-	store   Store
-	config  Config
-	options Options
-	name    string
-	kind    string
-	f       func(context.Context, *Run) error
+	store    Store
+	config   Config
+	options  Options
+	name     string
+	kind     string
+	userFunc func(context.Context, *Run) error
 
-	schedule schedule // only for a cron job
-	version  string   // only for a start-up task
-	shards   int
+	schedule   schedule // only for a cron job
+	version    string   // only for a start-up task
+	shardCount int
 
-	runnerCtx  context.Context // ends when the runner stops
-	stopRunner context.CancelCauseFunc
-	changed    chan struct{} // signaled when the record may have changed
-	writing    chan struct{} // a semaphore, so that shards do not compete for the companion lease
+	runnerCtx      context.Context // ends when the runner stops
+	stopRunner     context.CancelCauseFunc
+	recordChanged  chan struct{} // signaled when the record may have changed
+	writeSemaphore chan struct{} // a semaphore, so that shards do not compete for the companion lease
 }
 
 // run registers the job and runs it until ctx ends or, for a start-up task, until it has succeeded.
@@ -63,7 +64,7 @@ func (j *job) run(ctx context.Context) {
 
 // matchesRecord reports whether the record has this replica's definition of the job.
 func (j *job) matchesRecord(r *jobrecord.Record) bool {
-	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shards && recordTTL(r) == j.config.TTL
+	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shardCount && recordTTL(r) == j.config.TTL
 }
 
 func (j *job) hasSchedule(r *jobrecord.Record) bool {
@@ -76,7 +77,7 @@ func (j *job) register(ctx context.Context) error {
 		if r.Kind != j.kind {
 			r.Retry, r.Trigger, r.Versions, r.Checkpoint = nil, time.Time{}, nil, nil
 		}
-		r.Kind, r.Shards, r.TTLMillis = j.kind, j.shards, j.config.TTL.Milliseconds()
+		r.Kind, r.Shards, r.TTLMillis = j.kind, j.shardCount, j.config.TTL.Milliseconds()
 		if !j.hasSchedule(r) {
 			p := plan{record: r, now: jobrecord.Now(ctx)}
 			p.replaceSchedule(j.schedule, p.now)
@@ -86,7 +87,8 @@ func (j *job) register(ctx context.Context) error {
 	})
 }
 
-// loadRecord returns the record, and retries until ctx ends. It registers a job that was forgotten.
+// loadRecord reads the job's record, and retries until ctx ends. If Forget has deleted the record, loadRecord registers
+// the job again.
 func (j *job) loadRecord(ctx context.Context) (record *jobrecord.Record, err error) {
 	err = j.retry(ctx, func(ctx context.Context) error {
 		for {
@@ -102,11 +104,11 @@ func (j *job) loadRecord(ctx context.Context) (record *jobrecord.Record, err err
 	return record, err
 }
 
-// update changes the record once. See updateRecord.
+// update makes one attempt to change the job's record. See updateRecord.
 func (j *job) update(ctx context.Context, change func(*jobrecord.Record) error) error {
 	select {
-	case j.writing <- struct{}{}:
-		defer func() { <-j.writing }()
+	case j.writeSemaphore <- struct{}{}:
+		defer func() { <-j.writeSemaphore }()
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
@@ -114,7 +116,8 @@ func (j *job) update(ctx context.Context, change func(*jobrecord.Record) error) 
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
-// Called inside an update, it fences that update: any later holder reads the record after it.
+// Calling it inside an update of the record fences that update, because any later holder can read the record only after
+// the update.
 func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
 	jobLease, err := getLease(ctx, j.store, g.Name)
 	if err == nil && jobLease.Token != g.Token {
@@ -162,19 +165,19 @@ func (j *job) leaseJob() lease.Job {
 // notify signals to the job that its record may have changed.
 func (j *job) notify() {
 	select {
-	case j.changed <- struct{}{}:
+	case j.recordChanged <- struct{}{}:
 	default:
 	}
 }
 
-// idle waits for d, at most maxIdle. It returns false if the record changed or ctx ended first.
+// idle waits for d, or for maxIdleTime if that is shorter. It returns false if the record changed or ctx ended first.
 func (j *job) idle(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(min(d, maxIdle))
+	timer := time.NewTimer(min(d, maxIdleTime))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-j.changed:
+	case <-j.recordChanged:
 	case <-ctx.Done():
 	}
 	return false

@@ -18,28 +18,29 @@ var errPaused = errors.New(reasonPaused)
 
 // runUnlessPaused competes for a loop or for shards whenever the job is not paused, until ctx ends.
 func (j *job) runUnlessPaused(ctx context.Context) {
-	failures := make([]int, max(j.shards, 1)) // consecutive failures on this replica, by shard
-	for j.awaitPause(ctx, false) {
+	failures := make([]int, max(j.shardCount, 1)) // consecutive failures on this replica, by shard
+	for j.awaitPauseState(ctx, false) {
 		unpaused, pause := context.WithCancelCause(ctx)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			if err := j.compete(unpaused, failures); err != nil && unpaused.Err() == nil {
+			if err := j.competeForLeases(unpaused, failures); err != nil && unpaused.Err() == nil {
 				j.stopRunner(fmt.Errorf("job %q: %w", j.name, err))
 			}
 		}()
-		j.awaitPause(ctx, true)
+		j.awaitPauseState(ctx, true)
 		pause(errPaused)
 		<-done
 	}
 }
 
-// awaitPause waits until the job is paused, or until it is not. It returns false if ctx ends first.
-func (j *job) awaitPause(ctx context.Context, paused bool) bool {
+// awaitPauseState waits until the job is paused if paused is true, and until the job is not paused otherwise. It
+// returns false if ctx ends first.
+func (j *job) awaitPauseState(ctx context.Context, paused bool) bool {
 	for ctx.Err() == nil {
 		record, err := j.loadRecord(ctx)
 		for unchanged := err == nil; unchanged; {
-			now, wait := jobrecord.Now(ctx), maxIdle
+			now, wait := jobrecord.Now(ctx), maxIdleTime
 			if record.Pause.Active(now) == paused {
 				return true
 			}
@@ -52,27 +53,28 @@ func (j *job) awaitPause(ctx context.Context, paused bool) bool {
 	return false
 }
 
-// compete runs the loop or the shards whenever this replica gets their leases, until ctx ends.
-func (j *job) compete(ctx context.Context, failures []int) error {
+// competeForLeases runs the loop or the shards whenever this replica gets their leases, until ctx ends.
+func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 	settings := j.leaseJob()
 	if j.kind == jobrecord.KindShards {
 		settings.Owner = ""
-		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shards), Owner: j.config.Replica},
+		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shardCount), Owner: j.config.Replica},
 			func(ctx context.Context, name string, g lease.Grant) error {
 				shard, _ := strconv.Atoi(name)
-				return j.repeat(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })
+				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })
 			})
 	}
 	settings.MaxFailures = 1
 	settings.Retry = func(error) time.Duration { return j.options.backoff(failures[0]) }
 	return lease.RunLoop(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
-		return j.repeat(ctx, &failures[0], func(attempt int) *Result { return j.runLoop(ctx, g, attempt) })
+		return j.runRepeatedly(ctx, &failures[0], func(attempt int) *Result { return j.runLoop(ctx, g, attempt) })
 	})
 }
 
-// repeat calls run repeatedly until ctx ends. run returns nil if it did not start the function. repeat returns an
-// error when this replica should yield to another.
-func (j *job) repeat(ctx context.Context, failures *int, run func(attempt int) *Result) error {
+// runRepeatedly calls run in a loop, with a backoff, until ctx ends. run returns nil if it did not start the
+// job's function. runRepeatedly returns an error when this replica has failed so often that another replica should take
+// over.
+func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt int) *Result) error {
 	attempts := cmp.Or(j.options.Attempts, defaultLoopAttempts)
 	for {
 		started, delay := time.Now(), j.config.pollInterval()
@@ -94,7 +96,8 @@ func (j *job) repeat(ctx context.Context, failures *int, run func(attempt int) *
 	}
 }
 
-// runLoop makes one recorded call of a loop's function, unless the job is paused.
+// runLoop calls a loop's function once and records the run. It returns nil if it did not call the function, for example
+// because the job is paused.
 func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
 	current, _, jobLease := j.beginRun(ctx, g, func(r *jobrecord.Record, _ lease.Record) *Result {
 		if r.Pause.Active(jobrecord.Now(ctx)) {
@@ -110,8 +113,8 @@ func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
 	return &result
 }
 
-// runShard makes one call for a shard, unless the job is paused. It records neither the start nor an interruption,
-// because thousands of shards can move at once.
+// runShard calls the job's function once for a shard, unless the job is paused. It records neither the start of the run
+// nor an interruption, because thousands of shards can move at once.
 func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *Result {
 	record, err := j.loadRecord(ctx)
 	if err != nil || record.Pause.Active(jobrecord.Now(ctx)) {
@@ -135,7 +138,7 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 	})
 	if result.Outcome != jobrecord.Interrupted {
 		j.logResults(ctx, result)
-		j.persist(func(r *jobrecord.Record) {
+		j.updateWithRetries(func(r *jobrecord.Record) {
 			stored := func(o Result) bool {
 				return o.Shard == result.Shard && o.Token == result.Token && o.Started.Equal(result.Started)
 			}
@@ -147,8 +150,9 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 	return &result
 }
 
-// advertiseURL adds this replica's URL to the record of a sharded job, and removes those of replicas that
-// hold none of the job's leases. lease.Spread holds one for each replica that is present.
+// advertiseURL adds this replica's URL to the record of a sharded job. It also removes the URLs of replicas that hold
+// none of the job's leases. Those replicas are gone, because lease.Spread holds at least one lease for each running
+// replica.
 func (j *job) advertiseURL(ctx context.Context, key string) error {
 	return j.update(ctx, func(r *jobrecord.Record) error {
 		if r.URLs[key] == j.config.URL {
@@ -170,5 +174,5 @@ func (j *job) advertiseURL(ctx context.Context, key string) error {
 // newLoopRun returns a Run whose checkpoint is the data of its own lease.
 func (j *job) newLoopRun(g lease.Grant, jobLease lease.Record, attempt int) *Run {
 	save := func(ctx context.Context, data []byte) error { return j.store.Put(ctx, g, data) }
-	return &Run{Grant: g, Attempt: attempt, checkpoint: jobLease.Data, save: save}
+	return &Run{Grant: g, Attempt: attempt, checkpoint: jobLease.Data, saveCheckpoint: save}
 }

@@ -13,25 +13,25 @@ import (
 )
 
 func TestLoop_FailingReplicaYields(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
-		s.start(2, func(r *jobs.Runner, replica string) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(2, func(r *jobs.Runner, replica string) {
 			r.Loop("poller", func(ctx context.Context, run *jobs.Run) error {
-				s.note("%s attempt %d", replica, run.Attempt)
+				s.recordEvent("%s attempt %d", replica, run.Attempt)
 				if replica == "r0" {
 					panic("wrong password")
 				}
-				return untilStopped(ctx, run)
+				return runUntilCanceled(ctx, run)
 			})
 		})
 		time.Sleep(time.Hour)
-		s.wantNotes("r0 attempt 1", "r0 attempt 2", "r0 attempt 3", "r1 attempt 1")
+		s.wantEvents("r0 attempt 1", "r0 attempt 2", "r0 attempt 3", "r1 attempt 1")
 		s.wantStatus("poller", "running {0 3 0 0 0}")
 	})
 }
 
 func TestLoop_BacksOffWhenItFailsEverywhere(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
-		s.start(3, func(r *jobs.Runner, _ string) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(3, func(r *jobs.Runner, _ string) {
 			r.Loop("poller", func(context.Context, *jobs.Run) error { return errors.New("gateway is down") })
 		})
 		time.Sleep(time.Hour)
@@ -42,8 +42,8 @@ func TestLoop_BacksOffWhenItFailsEverywhere(t *testing.T) {
 }
 
 func TestLoop_MovesAfterACrash(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
-		s.start(2, func(r *jobs.Runner, _ string) { r.Loop("sequencer", untilStopped) })
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(2, func(r *jobs.Runner, _ string) { r.Loop("sequencer", runUntilCanceled) })
 		wantURL := func(want string, wantErr error) {
 			t.Helper()
 			if url, err := jobs.HolderURL(t.Context(), s.store, "sequencer"); url != want || !errors.Is(err, wantErr) {
@@ -62,20 +62,20 @@ func TestLoop_MovesAfterACrash(t *testing.T) {
 }
 
 func TestShards_SpreadFailAndAdvertise(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		register := func(r *jobs.Runner, replica string) {
 			r.Shards("mail", 4, func(ctx context.Context, run *jobs.Run) error {
 				if run.Shard == 2 && len(run.LastCheckpoint()) == 0 {
 					s.must(run.Checkpoint(ctx, []byte("past the bad row")))
 					panic("bad row")
 				}
-				s.note("%d http://%s", run.Shard, replica)
-				return untilStopped(ctx, run)
+				s.recordEvent("%d http://%s", run.Shard, replica)
+				return runUntilCanceled(ctx, run)
 			})
 		}
-		s.start(2, register)
+		s.startReplicas(2, register)
 		time.Sleep(time.Minute)
-		notes := s.takeNotes()
+		notes := s.takeEvents()
 		for shard := range 4 {
 			url, err := jobs.HolderURL(t.Context(), s.store, "mail", shard)
 			if err != nil || len(notes) != 4 || !slices.Contains(notes, fmt.Sprint(shard, " ", url)) {
@@ -104,16 +104,17 @@ var registerByKind = map[string]func(r *jobs.Runner, f func(context.Context, *jo
 	"startup": func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) { r.Startup("job", "v1", f) },
 }
 
-// The first holder's lease is broken, which it cannot detect on its own clock.
+// The first holder's lease is broken. The holder cannot detect that from its deadline, so the store must reject its
+// checkpoint.
 func TestRun_CheckpointIsFenced(t *testing.T) {
 	for kind, register := range registerByKind {
 		t.Run(kind, func(t *testing.T) {
-			inService(t, func(t *testing.T, s *service) {
-				s.start(2, func(r *jobs.Runner, _ string) {
+			withService(t, func(t *testing.T, s *service) {
+				s.startReplicas(2, func(r *jobs.Runner, _ string) {
 					register(r, func(ctx context.Context, run *jobs.Run) error {
-						s.note("from %q", run.LastCheckpoint())
+						s.recordEvent("from %q", run.LastCheckpoint())
 						if len(run.LastCheckpoint()) > 0 {
-							return untilStopped(ctx, run)
+							return runUntilCanceled(ctx, run)
 						}
 						if err := run.Checkpoint(ctx, make([]byte, 65<<10)); !errors.Is(err, lease.ErrInvalid) {
 							t.Errorf("an oversized checkpoint: %v", err)
@@ -124,11 +125,11 @@ func TestRun_CheckpointIsFenced(t *testing.T) {
 						if err := run.Checkpoint(ctx, []byte("stale")); !errors.Is(err, lease.ErrLost) {
 							t.Errorf("a checkpoint without the lease: %v", err)
 						}
-						return untilStopped(ctx, run)
+						return runUntilCanceled(ctx, run)
 					})
 				})
 				time.Sleep(5 * time.Minute)
-				s.wantNotes(`from ""`, `from "valid"`)
+				s.wantEvents(`from ""`, `from "valid"`)
 			})
 		})
 	}

@@ -94,7 +94,7 @@ func forget(ctx context.Context, store Store, name string) error {
 			return &lease.HeldError{Name: shard.Name, Owner: shard.Owner, Token: shard.Token, Remaining: shard.Remaining}
 		}
 	}
-	// The record goes last, so that a call that fails midway can be repeated.
+	// Delete the job's record last, so that a call that fails midway can be repeated.
 	leases = append(leases, lease.Record{Name: name + jobrecord.Suffix})
 	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
 	return withLease(ctx, store, name, recordTTL(record), func(ctx context.Context, g lease.Grant) error {

@@ -12,24 +12,24 @@ import (
 
 func TestPause_StopsLoopsAndShardsAcrossRestarts(t *testing.T) {
 	for _, kind := range []string{"loop", "shards"} {
-		onBothStores(t, func(t *testing.T, s *service) {
+		withAndWithoutWatch(t, func(t *testing.T, s *service) {
 			register := func(r *jobs.Runner, _ string) {
 				registerByKind[kind](r, func(ctx context.Context, _ *jobs.Run) error {
-					s.note("started")
+					s.recordEvent("started")
 					<-ctx.Done()
-					s.note("%v", context.Cause(ctx))
+					s.recordEvent("%v", context.Cause(ctx))
 					return nil
 				})
 			}
-			s.start(3, register)
+			s.startReplicas(3, register)
 			time.Sleep(time.Minute)
 			s.must(jobs.Pause(t.Context(), s.store, "job", 0))
 			time.Sleep(3 * time.Second)
-			s.wantNotes("started", "the job was paused")
+			s.wantEvents("started", "the job was paused")
 			s.stopAll()
-			s.start(3, register)
+			s.startReplicas(3, register)
 			time.Sleep(10 * time.Minute)
-			s.wantNotes()
+			s.wantEvents()
 			if status := s.status("job"); status.State != "paused" || status.Holder != "" || status.ShardsHeld != 0 {
 				t.Errorf("%s: %+v", kind, status)
 			}
@@ -38,45 +38,46 @@ func TestPause_StopsLoopsAndShardsAcrossRestarts(t *testing.T) {
 			time.Sleep(time.Minute)
 			s.must(jobs.Pause(t.Context(), s.store, "job", 10*time.Minute))
 			time.Sleep(9 * time.Minute)
-			s.wantNotes("started", "the job was paused")
+			s.wantEvents("started", "the job was paused")
 			time.Sleep(2 * time.Minute)
-			s.wantNotes("started")
+			s.wantEvents("started")
 		})
 	}
 }
 
 func TestPause_SkipsTimesButAllowsATrigger(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
-		register := func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.noteTime) }
-		s.start(2, register)
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		register := func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.recordScheduledTime) }
+		s.startReplicas(2, register)
 		s.must(jobs.Pause(t.Context(), s.store, "hourly", 0))
 		time.Sleep(150 * time.Minute)
 		s.must(jobs.Trigger(t.Context(), s.store, "hourly"))
 		time.Sleep(time.Minute)
-		s.wantNotes("02:30")
+		s.wantEvents("02:30")
 		status := s.wantStatus("hourly", "paused {1 0 0 0 2}")
 		if len(status.Recent) != 2 || !status.Recent[0].Manual || status.Recent[1].Error != "the job was paused" {
 			t.Errorf("recent runs: %+v", status.Recent)
 		}
 
-		// The pause ends while no replica is up. Its times are still not caught up.
+		// The pause ends while no replica is running. The scheduled times during the pause must still be skipped, not
+		// run late.
 		s.stopAll()
 		time.Sleep(2 * time.Hour)
 		s.must(jobs.Resume(t.Context(), s.store, "hourly"))
-		s.start(2, register)
+		s.startReplicas(2, register)
 		time.Sleep(time.Hour)
-		s.wantNotes("05:00")
+		s.wantEvents("05:00")
 		s.wantStatus("hourly", "idle {2 0 0 0 4}")
 	})
 }
 
 func TestForget_DeletesEverythingOfAStoppedJob(t *testing.T) {
 	for kind, register := range registerByKind {
-		inService(t, func(t *testing.T, s *service) {
-			s.start(1, func(r *jobs.Runner, _ string) {
+		withService(t, func(t *testing.T, s *service) {
+			s.startReplicas(1, func(r *jobs.Runner, _ string) {
 				register(r, func(ctx context.Context, run *jobs.Run) error {
 					s.must(run.Checkpoint(ctx, []byte("row 17")))
-					return untilStopped(ctx, run)
+					return runUntilCanceled(ctx, run)
 				})
 			})
 			time.Sleep(time.Minute)
@@ -93,19 +94,19 @@ func TestForget_DeletesEverythingOfAStoppedJob(t *testing.T) {
 }
 
 func TestForget_RunnerRegistersTheJobAgain(t *testing.T) {
-	onBothStores(t, func(t *testing.T, s *service) {
-		s.start(2, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.noteTime) })
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(2, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.recordScheduledTime) })
 		time.Sleep(90 * time.Minute)
 		s.must(jobs.Forget(t.Context(), s.store, "hourly"))
 		time.Sleep(time.Hour)
-		s.wantNotes("01:00", "02:00")
+		s.wantEvents("01:00", "02:00")
 		s.wantStatus("hourly", "idle {1 0 0 0 0}")
 	})
 }
 
 func TestOperate_RejectsMistakes(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
-		s.start(1, func(r *jobs.Runner, _ string) { r.Loop("poller", untilStopped) })
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Loop("poller", runUntilCanceled) })
 		ctx := t.Context()
 		_, getErr := jobs.Get(ctx, s.store, "poll")
 		_, urlErr := jobs.HolderURL(ctx, s.store, "poll")
@@ -127,16 +128,16 @@ func TestOperate_RejectsMistakes(t *testing.T) {
 }
 
 func TestRecord_OfANewerVersionIsLeftAlone(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		s.must(lease.Run(t.Context(), s.store, lease.Job{Name: "hourly/.job"}, func(ctx context.Context, g lease.Grant) error {
 			return s.store.Put(ctx, g, []byte(`{"format":2,"kind":"cron"}`))
 		}))
-		s.start(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.noteTime) })
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", s.recordScheduledTime) })
 		time.Sleep(90 * time.Minute)
 		s.wantStatus("hourly", "unreadable {0 0 0 0 0}")
 		s.wantLog("upgrade raftlease")
 		s.must(jobs.Forget(t.Context(), s.store, "hourly"))
 		time.Sleep(time.Hour)
-		s.wantNotes("02:00")
+		s.wantEvents("02:00")
 	})
 }

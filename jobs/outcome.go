@@ -11,15 +11,16 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// shutdownGrace is how long a stopping runner keeps trying to record an outcome. It is also the timeout for
-// releasing a companion lease. It covers an election, and delays a shutdown without a quorum.
+// shutdownGrace is how long a stopping runner keeps trying to record an outcome. It is also the timeout for releasing a
+// companion lease. It is long enough for an election. If the cluster has no quorum, a shutdown is delayed by this much.
 const shutdownGrace = 3 * time.Second
 
-// beginRun records the start of a run under g. It first records a run of an earlier holder as crashed, and then
-// calls choose, which returns the run to start or nil. beginRun returns that run, the record and the job's lease.
-// The job's function may be called only if the run is not nil.
+// beginRun records the start of a run under the grant g. If an earlier holder left a run without an outcome, beginRun
+// first records that run as crashed. It then calls choose, which returns the run to start, or nil. beginRun returns the
+// chosen run, the job's record and the job's lease. The job's function may be called only if the returned run is not
+// nil.
 func (j *job) beginRun(ctx context.Context, g lease.Grant, choose func(*jobrecord.Record, lease.Record) *Result) (run *Result, record *jobrecord.Record, jobLease lease.Record) {
-	var proposed *Result // may be stored, even if the update fails
+	var proposed *Result // the last run written to the record; it may have been stored even if the update failed
 	var lost error
 	err := j.retry(ctx, func(ctx context.Context) error {
 		err := j.update(ctx, func(r *jobrecord.Record) (err error) {
@@ -59,11 +60,11 @@ func (j *job) beginRun(ctx context.Context, g lease.Grant, choose func(*jobrecor
 	if err == nil && lost == nil {
 		return run, record, jobLease
 	}
-	if proposed != nil { // without an outcome, it would count as a crash
+	if proposed != nil { // record it as interrupted, because a stored run without an outcome would count as a crash
 		result := *proposed
 		result.Outcome, result.Error = jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err).Error()
 		result.Ended = jobrecord.Now(ctx)
-		j.persist(func(r *jobrecord.Record) {
+		j.updateWithRetries(func(r *jobrecord.Record) {
 			if r.Current != nil && r.Current.Token == g.Token {
 				j.logResults(ctx, result)
 				j.recordOutcome(r, result)
@@ -77,16 +78,16 @@ func (j *job) beginRun(ctx context.Context, g lease.Grant, choose func(*jobrecor
 // recorded the run as crashed.
 func (j *job) finishRun(ctx context.Context, result Result) {
 	j.logResults(ctx, result)
-	j.persist(func(r *jobrecord.Record) {
+	j.updateWithRetries(func(r *jobrecord.Record) {
 		if r.Current != nil && r.Current.Token == result.Token {
 			j.recordOutcome(r, result)
 		}
 	})
 }
 
-// persist applies an idempotent change to the record. It retries even after the job's lease is lost,
-// until shortly after the runner has stopped.
-func (j *job) persist(change func(*jobrecord.Record)) {
+// updateWithRetries applies an idempotent change to the record. It keeps retrying even after the job's lease is lost, and gives
+// up shutdownGrace after the runner has stopped.
+func (j *job) updateWithRetries(change func(*jobrecord.Record)) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runnerCtx))
 	defer cancel()
 	stop := context.AfterFunc(j.runnerCtx, func() {

@@ -11,22 +11,22 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// plan describes the next action of a cron job or a start-up task. A planner fills it in from a record that has no
-// current run, and changes that record without calling the store.
+// plan describes the next action of a cron job or a start-up task. A planner function fills in the plan, based on a job
+// record that has no current run. The planner also modifies that record, but only in memory.
 type plan struct {
 	record *jobrecord.Record
 	now    time.Time
-	mark   slotmark.Mark // from the job's own lease; zero until the lease is held
+	mark   slotmark.Mark // the slots marked in the data of the job's lease; zero until the lease is held
 
-	run     *Result       // the run to start
-	skipped []Result      // the outcomes that were added to the record
-	changed bool          // the record must be stored, even without a run
-	wait    time.Duration // time until the planner has something to do, if the record stays the same
-	done    bool          // the job has finished on this replica
-	err     error         // set if it finished without a success
+	run           *Result       // the run to start
+	skipped       []Result      // the outcomes that were added to the record
+	recordChanged bool          // the record must be stored, even without a run
+	wait          time.Duration // time until the planner has something to do, if the record stays the same
+	jobFinished   bool          // the job has finished on this replica
+	err           error         // set if it finished without a success
 }
 
-func (p *plan) hasWork() bool { return p.run != nil || p.changed }
+func (p *plan) hasWork() bool { return p.run != nil || p.recordChanged }
 
 func (p *plan) wakeAt(t time.Time) {
 	if t.After(p.now) {
@@ -34,8 +34,8 @@ func (p *plan) wakeAt(t time.Time) {
 	}
 }
 
-// runPlanned runs a cron job or a start-up task. Every replica plans on a copy of the record, and
-// competes for the lease only if there is something to do. The winner plans again under the lease.
+// runPlanned runs a cron job or a start-up task. Every replica runs the planner on its own copy of the record, and
+// competes for the lease only if there is something to do. The replica that gets the lease runs the planner again.
 func (j *job) runPlanned(ctx context.Context, planner func(*plan)) {
 	failing := false
 	for ctx.Err() == nil {
@@ -48,17 +48,17 @@ func (j *job) runPlanned(ctx context.Context, planner func(*plan)) {
 			if p.err != nil {
 				j.stopRunner(p.err)
 			}
-			if p.done {
+			if p.jobFinished {
 				return
 			}
 			if !p.hasWork() {
-				j.awaitPlan(ctx, record, planner, p)
+				j.awaitWork(ctx, record, planner, p)
 				continue
 			}
-		} else if j.startupSucceeded(record) { // the run is of another version
+		} else if j.startupSucceeded(record) { // the current run belongs to another version of the task
 			return
 		}
-		err = j.tryStep(ctx, record, planner)
+		err = j.tryExecutePlan(ctx, record, planner)
 		unavailable := err != nil && !errors.Is(err, lease.ErrHeld) && !errors.Is(err, lease.ErrLost)
 		if ctx.Err() != nil || j.stopIfPermanent(err) {
 			return
@@ -74,21 +74,22 @@ func (j *job) runPlanned(ctx context.Context, planner func(*plan)) {
 }
 
 func (j *job) previewPlan(ctx context.Context, record *jobrecord.Record, planner func(*plan)) plan {
-	p := plan{record: record, now: jobrecord.Now(ctx), wait: maxIdle}
+	p := plan{record: record, now: jobrecord.Now(ctx), wait: maxIdleTime}
 	planner(&p)
 	return p
 }
 
-// awaitPlan returns when there is something to do or the record has changed. It does not call the store.
-func (j *job) awaitPlan(ctx context.Context, record *jobrecord.Record, planner func(*plan), p plan) {
+// awaitWork returns when there is something to do or the record has changed. It does not call the store.
+func (j *job) awaitWork(ctx context.Context, record *jobrecord.Record, planner func(*plan), p plan) {
 	for !p.hasWork() && j.idle(ctx, p.wait) {
 		p = j.previewPlan(ctx, record, planner)
 	}
 }
 
-// tryStep executes the next plan under the job's lease. It returns lease.ErrHeld instead of waiting.
-func (j *job) tryStep(ctx context.Context, record *jobrecord.Record, planner func(*plan)) error {
-	if record.Current != nil { // a read is cheaper than an acquire, on SQL
+// tryExecutePlan acquires the job's lease and calls executePlan. If the lease is held, it returns lease.ErrHeld instead
+// of waiting.
+func (j *job) tryExecutePlan(ctx context.Context, record *jobrecord.Record, planner func(*plan)) error {
+	if record.Current != nil { // the lease is probably held, and on a SQL store a read is cheaper than a refused acquire
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		jobLease, err := getLease(call, j.store, j.name)
 		cancel()
@@ -99,14 +100,15 @@ func (j *job) tryStep(ctx context.Context, record *jobrecord.Record, planner fun
 	settings := j.leaseJob()
 	settings.NoWait = true
 	return lease.Run(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
-		j.step(ctx, g, planner)
+		j.executePlan(ctx, g, planner)
 		return nil
 	})
 }
 
-// step stores the next plan, and executes its run. The order is what makes the outcome guarantee hold:
-// one write records the run and closes its scheduled time, and only then is the function called.
-func (j *job) step(ctx context.Context, g lease.Grant, planner func(*plan)) {
+// executePlan runs the planner, stores the changed record, and starts the planned run, if there is one. A single write
+// records the run and closes its scheduled time, and only then is the job's function called. This order guarantees that
+// every scheduled time gets an outcome.
+func (j *job) executePlan(ctx context.Context, g lease.Grant, planner func(*plan)) {
 	current, record, own := j.beginRun(ctx, g, func(r *jobrecord.Record, own lease.Record) *Result {
 		p := plan{record: r, now: jobrecord.Now(ctx)}
 		p.mark, _ = slotmark.ParseMark(own.Data)
@@ -118,7 +120,7 @@ func (j *job) step(ctx context.Context, g lease.Grant, planner func(*plan)) {
 		return
 	}
 	run := &Run{Grant: g, Manual: current.Manual, Attempt: current.Attempt, checkpoint: record.Checkpoint}
-	run.save = func(ctx context.Context, data []byte) error { return j.saveInRecord(ctx, g, data) }
+	run.saveCheckpoint = func(ctx context.Context, data []byte) error { return j.saveCheckpointInRecord(ctx, g, data) }
 	if j.kind == jobrecord.KindCron {
 		run.ScheduledAt = current.ScheduledAt.In(j.schedule.location)
 	}
@@ -133,8 +135,9 @@ func (j *job) step(ctx context.Context, g lease.Grant, planner func(*plan)) {
 	j.finishRun(ctx, j.callFunction(ctx, run, *current))
 }
 
-// writeMark adds a scheduled time to the mark in the job's lease, so that callers of lease.Once do not
-// run it again. Other data is left alone: those callers refuse to run with it.
+// writeMark adds a scheduled time to the mark in the job's lease, so that callers of lease.Once do not run that time
+// again. If the lease's data is not a mark, writeMark leaves it unchanged, because lease.Once refuses to run with such
+// data anyway.
 func (j *job) writeMark(ctx context.Context, g lease.Grant, data []byte, at time.Time) error {
 	mark, ok := slotmark.ParseMark(data)
 	if !ok || !mark.IsOpen(at, at) {
@@ -143,8 +146,8 @@ func (j *job) writeMark(ctx context.Context, g lease.Grant, data []byte, at time
 	return j.retry(ctx, func(ctx context.Context) error { return j.store.Put(ctx, g, mark.With(at).Encode()) })
 }
 
-// saveInRecord stores a checkpoint of the run that holds g.
-func (j *job) saveInRecord(ctx context.Context, g lease.Grant, data []byte) error {
+// saveCheckpointInRecord stores a checkpoint of the run that holds g.
+func (j *job) saveCheckpointInRecord(ctx context.Context, g lease.Grant, data []byte) error {
 	if len(data) > jobrecord.MaxCheckpoint {
 		var f lease.Faults
 		f.Add("checkpoint size", len(data), fmt.Sprintf("at most %d bytes", jobrecord.MaxCheckpoint))
@@ -165,25 +168,26 @@ func (j *job) saveInRecord(ctx context.Context, g lease.Grant, data []byte) erro
 	return err
 }
 
-// retryTimer determines when the pending attempt of a record is due. It waits on the local clock, and for no longer
-// than the backoff, so a writer with a wrong clock cannot postpone the attempt.
+// retryTimer determines when the next attempt after a failed run is due. It waits on the local clock, and for no longer
+// than the backoff, so a replica with a wrong clock cannot postpone the attempt.
 type retryTimer struct {
-	token uint64 // the token of the run that failed
-	due   time.Time
+	failedToken uint64 // the token of the run that failed
+	dueAt       time.Time
 }
 
-// expired reports whether the attempt is due, and otherwise makes p wake up when it is.
-func (t *retryTimer) expired(j *job, p *plan) bool {
+// checkDue reports whether the next attempt is due. If it is not, checkDue shortens p.wait so that the planner runs
+// again in time.
+func (t *retryTimer) checkDue(j *job, p *plan) bool {
 	failure := p.record.LastFailure
-	if t.token != failure.Token {
+	if t.failedToken != failure.Token {
 		backoff := j.options.backoff(failure.Attempt)
 		delay := min(p.record.Retry.At.Sub(p.now), backoff)
 		if failure.Replica == j.config.Replica {
-			delay += min(backoff/4, j.config.pollInterval()) // another replica goes first
+			delay += min(backoff/4, j.config.pollInterval()) // gives the other replicas a head start
 		}
-		t.token, t.due = failure.Token, time.Now().Add(delay)
+		t.failedToken, t.dueAt = failure.Token, time.Now().Add(delay)
 	}
-	left := time.Until(t.due)
+	left := time.Until(t.dueAt)
 	p.wait = min(p.wait, left)
 	return left <= 0
 }

@@ -35,18 +35,18 @@ func readme(ctx context.Context, node jobs.Store, migrate, report, poll, consume
 }
 
 func TestReadme(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
 		succeed := func(context.Context, *jobs.Run) error { return nil }
 		time.AfterFunc(30*time.Second, func() {
 			all, err := jobs.List(ctx, s.store, "")
 			for _, status := range all {
-				s.note("%s %s %v", status.Name, status.State, err)
+				s.recordEvent("%s %s %v", status.Name, status.State, err)
 			}
 		})
-		s.must(readme(ctx, s.store, succeed, succeed, untilStopped, untilStopped))
-		s.wantNotes("mail running <nil>", "migrate done <nil>", "nightly idle <nil>", "poller running <nil>")
+		s.must(readme(ctx, s.store, succeed, succeed, runUntilCanceled, runUntilCanceled))
+		s.wantEvents("mail running <nil>", "migrate done <nil>", "nightly idle <nil>", "poller running <nil>")
 	})
 }
 
@@ -98,9 +98,9 @@ func partitions(r *jobs.Runner, consume func(ctx context.Context, partition int,
 }
 
 func TestPartitions_ResumeAtTheirOffsets(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		var consumed [64]atomic.Int64
-		s.start(2, func(r *jobs.Runner, _ string) {
+		s.startReplicas(2, func(r *jobs.Runner, _ string) {
 			partitions(r, func(_ context.Context, partition int, offset []byte) ([]byte, error) {
 				n, _ := strconv.ParseInt(string(offset), 10, 64)
 				if before := consumed[partition].Swap(n); n < before {
@@ -135,16 +135,16 @@ func migrateThenServe(ctx context.Context, r *jobs.Runner, migrate jobFunc, serv
 }
 
 func TestMigration_ComesBeforeServing(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 		defer stop()
 		migrate := func(context.Context, *jobs.Run) error {
 			time.Sleep(time.Minute)
-			s.note("migrated")
+			s.recordEvent("migrated")
 			return nil
 		}
-		s.must(migrateThenServe(ctx, jobs.New(s.store, jobs.Config{}), migrate, func(context.Context) { s.note("serving") }))
-		s.wantNotes("migrated", "serving")
+		s.must(migrateThenServe(ctx, jobs.New(s.store, jobs.Config{}), migrate, func(context.Context) { s.recordEvent("serving") }))
+		s.wantEvents("migrated", "serving")
 	})
 }
 

@@ -25,9 +25,9 @@ type Run struct {
 	Attempt     int         // 1, plus the preceding attempts that did not succeed
 	Shard       int         // from 0, in a job registered with Shards
 
-	save       func(context.Context, []byte) error
-	mu         sync.Mutex
-	checkpoint []byte
+	saveCheckpoint func(context.Context, []byte) error
+	mu             sync.Mutex
+	checkpoint     []byte
 }
 
 // Checkpoint stores the job's progress for later runs on any replica. It returns [lease.ErrLost] if the
@@ -40,7 +40,7 @@ type Run struct {
 func (r *Run) Checkpoint(ctx context.Context, data []byte) error {
 	err := r.Grant.Check()
 	if err == nil {
-		err = r.save(ctx, data)
+		err = r.saveCheckpoint(ctx, data)
 	}
 	if err != nil {
 		return fmt.Errorf("save checkpoint: %w", err)
@@ -60,7 +60,7 @@ func (r *Run) LastCheckpoint() []byte {
 
 // callFunction calls the job's function, and returns result with the outcome.
 func (j *job) callFunction(ctx context.Context, run *Run, result Result) Result {
-	ctx, cancel := context.WithCancel(ctx) // also stops what the function leaves running
+	ctx, cancel := context.WithCancel(ctx) // also cancels any work that the function leaves running
 	defer cancel()
 	timeout := fmt.Errorf("timed out after %v: %w", j.options.Timeout, context.DeadlineExceeded)
 	if j.options.Timeout > 0 {
@@ -91,8 +91,8 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result) Result 
 	return result
 }
 
-// callRecovering turns a panic of the function into an error. The function gets its own goroutine,
-// so that runtime.Goexit does not end the job either.
+// callRecovering calls the job's function, and turns a panic into an error. The function runs on its own goroutine, so
+// that a call of runtime.Goexit is also reported as an error instead of ending the job.
 func (j *job) callRecovering(ctx context.Context, run *Run) (panicked bool, err error) {
 	done := make(chan struct{})
 	go func() {
@@ -104,7 +104,7 @@ func (j *job) callRecovering(ctx context.Context, run *Run) (panicked bool, err 
 			}
 		}()
 		panicked, err = true, errors.New("the function called runtime.Goexit")
-		err = j.f(ctx, run)
+		err = j.userFunc(ctx, run)
 		panicked = false
 	}()
 	select {

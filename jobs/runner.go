@@ -25,7 +25,7 @@ type Runner struct {
 	store            Store
 	config           Config
 	jobs             map[string]*job
-	startups         []*job  // in the order of registration
+	startupTasks     []*job  // in the order of registration
 	registrationErrs []error // the errors of the registrations
 	started          atomic.Bool
 	ready            chan struct{}
@@ -47,7 +47,7 @@ func (r *Runner) Loop(name string, f func(context.Context, *Run) error, options 
 // The record has the calls that fail or return early, but not the moves or crashes of shards.
 func (r *Runner) Shards(name string, n int, f func(context.Context, *Run) error, options ...Options) {
 	r.add(name, jobrecord.KindShards, f, options, func(j *job, faults *lease.Faults) {
-		j.shards = n
+		j.shardCount = n
 		if n < 1 || n > maxShards {
 			faults.Add("shards", n, fmt.Sprintf("1 to %d", maxShards))
 		}
@@ -76,7 +76,7 @@ func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) err
 func (r *Runner) Startup(name, version string, f func(context.Context, *Run) error, options ...Options) {
 	r.add(name, jobrecord.KindStartup, f, options, func(j *job, faults *lease.Faults) {
 		j.version = version
-		r.startups = append(r.startups, j)
+		r.startupTasks = append(r.startupTasks, j)
 		if lease.CheckName(version) != nil || len(version) > maxVersionLen {
 			faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersionLen))
 		}
@@ -88,8 +88,8 @@ func (r *Runner) add(name, kind string, f func(context.Context, *Run) error, opt
 		panic(fmt.Sprintf("jobs: job %q is registered after Run was called", name))
 	}
 	j := &job{
-		store: r.store, config: r.config, name: name, kind: kind, f: f,
-		changed: make(chan struct{}, 1), writing: make(chan struct{}, 1),
+		store: r.store, config: r.config, name: name, kind: kind, userFunc: f,
+		recordChanged: make(chan struct{}, 1), writeSemaphore: make(chan struct{}, 1),
 	}
 	var faults lease.Faults
 	switch {
@@ -156,7 +156,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	var work sync.WaitGroup
 	work.Go(func() { stop(r.followRecords(running)) })
-	for _, j := range r.startups {
+	for _, j := range r.startupTasks {
 		j.run(running)
 	}
 	if running.Err() == nil {

@@ -17,11 +17,11 @@ func TestRunner_ReportsEveryMistakeAtOnce(t *testing.T) {
 	store := memstore.New()
 	defer store.Close()
 	r := jobs.New(store, jobs.Config{URL: "10.0.0.7:8080", Margin: time.Hour})
-	r.Loop("poller", untilStopped, jobs.Options{Zone: time.UTC, Attempts: -1})
+	r.Loop("poller", runUntilCanceled, jobs.Options{Zone: time.UTC, Attempts: -1})
 	r.Loop("poller", nil)
-	r.Shards("mail/.job", 0, untilStopped)
-	r.Cron("nightly", "2:30", untilStopped, jobs.Options{CatchUp: time.Millisecond}, jobs.Options{})
-	r.Startup("migrate", "", untilStopped)
+	r.Shards("mail/.job", 0, runUntilCanceled)
+	r.Cron("nightly", "2:30", runUntilCanceled, jobs.Options{CatchUp: time.Millisecond}, jobs.Options{})
+	r.Startup("migrate", "", runUntilCanceled)
 	err := r.Run(t.Context())
 	for _, want := range []string{
 		`URL is "10.0.0.7:8080"`, "Margin is 1h", "Zone is UTC", "Attempts is -1", "no other job has", "function is <nil>",
@@ -35,9 +35,9 @@ func TestRunner_ReportsEveryMistakeAtOnce(t *testing.T) {
 
 func TestRunner_EndsWhenTheStoreRejectsItsTTL(t *testing.T) {
 	for kind, register := range registerByKind {
-		inService(t, func(t *testing.T, s *service) {
+		withService(t, func(t *testing.T, s *service) {
 			r := jobs.New(s.store, jobs.Config{TTL: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
-			register(r, untilStopped)
+			register(r, runUntilCanceled)
 			if err := r.Run(t.Context()); !errors.Is(err, lease.ErrInvalid) {
 				t.Errorf("%s: %v", kind, err)
 			}
@@ -47,8 +47,8 @@ func TestRunner_EndsWhenTheStoreRejectsItsTTL(t *testing.T) {
 
 func TestRunner_EndsWithItsContextOrItsStore(t *testing.T) {
 	for kind, register := range registerByKind {
-		onBothStores(t, func(t *testing.T, s *service) {
-			s.start(3, func(r *jobs.Runner, _ string) { register(r, untilStopped) })
+		withAndWithoutWatch(t, func(t *testing.T, s *service) {
+			s.startReplicas(3, func(r *jobs.Runner, _ string) { register(r, runUntilCanceled) })
 			time.Sleep(2 * time.Minute)
 			s.replicas[0].stop()
 			if err := s.replicas[0].err; err != nil {
@@ -74,11 +74,11 @@ type closingStore struct {
 func (s closingStore) Hold() (context.Context, func()) { return s.drain, func() {} }
 
 func TestRunner_RecordsTheOutcomeWhileItsNodeCloses(t *testing.T) {
-	inService(t, func(t *testing.T, s *service) {
+	withService(t, func(t *testing.T, s *service) {
 		drain, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		r := jobs.New(closingStore{s.store, drain}, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
-		r.Cron("job", "* * * * *", untilStopped)
+		r.Cron("job", "* * * * *", runUntilCanceled)
 		if err := r.Run(t.Context()); !errors.Is(err, lease.ErrClosed) {
 			t.Errorf("Run: %v", err)
 		}

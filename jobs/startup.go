@@ -13,8 +13,8 @@ const maxVersions = 64
 // startupPlanner decides what a start-up task does next.
 type startupPlanner struct {
 	*job
-	limit int // the number of failures at which this replica gives up; 0 until the record was read
-	retry retryTimer
+	maxFailures int // the number of failures at which this replica gives up; 0 until the record was read
+	retry       retryTimer
 }
 
 func (s *startupPlanner) plan(p *plan) {
@@ -24,27 +24,27 @@ func (s *startupPlanner) plan(p *plan) {
 	if i >= 0 {
 		version = r.Versions[i]
 	}
-	if attempts := s.options.Attempts; attempts > 0 && s.limit == 0 {
-		// A replica that starts after the attempts were used up begins a new round. Otherwise the
+	if attempts := s.options.Attempts; attempts > 0 && s.maxFailures == 0 {
+		// A replica that starts after all attempts were used up gets the same number of attempts again. Otherwise the
 		// service could never start again with this version.
-		s.limit = (version.Failures/attempts + 1) * attempts
+		s.maxFailures = (version.Failures/attempts + 1) * attempts
 	}
 	failedLast := r.LastFailure != nil && r.LastFailure.Version == s.version
 	switch {
 	case version.Succeeded:
-		p.done = true
-	case s.limit > 0 && version.Failures >= s.limit:
-		p.done = true
+		p.jobFinished = true
+	case s.maxFailures > 0 && version.Failures >= s.maxFailures:
+		p.jobFinished = true
 		p.err = fmt.Errorf("start-up task %q, version %q: attempt %d did not succeed", s.name, s.version, version.Failures)
 		if failedLast {
 			p.err = fmt.Errorf("%w: %s", p.err, r.LastFailure.Error)
 		}
 	case r.Pause.Active(p.now):
 		p.wakeAt(r.Pause.Until)
-	case r.Retry == nil || !failedLast || s.retry.expired(s.job, p):
+	case r.Retry == nil || !failedLast || s.retry.checkDue(s.job, p):
 		p.run = &Result{Version: s.version, Attempt: version.Failures + 1}
 		if i != len(r.Versions)-1 {
-			r.Checkpoint = nil // it belongs to the version that ran last
+			r.Checkpoint = nil // the checkpoint belongs to a different version, which ran last
 		}
 		if i >= 0 {
 			r.Versions = slices.Delete(r.Versions, i, i+1)

@@ -48,7 +48,8 @@ func List(ctx context.Context, store Store, prefix string) ([]Status, error) {
 
 // Get returns the status of one job. The error is [lease.ErrNotFound] if no runner has registered it.
 func Get(ctx context.Context, store Store, name string) (Status, error) {
-	// A list omits what the caller may not read, whereas a read reports the denial.
+	// Read the record first, because List silently omits leases that the caller may not read, whereas Get reports the
+	// denial.
 	_, err := existingRecord(ctx, store, name)
 	if err != nil && !errors.Is(err, jobrecord.ErrUnreadable) {
 		return Status{}, fmt.Errorf("get job %q: %w", name, err)
@@ -131,7 +132,8 @@ func existingRecord(ctx context.Context, store Store, name string) (*jobrecord.R
 	return record, err
 }
 
-// notFoundError matches lease.ErrNotFound, whose text would mislead if a lease has the job's name.
+// notFoundError matches lease.ErrNotFound but has its own text. The text of lease.ErrNotFound would be misleading if an
+// ordinary lease with the job's name exists.
 type notFoundError struct{}
 
 func (notFoundError) Error() string        { return "no runner has registered a job with this name" }

@@ -39,9 +39,9 @@ func readRecord(ctx context.Context, store Store, name string) (*jobrecord.Recor
 	return jobrecord.Decode(companion.Data)
 }
 
-// updateRecord applies change to the record of a job, atomically: the store accepts the write only
-// under the grant under which the record was read. It calls change at most once, and writes nothing
-// if change returns an error or changes nothing.
+// updateRecord applies change to the record of a job atomically. It reads and writes the record under one grant of the
+// companion lease, and the store rejects the write if that grant has ended. It calls change at most once, and writes
+// nothing if change returns an error or changes nothing.
 func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, change func(*jobrecord.Record) error) error {
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		locked := false
@@ -73,8 +73,8 @@ func updateRecord(ctx context.Context, store Store, name string, ttl time.Durati
 	}
 }
 
-// withLease calls f under a lease, unless another owner holds it. It hides that the store is a
-// lease.Drainer, because a run must be able to record its outcome while its node closes.
+// withLease calls f while holding the named lease, or returns lease.ErrHeld if another owner holds it. It hides the
+// store's lease.Drainer methods from lease.Run, because a run must be able to record its outcome while its node closes.
 func withLease(ctx context.Context, store Store, name string, ttl time.Duration, f func(context.Context, lease.Grant) error) error {
 	job := lease.Job{
 		Name: name, TTL: ttl, NoWait: true, ReleaseTimeout: shutdownGrace,

@@ -9,16 +9,16 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// never is the next deadline of a Store that has no grants.
-const never = time.Duration(math.MaxInt64)
+// noDeadline is the next deadline of a Store that has no grants.
+const noDeadline = time.Duration(math.MaxInt64)
 
-// expire ends every grant whose deadline has passed. While all grants are renewed in time, it scans the records about
+// expireDueGrants ends every grant whose deadline has passed. While all grants are renewed in time, it scans the records about
 // once per TTL.
-func (s *Store) expire(now time.Duration) {
+func (s *Store) expireDueGrants(now time.Duration) {
 	if s.nextDeadline > now {
 		return
 	}
-	s.nextDeadline = never
+	s.nextDeadline = noDeadline
 	var due []*record
 	for _, r := range s.records {
 		switch {
@@ -29,7 +29,7 @@ func (s *Store) expire(now time.Duration) {
 			s.nextDeadline = min(s.nextDeadline, r.deadline)
 		}
 	}
-	// Equal deadlines end in the same order in every run.
+	// Sort by name too, so that grants with equal deadlines end in a deterministic order.
 	slices.SortFunc(due, func(a, b *record) int {
 		return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.name, b.name))
 	})
@@ -42,10 +42,10 @@ func (s *Store) expire(now time.Duration) {
 // if no other call arrives. A timer that fires too early finds nothing to expire and is set again, which is cheaper
 // than resetting it at every renewal.
 func (s *Store) armTimer(now time.Duration) {
-	if s.closed || s.timerAt <= s.nextDeadline {
+	if s.closed || s.timerFiresAt <= s.nextDeadline {
 		return
 	}
-	s.timerAt = s.nextDeadline
+	s.timerFiresAt = s.nextDeadline
 	if s.timer == nil {
 		s.timer = time.AfterFunc(s.nextDeadline-now, s.onTimer)
 	} else {
@@ -59,8 +59,8 @@ func (s *Store) onTimer() {
 	if s.closed {
 		return
 	}
-	s.timerAt = never
+	s.timerFiresAt = noDeadline
 	now := s.now()
-	s.expire(now)
+	s.expireDueGrants(now)
 	s.armTimer(now)
 }

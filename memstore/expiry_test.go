@@ -19,7 +19,7 @@ func TestStore_ExpiresAfterTTLAndDrift(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", 10*time.Second)
 		time.Sleep(lease.Longer(10*time.Second) - 1)
-		if r := remaining(t, s, "x"); r != 1 {
+		if r := remainingTime(t, s, "x"); r != 1 {
 			t.Errorf("%v remain, want 1ns", r)
 		}
 		if g.Check() == nil {
@@ -45,7 +45,7 @@ func TestStore_HolderStopsBeforeTheTTL(t *testing.T) {
 		if g.Check() == nil {
 			t.Error("the grant is good at its deadline (G4)")
 		}
-		renewed := renew(t, s, g, 10*time.Second) // the store still has it
+		renewed := renew(t, s, g, 10*time.Second) // the grant has not expired at the store yet
 		if renewed.Check() != nil || g.Check() == nil {
 			t.Errorf("renewed: %v; the value that was over: %v", renewed.Check(), g.Check())
 		}
@@ -66,10 +66,10 @@ func TestStore_TimerExpiresWithoutACall(t *testing.T) {
 			waiters[name] = startWait(bg, s, name, "b", time.Minute)
 		}
 		time.Sleep(2 * time.Second)
-		renew(t, s, x, 10*time.Second) // now later than z; this is the last call
+		renew(t, s, x, 10*time.Second) // moves the deadline of x past that of z; no further call follows
 		for name, w := range waiters {
 			<-w.done
-			if got := w.at.Sub(start); got != ends[name] {
+			if got := w.returnedAt.Sub(start); got != ends[name] {
 				t.Errorf("the waiter for %q was served after %v, want %v", name, got, ends[name])
 			}
 		}
@@ -84,7 +84,7 @@ func TestStore_TimerThatFiresEarlyIsReset(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		renew(t, s, g, 10*time.Second)
 		<-w.done
-		if got, want := w.at.Sub(start), 5*time.Second+lease.Longer(10*time.Second); got != want {
+		if got, want := w.returnedAt.Sub(start), 5*time.Second+lease.Longer(10*time.Second); got != want {
 			t.Errorf("the waiter was served after %v, want %v", got, want)
 		}
 	})
@@ -112,7 +112,8 @@ func TestStore_EqualDeadlinesEndInOrderOfName(t *testing.T) {
 	})
 }
 
-// G3: a shorter TTL does not shorten an earlier promise, and is recorded only once it reaches beyond it.
+// G3: a renewal with a shorter TTL does not shorten the grant. The shorter TTL is recorded only by a renewal that moves
+// the deadline.
 func TestStore_ShorterTTLKeepsTheLongerPromise(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		g := acquire(t, s, "x", "a", 10*time.Second)
@@ -127,13 +128,13 @@ func TestStore_ShorterTTLKeepsTheLongerPromise(t *testing.T) {
 			t.Errorf("%v remain for the renewed value, want %v", got, want)
 		}
 		recorded(10 * time.Second)
-		if got, want := remaining(t, s, "x"), lease.Longer(10*time.Second); got != want {
+		if got, want := remainingTime(t, s, "x"), lease.Longer(10*time.Second); got != want {
 			t.Errorf("%v remain for others, want %v", got, want)
 		}
 		time.Sleep(9 * time.Second)
 		renew(t, s, g, 2*time.Second)
 		recorded(2 * time.Second)
-		if got, want := remaining(t, s, "x"), lease.Longer(2*time.Second); got != want {
+		if got, want := remainingTime(t, s, "x"), lease.Longer(2*time.Second); got != want {
 			t.Errorf("%v remain for others, want %v", got, want)
 		}
 	})
@@ -159,15 +160,15 @@ func TestStore_ForgetsEndedLeases(t *testing.T) {
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.records) != 0 || s.nextDeadline != never || s.timerAt != never {
-			t.Errorf("%d records, a deadline at %v, a timer at %v; want nothing", len(s.records), s.nextDeadline, s.timerAt)
+		if len(s.records) != 0 || s.nextDeadline != noDeadline || s.timerFiresAt != noDeadline {
+			t.Errorf("%d records, a deadline at %v, a timer at %v; want nothing", len(s.records), s.nextDeadline, s.timerFiresAt)
 		}
 	})
 }
 
 // For any sequence of calls and delays, a Store behaves like a minimal model of a lease (G1, G2, G3).
 func TestStore_MatchesModel(t *testing.T) {
-	type modelled struct {
+	type modelGrant struct {
 		owner    string
 		token    uint64
 		deadline time.Duration
@@ -176,20 +177,20 @@ func TestStore_MatchesModel(t *testing.T) {
 		now := time.Duration(0)
 		s := open(Config{}, func() time.Duration { return now })
 		defer s.Close()
-		model := map[string]modelled{}
+		model := map[string]modelGrant{}
 		last := uint64(0)
-		given := []lease.Grant{{Name: "x", Owner: "a", Token: 1}}
+		issuedGrants := []lease.Grant{{Name: "x", Owner: "a", Token: 1}}
 		ttls := rapid.SampledFrom([]time.Duration{time.Second, 2 * time.Second, 10 * time.Second})
-		live := func(name string) (modelled, bool) {
+		live := func(name string) (modelGrant, bool) {
 			m, ok := model[name]
 			return m, ok && m.deadline > now
 		}
 		for range rapid.IntRange(1, 60).Draw(t, "calls") {
 			ttl := ttls.Draw(t, "ttl")
 			until := now + lease.Longer(ttl)
-			old := rapid.SampledFrom(given).Draw(t, "grant")
+			old := rapid.SampledFrom(issuedGrants).Draw(t, "grant")
 			m, ok := live(old.Name)
-			is := ok && m.owner == old.Owner && m.token == old.Token
+			oldIsLive := ok && m.owner == old.Owner && m.token == old.Token
 			switch rapid.IntRange(0, 3).Draw(t, "verb") {
 			case 0:
 				name := rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "name")
@@ -209,17 +210,17 @@ func TestStore_MatchesModel(t *testing.T) {
 					t.Fatalf("acquire: token %d, %v, want one larger than %d", g.Token, err, last)
 				}
 				last = max(last, g.Token)
-				model[name] = modelled{owner, g.Token, max(until, m.deadline)}
+				model[name] = modelGrant{owner, g.Token, max(until, m.deadline)}
 				if !ok {
-					model[name] = modelled{owner, g.Token, until}
+					model[name] = modelGrant{owner, g.Token, until}
 				}
-				given = append(given, g)
+				issuedGrants = append(issuedGrants, g)
 			case 1:
 				_, err := s.Renew(bg, old, ttl)
-				if is != (err == nil) || !is && !errors.Is(err, lease.ErrLost) {
+				if oldIsLive != (err == nil) || !oldIsLive && !errors.Is(err, lease.ErrLost) {
 					t.Fatalf("renew %+v: %v, the live one is %+v (%v)", old, err, m, ok)
 				}
-				if is {
+				if oldIsLive {
 					m.deadline = max(until, m.deadline)
 					model[old.Name] = m
 				}
@@ -227,7 +228,7 @@ func TestStore_MatchesModel(t *testing.T) {
 				if err := s.Release(bg, old); err != nil {
 					t.Fatalf("release: %v", err)
 				}
-				if is {
+				if oldIsLive {
 					delete(model, old.Name)
 				}
 			case 3:
@@ -251,7 +252,7 @@ func TestStore_HolderClock(t *testing.T) {
 		{"G4 at the deadline the grant is over", lease.Shorter(ttl), 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			holder := &manualClock{at: clock.Reading{Boot: time.Hour, Wall: 50 * 365 * 24 * time.Hour}}
+			holder := &manualClock{reading: clock.Reading{Boot: time.Hour, Wall: 50 * 365 * 24 * time.Hour}}
 			s := open(Config{Holder: holder}, func() time.Duration { return 0 }) // the store's clock is stopped
 			defer s.Close()
 			g := acquire(t, s, "x", "a", ttl)
@@ -263,7 +264,7 @@ func TestStore_HolderClock(t *testing.T) {
 			if err := g.Check(); (err == nil) != c.good {
 				t.Errorf("check after the clock was set right: %v, want good: %v", err, c.good)
 			}
-			if r := remaining(t, s, "x"); r != lease.Longer(ttl) {
+			if r := remainingTime(t, s, "x"); r != lease.Longer(ttl) {
 				t.Errorf("%v remain by the store's clock, want %v (G3)", r, lease.Longer(ttl))
 			}
 			// The grant has ended for the holder but not for the store, so it can be renewed.

@@ -16,22 +16,22 @@ var bg = context.Background()
 
 // manualClock is a holder's clock that a test sets.
 type manualClock struct {
-	mu sync.Mutex
-	at clock.Reading
+	mu      sync.Mutex
+	reading clock.Reading
 }
 
 func (c *manualClock) Now() clock.Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.at
+	return c.reading
 }
 
 // advance moves the boot clock and the wall clock independently.
 func (c *manualClock) advance(boot, wall time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.at.Boot += boot
-	c.at.Wall += wall
+	c.reading.Boot += boot
+	c.reading.Wall += wall
 }
 
 // bubbleClock is a holder's clock that reads only the virtual time of a synctest bubble.
@@ -76,8 +76,8 @@ func release(t testing.TB, s *Store, g lease.Grant) {
 	}
 }
 
-// remaining returns the remaining time that a refused acquire reports.
-func remaining(t testing.TB, s *Store, name string) time.Duration {
+// remainingTime returns the remaining time that a refused acquire reports.
+func remainingTime(t testing.TB, s *Store, name string) time.Duration {
 	t.Helper()
 	_, err := s.Acquire(bg, name, "rival", time.Second)
 	var h *lease.HeldError
@@ -103,10 +103,10 @@ func wantLost(t testing.TB, s *Store, g lease.Grant, want lease.Reason) *lease.L
 
 // waitCall is an AcquireWait in flight.
 type waitCall struct {
-	done  chan struct{}
-	grant lease.Grant
-	err   error
-	at    time.Time // when it returned
+	done       chan struct{}
+	grant      lease.Grant
+	err        error
+	returnedAt time.Time // when it returned
 }
 
 // startWait starts an AcquireWait, and returns once it is queued or done.
@@ -115,7 +115,7 @@ func startWait(ctx context.Context, s *Store, name, owner string, ttl time.Durat
 	go func() {
 		defer close(w.done)
 		w.grant, w.err = s.AcquireWait(ctx, name, owner, ttl)
-		w.at = time.Now()
+		w.returnedAt = time.Now()
 	}()
 	synctest.Wait()
 	return w

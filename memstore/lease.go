@@ -115,8 +115,8 @@ func (r *record) heldError(now time.Duration) error {
 	return &lease.HeldError{Name: r.name, Owner: r.owner, Token: r.token, Remaining: r.deadline - now}
 }
 
-// tryAcquire grants name to owner if it is free, or extends the grant if owner holds it. The owner in the returned
-// record shows whether that succeeded.
+// tryAcquire grants name to owner if the lease is free, or extends the grant if owner already holds it. It returns the
+// lease's record, which has a different owner if the acquire was refused.
 func (s *Store) tryAcquire(name, owner string, ttl, now time.Duration) *record {
 	r := s.records[name]
 	if r == nil {
@@ -142,8 +142,8 @@ func (s *Store) grant(r *record, owner string, ttl, now time.Duration) {
 	s.publish(lease.EventGranted, r, now)
 }
 
-// extend moves r's deadline to ttl from now, unless it is already later: a promise is never shortened (G3). The
-// recorded TTL therefore decreases only once the shorter TTL reaches beyond the earlier deadline.
+// extend moves the deadline of r to ttl from now, unless the deadline is already later: a grant is never shortened
+// (G3). A shorter TTL therefore replaces the recorded TTL only if it moves the deadline.
 func (s *Store) extend(r *record, ttl, now time.Duration) {
 	if at := now + lease.Longer(ttl); at >= r.deadline {
 		r.deadline, r.ttl = at, ttl
@@ -153,7 +153,7 @@ func (s *Store) extend(r *record, ttl, now time.Duration) {
 // endGrant ends r's live grant, publishes an event of the given kind, and grants the name to the first waiter. It
 // returns the record of the ended grant.
 func (s *Store) endGrant(r *record, kind lease.EventKind, now time.Duration) lease.Record {
-	ended := s.publish(kind, r, r.deadline) // as of the deadline, so that Remaining is 0
+	ended := s.publish(kind, r, r.deadline) // passing the deadline as the current time makes the event's Remaining 0
 	r.owner, r.token, r.ttl = "", 0, 0
 	s.grantToNextWaiter(r, now)
 	if r.owner == "" && len(r.data) == 0 {

@@ -37,11 +37,11 @@ type Store struct {
 
 	mu           sync.Mutex
 	closed       bool
-	lastToken    uint64 // the last token issued; at one per microsecond, 2^53 last 285 years
+	lastToken    uint64 // the last token issued; at one token per microsecond, reaching 2^53 takes 285 years
 	records      map[string]*record
-	nextDeadline time.Duration // no grant ends before this, on Store.now
+	nextDeadline time.Duration // no grant ends before this time, measured by Store.now
 	timer        *time.Timer   // nil before the first grant
-	timerAt      time.Duration // when timer fires, on Store.now
+	timerFiresAt time.Duration // when timer fires, measured by Store.now
 	history      history
 }
 
@@ -51,10 +51,10 @@ type record struct {
 	owner     string // "" when free
 	token     uint64
 	ttl       time.Duration
-	deadline  time.Duration // on Store.now
+	deadline  time.Duration // measured by Store.now
 	data      []byte        // never modified in place
 	dataToken uint64
-	index     uint64    // of the change that last granted, extended or freed it
+	index     uint64    // index of the change that last granted, extended or freed the lease
 	queue     []*waiter // in order of arrival; empty when free
 }
 
@@ -78,8 +78,8 @@ func open(c Config, now clock.Granter) *Store {
 		now:          now,
 		done:         make(chan struct{}),
 		records:      map[string]*record{},
-		nextDeadline: never,
-		timerAt:      never,
+		nextDeadline: noDeadline,
+		timerFiresAt: noDeadline,
 		history:      newHistory(),
 	}
 	if s.holderClock == nil {
@@ -120,7 +120,7 @@ func (s *Store) beginCall(ctx context.Context) (time.Duration, error) {
 		return 0, contextError(ctx)
 	}
 	now := s.now()
-	s.expire(now)
+	s.expireDueGrants(now)
 	return now, nil
 }
 

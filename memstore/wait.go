@@ -15,7 +15,7 @@ type waiter struct {
 	owner    string
 	ttl      time.Duration
 	sentAt   lease.Anchor
-	queuedAt time.Duration // on Store.now
+	queuedAt time.Duration // measured by Store.now
 
 	granted bool          // guarded by Store.mu
 	grant   lease.Grant   // set before ready is closed
@@ -57,7 +57,7 @@ func (s *Store) enqueue(w *waiter, name string) error {
 	w.queuedAt = now
 	r := s.tryAcquire(name, w.owner, w.ttl, now)
 	if r.owner == w.owner {
-		w.serve(r, now)
+		w.deliverGrant(r, now)
 		return nil
 	}
 	r.queue = append(r.queue, w)
@@ -82,7 +82,7 @@ func (s *Store) grantToNextWaiter(r *record, now time.Duration) {
 		r.queue = r.queue[1:]
 		if w.ctx.Err() == nil {
 			s.grant(r, w.owner, w.ttl, now)
-			w.serve(r, now)
+			w.deliverGrant(r, now)
 		}
 	}
 	r.queue = slices.DeleteFunc(r.queue, func(w *waiter) bool {
@@ -90,14 +90,14 @@ func (s *Store) grantToNextWaiter(r *record, now time.Duration) {
 		if same {
 			s.extend(r, w.ttl, now)
 			s.publish(lease.EventExtended, r, now)
-			w.serve(r, now)
+			w.deliverGrant(r, now)
 		}
 		return same
 	})
 }
 
-// serve gives w the grant of r. The queue time does not count against the TTL.
-func (w *waiter) serve(r *record, now time.Duration) {
+// deliverGrant gives w the grant of r. The queue time does not count against the TTL.
+func (w *waiter) deliverGrant(r *record, now time.Duration) {
 	w.granted = true
 	w.grant = w.sentAt.Grant(r.name, w.owner, r.token, w.ttl, now-w.queuedAt)
 	close(w.ready)

@@ -53,7 +53,7 @@ func TestStore_WaitersOfOneOwnerAreServedTogether(t *testing.T) {
 		if other.isDone() {
 			t.Error("the waiter behind was served with them (G1)")
 		}
-		if got, want := remaining(t, s, "x"), lease.Longer(20*time.Second); got != want {
+		if got, want := remainingTime(t, s, "x"), lease.Longer(20*time.Second); got != want {
 			t.Errorf("%v remain, want the longer ttl, %v", got, want)
 		}
 		release(t, s, again.grant)

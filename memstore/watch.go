@@ -10,14 +10,14 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// historyLen is the minimum number of recent changes that a Store keeps for watchers. It keeps at most twice as many,
-// which take 32 MiB if each has different data of the maximum size.
+// historyLen is the minimum number of recent changes that a Store keeps for watchers. A Store keeps at most twice that
+// number. In the worst case, where each change has different data of the maximum size, they take 32 MiB.
 const historyLen = 256
 
 // history holds the latest changes of a Store, one event for each index.
 type history struct {
 	events  []lease.Event // grows to twice historyLen, so that it is rarely copied
-	index   uint64        // of the last change
+	index   uint64        // index of the last change
 	changed chan struct{} // closed at the next change
 }
 
@@ -103,9 +103,9 @@ func (s *Store) Watch(ctx context.Context, prefix string, after uint64, fn func(
 	}
 }
 
-// nextEvents returns the events for a watcher that has seen everything up to after, the index that it has then
-// reached, and a channel that is closed at the next change. If the position is not known, or too old, the events are
-// the current state.
+// nextEvents returns the events after the index after, the index of the latest change, and a channel that is closed at
+// the next change. If known is false, or if those events are no longer in the history, it returns the current state
+// instead.
 func (s *Store) nextEvents(ctx context.Context, prefix string, after uint64, known bool) (
 	events []lease.Event, index uint64, changed <-chan struct{}, err error,
 ) {

@@ -36,7 +36,7 @@ func describeEvents(events []lease.Event) string {
 	return out
 }
 
-// makeChanges makes n changes.
+// makeChanges adds n events to the store's history, by acquiring and releasing a lease.
 func makeChanges(t testing.TB, s *Store, n int) {
 	t.Helper()
 	for range n / 2 {
@@ -105,24 +105,24 @@ func TestStore_WatcherThatFellBehindGetsTheState(t *testing.T) {
 
 func TestStore_ReportsEveryKindOfEvent(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
-		a := acquire(t, s, "x", "a", time.Second) // 1
-		acquire(t, s, "x", "a", time.Second)      // 2 extended: a repeated acquire is recorded
-		renew(t, s, a, time.Second)               // a renewal within the ttl is not
-		renew(t, s, a, 2*time.Second)             // 3 extended
+		a := acquire(t, s, "x", "a", time.Second) // index 1: granted
+		acquire(t, s, "x", "a", time.Second)      // index 2: extended, because a repeated acquire is an event
+		renew(t, s, a, time.Second)               // no event, because the TTL does not increase
+		renew(t, s, a, 2*time.Second)             // index 3: extended
 		if err := s.Put(bg, a, []byte("d")); err != nil {
-			t.Fatal(err) // 4
+			t.Fatal(err) // index 4: data
 		}
-		release(t, s, a)                          // 5
-		b := acquire(t, s, "x", "b", time.Second) // 6
+		release(t, s, a)                          // index 5: released
+		b := acquire(t, s, "x", "b", time.Second) // index 6: granted
 		if ended, err := s.Break(bg, "x"); err != nil || ended.Owner != "b" || ended.Token != b.Token {
-			t.Errorf("broke %+v (%v), want the grant of b", ended, err) // 7
+			t.Errorf("broke %+v (%v), want the grant of b", ended, err) // index 7: broken
 		}
-		c := acquire(t, s, "x", "c", time.Second) // 8
-		events := firstEvents(t, s, "", 0, 2)     // the state
+		c := acquire(t, s, "x", "c", time.Second) // index 8: granted
+		events := firstEvents(t, s, "", 0, 2)     // the current state
 		if got, want := describeEvents(events), "state x 8; synced  8; "; got != want {
 			t.Errorf("%s want %s", got, want)
 		}
-		time.Sleep(2 * time.Second) // 9
+		time.Sleep(2 * time.Second) // index 9: expired
 		events = firstEvents(t, s, "x", 1, 8)
 		want := "extended x 2; extended x 3; data x 4; released x 5; granted x 6; broken x 7; granted x 8; expired x 9; "
 		if got := describeEvents(events); got != want {

@@ -34,10 +34,10 @@ type Lock struct {
 
 	mu            sync.Mutex
 	grant         lease.Grant // the current grant; zero if there is none
-	acquired      metav1.Time
+	acquiredAt    metav1.Time
 	leading       bool   // Update has succeeded, and the elector has not yet reported that it stopped leading
-	failing       bool   // the last renewal failed
-	lost          error  // why the grant has ended; kept until the elector has stopped leading
+	renewalFailed bool   // the last renewal failed
+	lostErr       error  // why the grant has ended; kept until the elector has stopped leading
 	releasedToken uint64 // the token of the last released grant, which must never be used again
 }
 
@@ -54,7 +54,7 @@ func New(store Store, name, identity string) *Lock {
 // requires leadership. It fails before the lease can expire at the store, even if the process was
 // paused and the elector has not noticed yet.
 func (l *Lock) Grant() lease.Grant {
-	if g, lost := l.current(); lost == nil {
+	if g, lost := l.currentGrant(); lost == nil {
 		return g
 	}
 	return lease.Grant{}
@@ -64,10 +64,10 @@ func (l *Lock) Grant() lease.Grant {
 // has expired: Get returns a NotFound error for a free lease, and reports a held lease as just
 // renewed. LeaderTransitions is the fencing token, which increases with every new leader.
 func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
-	// An elector that gives up reads once more before it cancels its work, so that read must end before the grant
-	// does.
+	// An elector that gives up leadership calls Get once more before it cancels its work. That call must therefore
+	// return before the grant ends.
 	timeout := maxGetTimeout
-	if g, _ := l.current(); g.Token != 0 {
+	if g, _ := l.currentGrant(); g.Token != 0 {
 		timeout = min(g.TTL/5, g.Remaining()/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -85,7 +85,7 @@ func (l *Lock) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []b
 	}
 	l.mu.Lock()
 	if r.Token == l.grant.Token {
-		record.AcquireTime = l.acquired
+		record.AcquireTime = l.acquiredAt
 	}
 	l.mu.Unlock()
 	raw, err := json.Marshal(struct {
@@ -103,13 +103,13 @@ func (l *Lock) Create(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 // Update implements [resourcelock.Interface]. It acquires or renews the lease, or releases it if
 // r.HolderIdentity is empty.
 func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) error {
-	g, lost := l.current()
+	g, lost := l.currentGrant()
 	if r.HolderIdentity == "" {
 		return l.release(ctx, g)
 	}
 	if lost != nil {
-		// Another process may have led in the meantime. If the elector got the lease again now, it would continue as
-		// if it had never lost it.
+		// Another process may have led in the meantime. If the elector acquired the lease again now, it would continue
+		// as if it had led without interruption.
 		return fmt.Errorf("%w; wait until this elector has stopped leading", lost)
 	}
 	ttl := time.Duration(r.LeaseDurationSeconds) * time.Second
@@ -126,42 +126,43 @@ func (l *Lock) Update(ctx context.Context, r resourcelock.LeaderElectionRecord) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		l.failing = true // cleared below on success
+		l.renewalFailed = true // cleared below on success
 	}
 	switch {
 	case errors.Is(err, lease.ErrLost):
-		l.lost = err
+		l.lostErr = err
 		return err
 	case err != nil:
 		return err
 	case next.Token == l.releasedToken:
-		// The release may still be executed, and would end this leadership unnoticed.
+		// The earlier release of this token may still be executed, and would end the grant without the elector
+		// noticing.
 		return errors.Join(fmt.Errorf("token %d of lease %q was already released; retry to get a new token", next.Token, l.name), l.store.Release(ctx, next))
 	}
 	if g.Token == 0 {
-		l.acquired = r.AcquireTime
+		l.acquiredAt = r.AcquireTime
 	}
 	l.grant = next
 	// The elector measures the lease from the response, but the grant is measured from the request.
 	if late := ttl - next.Remaining(); late > ttl/10 {
 		return fmt.Errorf("the response for lease %q took %v, more than a tenth of LeaseDuration; retry", l.name, late)
 	}
-	l.leading, l.failing = true, false
+	l.leading, l.renewalFailed = true, false
 	return nil
 }
 
-// current returns the grant and, if it has ended, the reason. Once the elector has stopped leading, current
-// discards an ended grant.
-func (l *Lock) current() (lease.Grant, error) {
+// currentGrant returns the Lock's grant and, if that grant has ended, the reason. Once the elector has stopped leading,
+// currentGrant discards an ended grant.
+func (l *Lock) currentGrant() (lease.Grant, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.grant.Token != 0 && l.lost == nil {
-		l.lost = l.grant.Check()
+	if l.grant.Token != 0 && l.lostErr == nil {
+		l.lostErr = l.grant.Check()
 	}
-	if l.lost != nil && !l.leading {
-		l.grant, l.lost = lease.Grant{}, nil
+	if l.lostErr != nil && !l.leading {
+		l.grant, l.lostErr = lease.Grant{}, nil
 	}
-	return l.grant, l.lost
+	return l.grant, l.lostErr
 }
 
 func (l *Lock) release(ctx context.Context, g lease.Grant) error {
@@ -170,7 +171,7 @@ func (l *Lock) release(ctx context.Context, g lease.Grant) error {
 	}
 	l.mu.Lock()
 	l.grant, l.releasedToken = lease.Grant{}, g.Token
-	failing := l.failing
+	failing := l.renewalFailed
 	l.mu.Unlock()
 	if failing {
 		// An elector that gives up releases the lease before it cancels its work, so a release now could let the next

@@ -20,20 +20,20 @@ import (
 
 // election tracks the leaders among several replicas of a controller.
 type election struct {
-	t    testing.TB
-	work sync.WaitGroup
+	t         testing.TB
+	campaigns sync.WaitGroup
 
-	mu        sync.Mutex
-	leading   map[string]*Lock
-	lastToken uint64 // the latest leader's token
-	terms     int
-	broken    bool // an operator broke the lease, so two leaders may overlap briefly
+	mu             sync.Mutex
+	locksOfLeaders map[string]*Lock
+	lastToken      uint64 // the latest leader's token
+	leaderCount    int
+	leaseBroken    bool // an operator broke the lease, so two leaders may overlap briefly
 }
 
 // campaign runs a replica's client-go election repeatedly until ctx ends.
 func (e *election) campaign(ctx context.Context, store Store, id string, d time.Duration) {
 	lock := New(store, "controller", id)
-	e.work.Go(func() {
+	e.campaigns.Go(func() {
 		for ctx.Err() == nil {
 			leaderelection.RunOrDie(ctx, leaderelection.LeaderElectionConfig{
 				Lock: lock, LeaseDuration: d, RenewDeadline: d * 2 / 3, RetryPeriod: d * 2 / 15, ReleaseOnCancel: true,
@@ -53,8 +53,8 @@ func (e *election) recordStart(id string, l *Lock) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	g := l.Grant()
-	for other, o := range e.leading {
-		if o.Grant().Check() == nil && g.Check() == nil && !e.broken {
+	for other, o := range e.locksOfLeaders {
+		if o.Grant().Check() == nil && g.Check() == nil && !e.leaseBroken {
 			e.t.Errorf("%s leads at the same time as %s (G1)", id, other)
 		}
 	}
@@ -62,28 +62,28 @@ func (e *election) recordStart(id string, l *Lock) {
 		e.t.Errorf("%s leads with token %d after %d (G2)", id, g.Token, e.lastToken)
 	}
 	e.lastToken = g.Token
-	e.leading[id] = l
-	e.terms++
+	e.locksOfLeaders[id] = l
+	e.leaderCount++
 }
 
 func (e *election) recordStop(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.leading, id)
+	delete(e.locksOfLeaders, id)
 }
 
 func (e *election) setBroken(broken bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.broken = broken
+	e.leaseBroken = broken
 }
 
 // leader returns the ID of the only leader, or "".
 func (e *election) leader() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for id := range e.leading {
-		if len(e.leading) == 1 {
+	for id := range e.locksOfLeaders {
+		if len(e.locksOfLeaders) == 1 {
 			return id
 		}
 	}
@@ -145,13 +145,13 @@ func TestLock_Elects(t *testing.T) { // G1, G2
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
-		e := &election{t: t, leading: map[string]*Lock{}}
-		lines, leave := map[string]*connection{}, map[string]context.CancelFunc{}
+		e := &election{t: t, locksOfLeaders: map[string]*Lock{}}
+		connections, leave := map[string]*connection{}, map[string]context.CancelFunc{}
 		for i := range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
 			id := fmt.Sprint("replica-", i)
-			lines[id], leave[id] = &connection{Store: store}, cancel
-			e.campaign(ctx, lines[id], id, leaseDuration)
+			connections[id], leave[id] = &connection{Store: store}, cancel
+			e.campaign(ctx, connections[id], id, leaseDuration)
 		}
 		next := func(within time.Duration, not string) string {
 			t.Helper()
@@ -166,13 +166,13 @@ func TestLock_Elects(t *testing.T) { // G1, G2
 		}
 		first := next(time.Second, "")
 		time.Sleep(24 * time.Hour)
-		if id := e.leader(); id != first || e.terms != 1 {
-			t.Fatalf("%q leads after a day, and there were %d terms, want %q all the time", id, e.terms, first)
+		if id := e.leader(); id != first || e.leaderCount != 1 {
+			t.Fatalf("%q leads after a day, and there were %d terms, want %q all the time", id, e.leaderCount, first)
 		}
 
-		lines[first].setCut(true)
+		connections[first].setCut(true)
 		second := next(leaseDuration+5*time.Second, first)
-		lines[first].setCut(false)
+		connections[first].setCut(false)
 
 		e.setBroken(true)
 		if _, err := store.Break(t.Context(), "controller"); err != nil {
@@ -188,21 +188,21 @@ func TestLock_Elects(t *testing.T) { // G1, G2
 		for _, cancel := range leave {
 			cancel()
 		}
-		e.work.Wait()
+		e.campaigns.Wait()
 		if _, err := store.Get(t.Context(), "controller"); !errors.Is(err, lease.ErrNotFound) {
 			t.Errorf("the lease was not released: %v", err)
 		}
 	})
 }
 
-// The same on a real node.
+// On a real node, each of three replicas leads in turn.
 func TestLock_OnANode(t *testing.T) {
 	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	e := &election{t: t, leading: map[string]*Lock{}}
+	e := &election{t: t, locksOfLeaders: map[string]*Lock{}}
 	leave := map[string]context.CancelFunc{}
 	for i := range 3 {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -221,7 +221,7 @@ func TestLock_OnANode(t *testing.T) {
 			t.Fatalf("%d replicas have not led", len(leave))
 		}
 	}
-	e.work.Wait()
+	e.campaigns.Wait()
 }
 
 // slowStore delays the responses to acquires, and can drop one release.

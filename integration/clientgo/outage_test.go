@@ -14,14 +14,15 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// outageStore is a store that does not respond during a period. It still executes releases, but drops renewals.
+// outageStore is a store that does not respond between the times from and until. During the outage, it still executes
+// releases, but drops renewals.
 type outageStore struct {
 	Store
-	from, until time.Time
-	reads       bool // Get still responds
+	from, until  time.Time
+	readsRespond bool // Get still responds
 }
 
-func (o *outageStore) hangs(ctx context.Context) bool {
+func (o *outageStore) hangDuringOutage(ctx context.Context) bool {
 	if now := time.Now(); now.Before(o.from) || now.After(o.until) {
 		return false
 	}
@@ -30,14 +31,14 @@ func (o *outageStore) hangs(ctx context.Context) bool {
 }
 
 func (o *outageStore) Get(ctx context.Context, name string) (lease.Record, error) {
-	if !o.reads && o.hangs(ctx) {
+	if !o.readsRespond && o.hangDuringOutage(ctx) {
 		return lease.Record{}, lease.ErrUnavailable
 	}
 	return o.Store.Get(ctx, name)
 }
 
 func (o *outageStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
-	if o.hangs(ctx) {
+	if o.hangDuringOutage(ctx) {
 		return lease.Grant{}, lease.ErrUnknownOutcome
 	}
 	return o.Store.Renew(ctx, g, ttl)
@@ -45,7 +46,7 @@ func (o *outageStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duratio
 
 func (o *outageStore) Release(ctx context.Context, g lease.Grant) error {
 	err := o.Store.Release(ctx, g)
-	if o.hangs(ctx) {
+	if o.hangDuringOutage(ctx) {
 		return lease.ErrUnknownOutcome
 	}
 	return err

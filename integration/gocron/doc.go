@@ -44,9 +44,10 @@ import (
 // jobFunc is a function that runs under a lease.
 type jobFunc = func(context.Context, lease.Grant) error
 
-// validate returns the validation errors in f, if any, and otherwise those of run, which wraps a call of package
-// lease. run gets a canceled context, so it checks its arguments but never acquires a lease.
-func validate(f lease.Faults, run func(context.Context) error) error {
+// validateSettings returns the validation errors in f, if there are any. Otherwise it calls run, which wraps a function
+// of package lease, and returns the validation errors of that function. run gets a canceled context, so it checks its
+// arguments but never acquires a lease.
+func validateSettings(f lease.Faults, run func(context.Context) error) error {
 	if err := f.Err(); err != nil {
 		return err
 	}

@@ -31,9 +31,9 @@ var _ gocron.Elector = (*Elector)(nil)
 
 // tenure is one period of leadership, from acquiring the lease until it ends.
 type tenure struct {
-	ctx   context.Context
-	grant lease.Grant
-	work  sync.WaitGroup
+	ctx         context.Context
+	grant       lease.Grant
+	activeCalls sync.WaitGroup
 }
 
 // NewElector returns an Elector that competes for the lease of job until [Elector.Close] is called.
@@ -44,7 +44,7 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	if job.NoWait || job.MaxWait != 0 {
 		f.Add("job", fmt.Sprintf("NoWait %v, MaxWait %v", job.NoWait, job.MaxWait), "both unset, because an elector waits until it is closed")
 	}
-	err := validate(f, func(ctx context.Context) error {
+	err := validateSettings(f, func(ctx context.Context) error {
 		return lease.Run(ctx, store, job, func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
@@ -55,7 +55,7 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	e := &Elector{name: job.Name, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(e.done)
-		e.set(nil, lease.RunLoop(ctx, store, job, e.lead))
+		e.setState(nil, lease.RunLoop(ctx, store, job, e.lead))
 	}()
 	return e, nil
 }
@@ -82,13 +82,13 @@ func (e *Elector) Do(ctx context.Context, f func(context.Context, lease.Grant) e
 	e.mu.Lock()
 	t, err := e.activeTenure()
 	if err == nil {
-		t.work.Add(1)
+		t.activeCalls.Add(1)
 	}
 	e.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	defer t.work.Done()
+	defer t.activeCalls.Done()
 	return runUnderLease(ctx, t.ctx, t.grant, f)
 }
 
@@ -101,17 +101,18 @@ func (e *Elector) Close() error {
 	return nil
 }
 
-// lead is the function of one tenure. It keeps the lease until all calls of Do have returned.
+// lead is the job function that lease.RunLoop calls for each tenure. It keeps the lease until all calls of Do have
+// returned.
 func (e *Elector) lead(ctx context.Context, g lease.Grant) error {
 	t := &tenure{ctx: ctx, grant: g}
-	e.set(t, nil)
+	e.setState(t, nil)
 	<-ctx.Done()
-	e.set(nil, nil)
-	t.work.Wait()
+	e.setState(nil, nil)
+	t.activeCalls.Wait()
 	return nil
 }
 
-func (e *Elector) set(t *tenure, err error) {
+func (e *Elector) setState(t *tenure, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.tenure, e.err = t, err

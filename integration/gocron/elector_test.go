@@ -30,7 +30,7 @@ func startCandidates(t testing.TB, s lease.Store, n int) *candidates {
 		e := mustNewElector(t, s, lease.Job{Name: "cron", Owner: fmt.Sprint(i), TTL: 5 * time.Second})
 		sched := startScheduler(t, gocron.WithDistributedElector(e))
 		all.electors, all.schedulers = append(all.electors, e), append(all.schedulers, sched)
-		addJob(t, sched, &all.log, gocron.DurationJob(period), func() { all.log.recordStart(fmt.Sprint(i), 0)() })
+		addJob(t, sched, &all.log, gocron.DurationJob(tickInterval), func() { all.log.recordStart(fmt.Sprint(i), 0)() })
 	}
 	return all
 }
@@ -64,14 +64,14 @@ func (all *candidates) stop(t testing.TB, i int) {
 }
 
 func TestElector_OneReplicaRunsEachTick(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		all := startCandidates(t, s, 3)
-		time.Sleep(5*period + period/2)
+		time.Sleep(5*tickInterval + tickInterval/2)
 		first := all.leader(t)
 		all.stop(t, first)
 		synctest.Wait()
 		second := all.leader(t) // takes over without a gap
-		time.Sleep(5 * period)
+		time.Sleep(5 * tickInterval)
 		for i := range all.electors {
 			all.stop(t, i)
 		}
@@ -98,7 +98,7 @@ func (s hangingRenewStore) Renew(ctx context.Context, _ lease.Grant, _ time.Dura
 
 // G4: an elector that cannot reach the store stops leading before another one starts.
 func TestElector_StopsLeadingWhenTheLeaseIsLost(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		isolated := mustNewElector(t, hangingRenewStore{s}, lease.Job{Name: "cron", Owner: "cut off", TTL: 5 * time.Second})
 		defer isolated.Close()
 		synctest.Wait()
@@ -113,7 +113,7 @@ func TestElector_StopsLeadingWhenTheLeaseIsLost(t *testing.T) {
 		losses := make(chan lease.LostError, 1)
 		go isolated.Do(bg, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
-			losses <- lossOf(t, ctx)
+			losses <- lostErrorOf(t, ctx)
 			return nil
 		})
 		for start := time.Now(); other.IsLeader(bg) != nil; time.Sleep(time.Millisecond) {
@@ -132,7 +132,8 @@ func TestElector_StopsLeadingWhenTheLeaseIsLost(t *testing.T) {
 	})
 }
 
-// offsetClock is the clock of a process: a bubble's virtual time plus the time for which the process was frozen.
+// offsetClock is a holder's clock that simulates a frozen process. It reads the virtual time of a synctest bubble, plus
+// the duration of the freeze.
 type offsetClock struct{ time.Duration }
 
 func (f *offsetClock) Now() clock.Reading {
@@ -161,7 +162,7 @@ func TestElector_ChecksTheClock(t *testing.T) {
 }
 
 func TestElector_CloseReleases(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		e := mustNewElector(t, s, lease.Job{Name: "cron"})
 		synctest.Wait()
 		e.Close()
@@ -176,7 +177,7 @@ func TestElector_CloseReleases(t *testing.T) {
 // Close rejects new runs immediately, waits for the calls of Do in progress, and only then lets another elector
 // lead.
 func TestElector_KeepsTheLeaseWhileDoRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		all := startCandidates(t, s, 2)
 		synctest.Wait()
 		i := all.leader(t)
@@ -206,7 +207,7 @@ func TestElector_KeepsTheLeaseWhileDoRuns(t *testing.T) {
 }
 
 func TestElector_StoreCloses(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		e := mustNewElector(t, s, lease.Job{Name: "cron"})
 		synctest.Wait()
 		if err := e.IsLeader(bg); err != nil {

@@ -54,10 +54,10 @@ func Nearest(first time.Time, every time.Duration) func(now time.Time) time.Time
 // Locker implements [gocron.Locker] with one lease per job. It is safe for concurrent use, and the
 // schedulers of a process can share one.
 type Locker struct {
-	store lease.Store
-	job   lease.Job
-	slot  func(time.Time) time.Time // nil if slots are not recorded
-	runs  sync.Map                  // *run by key, from before the acquire until after the release
+	store     lease.Store
+	job       lease.Job
+	slot      func(time.Time) time.Time // nil if slots are not recorded
+	heldLocks sync.Map                  // maps each key to its *heldLock, from before the acquire until after the release
 }
 
 var _ gocron.Locker = (*Locker)(nil)
@@ -76,7 +76,7 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 	if c.Job.UntilSuccess {
 		f.Add("Job.UntilSuccess", true, "false, because gocron does not report to a lock whether its job succeeded; use lease.RunSchedule")
 	}
-	err := validate(f, func(ctx context.Context) error {
+	err := validateSettings(f, func(ctx context.Context) error {
 		return l.runWithLease(ctx, "key", func(context.Context, lease.Grant) error { return nil })
 	})
 	if err != nil {
@@ -94,13 +94,13 @@ func NewLocker(store lease.Store, c LockerConfig) (*Locker, error) {
 func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &heldLock{cancel: cancel, acquired: make(chan struct{}), unlocked: make(chan struct{}), done: make(chan struct{})}
-	if _, stillRunning := l.runs.LoadOrStore(key, r); stillRunning {
+	if _, stillRunning := l.heldLocks.LoadOrStore(key, r); stillRunning {
 		cancel()
 		return nil, fmt.Errorf("lock %q: the previous run in this process has not returned: %w", key, lease.ErrHeld)
 	}
 	go func() {
 		defer close(r.done)
-		defer l.runs.Delete(key)
+		defer l.heldLocks.Delete(key)
 		defer cancel()
 		r.err = l.runWithLease(ctx, key, r.holdUntilUnlock)
 	}()
@@ -120,7 +120,7 @@ func (l *Locker) Lock(ctx context.Context, key string) (gocron.Lock, error) {
 // [*lease.LostError] as the cause), and in the other cases that [lease.Run] lists. The grant tracks
 // renewals; call its Check method immediately before each action that requires the lease.
 func (l *Locker) Do(ctx context.Context, key string, f func(context.Context, lease.Grant) error) error {
-	if r, ok := l.runs.Load(key); ok {
+	if r, ok := l.heldLocks.Load(key); ok {
 		r := r.(*heldLock)
 		select {
 		case <-r.acquired:
@@ -150,8 +150,8 @@ func (l *Locker) runWithLease(ctx context.Context, key string, f jobFunc) error 
 
 // heldLock implements gocron.Lock. It is a call of lease.Run whose function lasts from Lock to Unlock.
 type heldLock struct {
-	cancel context.CancelFunc
-	unlock sync.Once
+	cancel     context.CancelFunc
+	unlockOnce sync.Once
 
 	acquired chan struct{}   // closed when ctx and grant are set
 	ctx      context.Context // ends with the lease
@@ -173,7 +173,7 @@ func (r *heldLock) holdUntilUnlock(ctx context.Context, g lease.Grant) error {
 // Unlock releases the lease, or leaves it to expire after AtLeast, and waits for that. It returns lease.ErrLost if
 // the lease was lost while the job ran. It is idempotent.
 func (r *heldLock) Unlock(ctx context.Context) error {
-	r.unlock.Do(func() {
+	r.unlockOnce.Do(func() {
 		close(r.unlocked)
 		r.cancel() // ends the wait for AtLeast
 	})

@@ -30,10 +30,10 @@ func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 		{"with neither, which guarantees nothing", short, false, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T, s *memstore.Store) {
+			withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 				var log runLog
 				var all []gocron.Scheduler
-				first := time.Now().Add(period)
+				first := time.Now().Add(tickInterval)
 				for i, by := range []time.Duration{0, -3 * time.Second, 2 * time.Second} {
 					clock := skewedClock{clockwork.NewRealClock(), by}
 					config := LockerConfig{Job: c.job}
@@ -42,10 +42,10 @@ func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 					}
 					sched := startScheduler(t, gocron.WithClock(clock), gocron.WithDistributedLocker(mustNewLocker(t, s, config)))
 					all = append(all, sched)
-					addJob(t, sched, &log, gocron.DurationJob(period), func() { log.recordStart(fmt.Sprint(i), 0)() },
+					addJob(t, sched, &log, gocron.DurationJob(tickInterval), func() { log.recordStart(fmt.Sprint(i), 0)() },
 						gocron.WithStartAt(gocron.WithStartDateTime(first)))
 				}
-				time.Sleep(20*period + period/2)
+				time.Sleep(20*tickInterval + tickInterval/2)
 				shutdown(t, all...)
 
 				times := log.runsPerSlot(first)
@@ -63,18 +63,18 @@ func TestLocker_OneReplicaRunsEachTick(t *testing.T) {
 }
 
 func TestLocker_RenewsWhileTheJobRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		var log runLog
 		var all []gocron.Scheduler
 		for i := range 3 {
 			sched := startScheduler(t, gocron.WithDistributedLocker(mustNewLocker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})))
 			all = append(all, sched)
-			addJob(t, sched, &log, gocron.DurationJob(period), func() {
+			addJob(t, sched, &log, gocron.DurationJob(tickInterval), func() {
 				defer log.recordStart(fmt.Sprint(i), 0)()
-				time.Sleep(period + period/2) // 15 times the ttl, and past the next tick
+				time.Sleep(tickInterval + tickInterval/2) // 15 times the TTL, and past the next tick
 			})
 		}
-		time.Sleep(6*period + period/2)
+		time.Sleep(6*tickInterval + tickInterval/2)
 		shutdown(t, all...)
 		if n := len(log.all()); log.maxRunning != 1 || n != 3 {
 			t.Errorf("%d runs in 6 ticks, up to %d at once, want 3 that run alone", n, log.maxRunning)
@@ -86,20 +86,20 @@ func TestLocker_RenewsWhileTheJobRuns(t *testing.T) {
 }
 
 func TestLocker_AnotherTakesOverAfterShutdown(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		var log runLog
-		first := time.Now().Add(period)
+		first := time.Now().Add(tickInterval)
 		var all []gocron.Scheduler
 		for i := range 2 {
-			sched := startScheduler(t, gocron.WithDistributedLocker(mustNewLocker(t, s, LockerConfig{Slot: Nearest(first, period)})))
+			sched := startScheduler(t, gocron.WithDistributedLocker(mustNewLocker(t, s, LockerConfig{Slot: Nearest(first, tickInterval)})))
 			all = append(all, sched)
-			addJob(t, sched, &log, gocron.DurationJob(period), func() { log.recordStart(fmt.Sprint(i), 0)() },
+			addJob(t, sched, &log, gocron.DurationJob(tickInterval), func() { log.recordStart(fmt.Sprint(i), 0)() },
 				gocron.WithStartAt(gocron.WithStartDateTime(first)))
 		}
-		time.Sleep(5*period + period/2)
+		time.Sleep(5*tickInterval + tickInterval/2)
 		shutdown(t, all[0])
 		before := len(log.all())
-		time.Sleep(5 * period)
+		time.Sleep(5 * tickInterval)
 		shutdown(t, all[1])
 		after := log.all()[before:]
 		if before != 5 || len(after) != 5 {
@@ -115,7 +115,7 @@ func TestLocker_AnotherTakesOverAfterShutdown(t *testing.T) {
 
 // G4: gocron does not stop a job that loses its lease, so Do reports the loss and its reason.
 func TestLocker_DoReportsALoss(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		l, other := mustNewLocker(t, s, LockerConfig{}), mustNewLocker(t, s, LockerConfig{})
 		k := mustLock(t, l, "job")
 		err := l.Do(bg, "job", func(ctx context.Context, g lease.Grant) error {
@@ -125,7 +125,7 @@ func TestLocker_DoReportsALoss(t *testing.T) {
 			s.Break(bg, "job")
 			mustUnlock(t, mustLock(t, other, "job"))
 			<-ctx.Done()
-			if lost := lossOf(t, ctx); lost.Token != 1 {
+			if lost := lostErrorOf(t, ctx); lost.Token != 1 {
 				t.Errorf("lost %v", lost)
 			}
 			assertErrorIs(t, g.Check(), lease.ErrLost)
@@ -144,7 +144,7 @@ func TestLocker_DoReportsALoss(t *testing.T) {
 }
 
 func TestLocker_Do(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		l := mustNewLocker(t, s, LockerConfig{})
 		assertErrorIs(t, l.Do(bg, "job", notCalled(t)), lease.ErrNotFound)
 		k := mustLock(t, l, "job")
@@ -160,10 +160,10 @@ func TestLocker_Do(t *testing.T) {
 	})
 }
 
-// A run that has started uses up its slot, however it ends.
+// A slot does not run again once its run has started, regardless of how that run ends.
 func TestLocker_SlotIsMarkedBeforeTheRun(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
-		slot := Nearest(time.Now(), period)
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
+		slot := Nearest(time.Now(), tickInterval)
 		l, other := mustNewLocker(t, s, LockerConfig{Slot: slot}), mustNewLocker(t, s, LockerConfig{Slot: slot})
 		k := mustLock(t, l, "job")
 		_, err := other.Lock(bg, "job")
@@ -174,14 +174,14 @@ func TestLocker_SlotIsMarkedBeforeTheRun(t *testing.T) {
 		if err := k.Unlock(bg); err != nil {
 			assertErrorIs(t, err, lease.ErrLost)
 		}
-		time.Sleep(period)
+		time.Sleep(tickInterval)
 		mustUnlock(t, mustLock(t, other, "job"))
 	})
 }
 
 // The scheduler does not wait for AtLeast, but the lease stays held for that long.
 func TestLocker_UnlockDoesNotWait(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		c := LockerConfig{Job: lease.Job{TTL: 2 * time.Second, AtLeast: 8 * time.Second}}
 		l, other := mustNewLocker(t, s, c), mustNewLocker(t, s, c)
 		began := time.Now()
@@ -198,7 +198,7 @@ func TestLocker_UnlockDoesNotWait(t *testing.T) {
 }
 
 func TestLocker_ContextEndsWhileLocking(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		ctx, cancel := context.WithCancel(bg)
 		cancel()
 		l := mustNewLocker(t, s, LockerConfig{})
@@ -210,7 +210,7 @@ func TestLocker_ContextEndsWhileLocking(t *testing.T) {
 
 // The job's context is canceled when the scheduler stops, and the job keeps its lease until it returns.
 func TestLocker_SchedulerStopsWhileTheJobRuns(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		var log runLog
 		l := mustNewLocker(t, s, LockerConfig{Job: lease.Job{TTL: time.Second}})
 		sched := startScheduler(t, gocron.WithDistributedLocker(l))
@@ -250,10 +250,10 @@ func (unresponsiveStore) Get(ctx context.Context, _ string) (lease.Record, error
 
 // An unavailable store blocks the scheduler for at most MaxWait, however long the TTL is.
 func TestLocker_StoreIsUnavailable(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		for maxWait, c := range map[time.Duration]LockerConfig{
 			5 * time.Second: {Job: lease.Job{TTL: 24 * time.Hour}},
-			time.Second:     {Job: lease.Job{TTL: 24 * time.Hour, MaxWait: time.Second}, Slot: Nearest(time.Now(), period)},
+			time.Second:     {Job: lease.Job{TTL: 24 * time.Hour, MaxWait: time.Second}, Slot: Nearest(time.Now(), tickInterval)},
 		} {
 			l := mustNewLocker(t, unresponsiveStore{s}, c)
 			began := time.Now()
@@ -267,7 +267,7 @@ func TestLocker_StoreIsUnavailable(t *testing.T) {
 }
 
 func TestLocker_NamePrefixesTheKey(t *testing.T) {
-	inBubble(t, func(t *testing.T, s *memstore.Store) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
 		a := mustNewLocker(t, s, LockerConfig{Job: lease.Job{Name: "billing"}})
 		b := mustNewLocker(t, s, LockerConfig{Job: lease.Job{Name: "mail"}})
 		ka, kb := mustLock(t, a, "job"), mustLock(t, b, "job")
@@ -282,7 +282,7 @@ func TestLocker_NamePrefixesTheKey(t *testing.T) {
 func TestNewLocker_RejectsInvalidSettings(t *testing.T) {
 	s := memstore.New()
 	defer s.Close()
-	slot := Nearest(time.Now(), period)
+	slot := Nearest(time.Now(), tickInterval)
 	for name, c := range map[string]LockerConfig{
 		"owner": {Job: lease.Job{Owner: "replica 1"}}, "wait": {Job: lease.Job{MaxWait: -1}},
 		"ttl": {Job: lease.Job{TTL: -1}}, "ttl with a slot": {Job: lease.Job{TTL: -1}, Slot: slot},

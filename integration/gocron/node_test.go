@@ -31,7 +31,7 @@ func openNode(t testing.TB) *raftlease.Node {
 	return n
 }
 
-func poll(t testing.TB, what string, done func() bool) {
+func pollUntil(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -44,7 +44,7 @@ func poll(t testing.TB, what string, done func() bool) {
 
 // idle reports whether all runs have finished releasing their locks.
 func (l *Locker) idle() bool {
-	for range l.runs.Range {
+	for range l.heldLocks.Range {
 		return false
 	}
 	return true
@@ -87,9 +87,9 @@ func TestLocker_OnANode(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		poll(t, "three results", func() bool { return results.Load() == 3*tick })
+		pollUntil(t, "three results", func() bool { return results.Load() == 3*tick })
 		for _, l := range lockers {
-			poll(t, "the end of the run", l.idle)
+			pollUntil(t, "the end of the run", l.idle)
 		}
 		if n := len(log.all()); n != int(tick) {
 			t.Fatalf("%d runs after %d ticks", n, tick)
@@ -112,7 +112,7 @@ func TestElector_OnANode(t *testing.T) {
 		return -1
 	}
 	for range 3 { // stop each leader in turn, until none is left
-		poll(t, "a leader", func() bool { return leads() >= 0 })
+		pollUntil(t, "a leader", func() bool { return leads() >= 0 })
 		all.stop(t, all.leader(t))
 	}
 	if i := leads(); i >= 0 {

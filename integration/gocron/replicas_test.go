@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-const period = 10 * time.Second
+const tickInterval = 10 * time.Second
 
 var bg = context.Background()
 
@@ -30,9 +30,9 @@ func (c skewedClock) Now() time.Time                  { return c.Clock.Now().Add
 func (c skewedClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 func (c skewedClock) Until(t time.Time) time.Duration { return t.Sub(c.Now()) }
 
-// nearest is Nearest as evaluated on that machine.
+// nearest returns a Slot function like that of Nearest, but for a machine with this wrong clock.
 func (c skewedClock) nearest(first time.Time) func(time.Time) time.Time {
-	slot := Nearest(first, period)
+	slot := Nearest(first, tickInterval)
 	return func(now time.Time) time.Time { return slot(now.Add(c.offset)) }
 }
 
@@ -79,16 +79,16 @@ func (l *runLog) all() []loggedRun {
 
 // runsPerSlot returns how often each slot ran.
 func (l *runLog) runsPerSlot(first time.Time) map[time.Time]int {
-	slot, n := Nearest(first, period), map[time.Time]int{}
+	slot, n := Nearest(first, tickInterval), map[time.Time]int{}
 	for _, r := range l.all() {
 		n[slot(r.at)]++
 	}
 	return n
 }
 
-// inBubble runs a test with a store in a synctest bubble, which has virtual time and reports goroutines that the
+// withStoreInVirtualTime runs a test with a store in a synctest bubble, which has virtual time and reports goroutines that the
 // store, an adapter or a scheduler leaks.
-func inBubble(t *testing.T, test func(t *testing.T, s *memstore.Store)) {
+func withStoreInVirtualTime(t *testing.T, test func(t *testing.T, s *memstore.Store)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := memstore.New()
@@ -173,8 +173,8 @@ func assertErrorIs(t testing.TB, err error, kinds ...error) {
 	}
 }
 
-// lossOf returns the LostError that is the cause of a job's context.
-func lossOf(t testing.TB, ctx context.Context) lease.LostError {
+// lostErrorOf returns the LostError with which a job's context was canceled.
+func lostErrorOf(t testing.TB, ctx context.Context) lease.LostError {
 	t.Helper()
 	var lost *lease.LostError
 	if !errors.As(context.Cause(ctx), &lost) {

@@ -73,8 +73,9 @@ func (t *Task) Cancel(cause error) {
 	}
 }
 
-// Enter makes step the current step, or returns Err if that is not nil. Call it before the step can finish, and under
-// the lock that the step's Cancel takes. Then no cancellation is lost, and none sees a half-started step.
+// Enter makes step the current step of t. If t was already canceled, it returns t.Err() instead. Call Enter before the
+// step can finish, while holding the lock that the step's Cancel method takes. This ensures that no cancellation is
+// lost, and that Cancel never sees a half-started step.
 func (t *Task) Enter(step Canceller) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -22,7 +22,7 @@ func TestTimeouts_CancelOnTimeUnlessStopped(t *testing.T) {
 			task, began, stopAfter := New(t.Context()), time.Now(), rand.N(3*time.Second)
 			err := task.Enter(CancelFunc(func(cause error) {
 				took := time.Since(began)
-				if took > min(d, stopAfter) || took < d-d/earlyFraction || !errors.Is(cause, context.DeadlineExceeded) {
+				if took > min(d, stopAfter) || took < d-d/earlyExpiryDivisor || !errors.Is(cause, context.DeadlineExceeded) {
 					t.Errorf("timeout of %v, stopped after %v: canceled after %v with %v", d, stopAfter, took, cause)
 				}
 			}))

@@ -16,17 +16,18 @@ import (
 )
 
 const (
-	// lookupWait is how long a lookup may delay a caller if earlier addresses are known.
-	lookupWait = 250 * time.Millisecond
+	// maxLookupWait is how long a lookup may delay a caller if earlier addresses are known.
+	maxLookupWait = 250 * time.Millisecond
 
 	// lookupTimeout ends a lookup. It is long enough for the resolver to try a second name server.
 	lookupTimeout = 15 * time.Second
 
-	// prefetchEvery is the minimum age of a name's last lookup at which Prefetch starts another.
-	prefetchEvery = 20 * time.Second
+	// prefetchInterval is the minimum time between the last lookup of a name and a new lookup by Prefetch.
+	prefetchInterval = 20 * time.Second
 
-	// forgetAfter is the age of a name's last lookup at which adding another name removes it.
-	forgetAfter = 24 * time.Hour
+	// maxEntryAge is how long a name stays in the cache after its last lookup. Older names are removed whenever a new
+	// name is added.
+	maxEntryAge = 24 * time.Hour
 )
 
 // Cache remembers the addresses of host names. It is safe for concurrent use, but its exported
@@ -42,22 +43,22 @@ type Cache struct {
 	lookups sync.WaitGroup
 
 	mu    sync.Mutex
-	names map[string]*hostEntry
+	hosts map[string]*hostEntry
 }
 
 // hostEntry is the state of one host name. Cache.mu guards its fields.
 type hostEntry struct {
-	ips     []string      // from the last successful lookup
-	err     error         // from the last lookup
-	started time.Time     // of the last lookup
-	done    chan struct{} // closed when the lookup in flight ends; nil if there is none
+	ips             []string      // from the last successful lookup
+	err             error         // from the last lookup
+	lookupStartedAt time.Time     // when the last lookup started
+	lookupDone      chan struct{} // closed when the lookup in flight ends; nil if there is none
 }
 
 // New returns a Cache that uses the system's resolver, and connect for connections. The caller must
 // call Close.
 func New(connect func(ctx context.Context, addr string) (net.Conn, error)) *Cache {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Cache{Resolve: net.DefaultResolver.LookupHost, Connect: connect, ctx: ctx, cancel: cancel, names: map[string]*hostEntry{}}
+	return &Cache{Resolve: net.DefaultResolver.LookupHost, Connect: connect, ctx: ctx, cancel: cancel, hosts: map[string]*hostEntry{}}
 }
 
 // Close cancels the lookups in flight and waits for them. It is idempotent.
@@ -73,11 +74,11 @@ func (c *Cache) Close() {
 // lost its data gives that answer too.
 func (c *Cache) Lookup(ctx context.Context, host string) ([]string, error) {
 	c.mu.Lock()
-	n := c.start(host, 0)
-	done := n.done
+	n := c.startLookup(host, 0)
+	done := n.lookupDone
 	if len(n.ips) > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, n.started.Add(lookupWait))
+		ctx, cancel = context.WithDeadline(ctx, n.lookupStartedAt.Add(maxLookupWait))
 		defer cancel()
 	}
 	c.mu.Unlock()
@@ -108,28 +109,29 @@ func (c *Cache) Prefetch(addr string) {
 	if ok {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.start(host, prefetchEvery)
+		c.startLookup(host, prefetchInterval)
 	}
 }
 
-// start begins a lookup of host, unless one is in flight or began less than minAge ago. The caller
+// startLookup begins a lookup of host, unless one is in flight or began less than minAge ago. The caller
 // holds c.mu.
-func (c *Cache) start(host string, minAge time.Duration) *hostEntry {
-	n := c.names[host]
+func (c *Cache) startLookup(host string, minAge time.Duration) *hostEntry {
+	n := c.hosts[host]
 	if n == nil {
-		maps.DeleteFunc(c.names, func(_ string, n *hostEntry) bool { return time.Since(n.started) > forgetAfter })
+		maps.DeleteFunc(c.hosts, func(_ string, n *hostEntry) bool { return time.Since(n.lookupStartedAt) > maxEntryAge })
 		n = &hostEntry{}
-		c.names[host] = n
+		c.hosts[host] = n
 	}
-	if n.done == nil && time.Since(n.started) >= minAge && c.ctx.Err() == nil {
-		n.started = time.Now()
-		n.done = make(chan struct{})
+	if n.lookupDone == nil && time.Since(n.lookupStartedAt) >= minAge && c.ctx.Err() == nil {
+		n.lookupStartedAt = time.Now()
+		n.lookupDone = make(chan struct{})
 		c.lookups.Go(func() { c.resolve(host, n) })
 	}
 	return n
 }
 
-// resolve outlives the caller that started it, so that a slow name server still updates n.
+// resolve looks up host and stores the result in n. It keeps running after the caller has stopped waiting, so that the
+// response of a slow name server is still cached.
 func (c *Cache) resolve(host string, n *hostEntry) {
 	ctx, cancel := context.WithTimeout(c.ctx, lookupTimeout)
 	defer cancel()
@@ -144,8 +146,8 @@ func (c *Cache) resolve(host string, n *hostEntry) {
 		n.ips = ips
 	}
 	n.err = err
-	close(n.done)
-	n.done = nil
+	close(n.lookupDone)
+	n.lookupDone = nil
 }
 
 // splitName splits addr, and reports whether its host is a name that needs a lookup.

@@ -13,24 +13,26 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-// record is the response of a fake name server. It is an error if it has no addresses.
-type record struct {
+// dnsResponse is the response of a fake name server. A response without addresses makes the lookup fail.
+type dnsResponse struct {
 	ips   []string
 	delay time.Duration
 }
 
 type nameServer struct {
-	record  atomic.Pointer[record]
-	queries atomic.Int64
+	response atomic.Pointer[dnsResponse]
+	queries  atomic.Int64
 }
 
 var errServer = errors.New("server failure")
 
-func (s *nameServer) set(delay time.Duration, ips ...string) { s.record.Store(&record{ips, delay}) }
+func (s *nameServer) setResponse(delay time.Duration, ips ...string) {
+	s.response.Store(&dnsResponse{ips, delay})
+}
 
 func (s *nameServer) resolve(ctx context.Context, _ string) ([]string, error) {
 	s.queries.Add(1)
-	r := s.record.Load()
+	r := s.response.Load()
 	select {
 	case <-time.After(r.delay):
 	case <-ctx.Done():
@@ -63,16 +65,16 @@ func expectLookup(t *testing.T, c *Cache, wantTime time.Duration, want ...string
 
 func TestLookup_UsesLastKnownAddressesWhileDNSFails(t *testing.T) {
 	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
-		server.set(time.Second, "10.0.0.1")
+		server.setResponse(time.Second, "10.0.0.1")
 		expectLookup(t, c, time.Second, "10.0.0.1")
-		server.set(0, "10.0.0.2")
+		server.setResponse(0, "10.0.0.2")
 		expectLookup(t, c, 0, "10.0.0.2")
-		server.set(0)
+		server.setResponse(0)
 		expectLookup(t, c, 0, "10.0.0.2")
-		server.set(time.Hour)
-		expectLookup(t, c, lookupWait, "10.0.0.2")
+		server.setResponse(time.Hour)
+		expectLookup(t, c, maxLookupWait, "10.0.0.2")
 		expectLookup(t, c, 0, "10.0.0.2")
-		server.set(0, "10.0.0.3")
+		server.setResponse(0, "10.0.0.3")
 		time.Sleep(lookupTimeout)
 		expectLookup(t, c, 0, "10.0.0.3")
 	})
@@ -80,23 +82,23 @@ func TestLookup_UsesLastKnownAddressesWhileDNSFails(t *testing.T) {
 
 func TestLookup_LearnsFromASlowNameServer(t *testing.T) {
 	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
-		server.set(0, "10.0.0.1")
+		server.setResponse(0, "10.0.0.1")
 		expectLookup(t, c, 0, "10.0.0.1")
-		server.set(5*time.Second, "10.0.0.2")
-		expectLookup(t, c, lookupWait, "10.0.0.1")
+		server.setResponse(5*time.Second, "10.0.0.2")
+		expectLookup(t, c, maxLookupWait, "10.0.0.1")
 		time.Sleep(5 * time.Second)
-		expectLookup(t, c, lookupWait, "10.0.0.2")
+		expectLookup(t, c, maxLookupWait, "10.0.0.2")
 	})
 }
 
 func TestLookup_FailsForANameThatNeverResolved(t *testing.T) {
 	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
-		server.set(0)
+		server.setResponse(0)
 		_, err := c.Lookup(t.Context(), "failing")
 		if !errors.Is(err, errServer) {
 			t.Errorf("with a failing server: %v", err)
 		}
-		server.set(time.Hour)
+		server.setResponse(time.Hour)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err = c.Lookup(ctx, "silent")
@@ -113,8 +115,8 @@ func TestLookup_FailsForANameThatNeverResolved(t *testing.T) {
 
 func TestPrefetch_LimitsQueries(t *testing.T) {
 	withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
-		server.set(0, "10.0.0.1")
-		for range 2 * prefetchEvery / time.Second {
+		server.setResponse(0, "10.0.0.1")
+		for range 2 * prefetchInterval / time.Second {
 			for _, addr := range []string{"leases:7400", "10.0.0.9:7400", "[::1]:7400", ":7400"} {
 				c.Prefetch(addr)
 			}
@@ -123,7 +125,7 @@ func TestPrefetch_LimitsQueries(t *testing.T) {
 		if n := server.queries.Load(); n != 2 {
 			t.Errorf("%d queries, want 2", n)
 		}
-		server.set(0)
+		server.setResponse(0)
 		expectLookup(t, c, 0, "10.0.0.1")
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// headStart is how long one address of a name is tried alone before the next is tried as well.
-const headStart = 300 * time.Millisecond
+// nextAddressDelay is how long Dial waits for a connection to one IP address before it also tries the next address.
+const nextAddressDelay = 300 * time.Millisecond
 
 // Dial connects to addr (host:port). For a name it tries every address, and returns the first
 // connection that is established, or else the first error.
@@ -23,7 +23,8 @@ func (c *Cache) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c.connectAny(ctx, ips, port)
 }
 
-// connectAny overlaps its attempts, because a silent address would use up the caller's time.
+// connectAny returns the first connection that it can establish to any of ips. Its attempts overlap, because an
+// unresponsive address would otherwise use up the caller's time.
 func (c *Cache) connectAny(ctx context.Context, ips []string, port string) (conn net.Conn, err error) {
 	type attempt struct {
 		conn net.Conn
@@ -42,7 +43,7 @@ func (c *Cache) connectAny(ctx context.Context, ips []string, port string) (conn
 				conn, err := c.Connect(ctx, addr)
 				results <- attempt{conn, err}
 			}()
-			next = time.After(headStart)
+			next = time.After(nextAddressDelay)
 		}
 		select {
 		case <-next:

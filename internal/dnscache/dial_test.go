@@ -11,12 +11,12 @@ import (
 
 type fakeConn struct {
 	net.Conn
-	addr string
-	open *atomic.Int64
+	addr      string
+	openCount *atomic.Int64
 }
 
 func (c fakeConn) Close() error {
-	c.open.Add(-1)
+	c.openCount.Add(-1)
 	return nil
 }
 
@@ -30,13 +30,13 @@ func TestDial_TriesEveryAddress(t *testing.T) {
 	}{
 		{ips: []string{"up", "refusing"}, want: "up:7400"},
 		{ips: []string{"refusing", "up"}, want: "up:7400"},
-		{ips: []string{"silent", "silent", "up"}, want: "up:7400", took: 2 * headStart},
-		{ips: []string{"late", "up"}, want: "up:7400", took: headStart},
+		{ips: []string{"silent", "silent", "up"}, want: "up:7400", took: 2 * nextAddressDelay},
+		{ips: []string{"late", "up"}, want: "up:7400", took: nextAddressDelay},
 		{ips: []string{"refusing", "silent"}, wantErr: errRefused, took: time.Second},
 		{wantErr: errServer},
 	} {
 		withCache(t, func(t *testing.T, c *Cache, server *nameServer) {
-			server.set(0, test.ips...)
+			server.setResponse(0, test.ips...)
 			var open atomic.Int64
 			c.Connect = func(ctx context.Context, addr string) (net.Conn, error) {
 				switch addr {
@@ -49,7 +49,7 @@ func TestDial_TriesEveryAddress(t *testing.T) {
 					<-ctx.Done()
 				}
 				open.Add(1)
-				return fakeConn{addr: addr, open: &open}, nil
+				return fakeConn{addr: addr, openCount: &open}, nil
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

@@ -74,9 +74,10 @@ func (c *call) replyGranted(token uint64) {
 	c.reply(Response{Token: token, TTL: c.TTL, QueueTime: max(c.proposedAt-c.arrivedAt, 0)}, nil)
 }
 
-// abandonGrant ends a grant whose call was canceled, unless another call of the owner relies on it. g.mu is held.
+// abandonGrant ends a grant whose acquire was canceled, unless another call by the same owner relies on the grant. g.mu
+// is held.
 func (g *Granter) abandonGrant(l state.Lease) {
-	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.claimed && !s.expiring {
+	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.keepIfCanceled && !s.expiring {
 		g.expiries.remove(s)
 		g.proposeExpiry([]*leaseState{s})
 	}

@@ -5,11 +5,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// acquireAll acquires every lease in c.Names or none, with commands that the state machine executes atomically. So at
-// one log position, every name was free or already the owner's (G1). An Expire of one of the owner's grants either
-// precedes that position and ends the grant, or follows it and names an outdated revision.
+// acquireAll acquires every lease in c.Names or none, with commands that the state machine executes atomically. So
+// there is one log position at which every name was either free or already held by the owner (G1). If one of the
+// owner's grants is about to expire, its Expire command either precedes that position and ends the grant, or follows it
+// and has no effect because its revision is outdated.
 //
-// It never queues, because holding some leases while waiting for others could deadlock.
+// acquireAll never waits in a queue, because holding some leases while waiting for others could deadlock.
 func (g *Granter) acquireAll(c *call) {
 	var f lease.Faults
 	f.Names(c.Names)

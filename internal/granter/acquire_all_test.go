@@ -49,8 +49,9 @@ func TestGranter_AcquireAllIsIdempotent(t *testing.T) { // G3, G6
 	withLeader(t, func(w *testCluster) {
 		own := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		time.Sleep(ttl - time.Second)
-		// An expiry of the owner's grant that is decided while the entry is in flight follows it in the log.
-		w.log.setScript(onFirst(state.KindTogether, entryFate{delay: 2 * time.Second}))
+		// The owner's grant becomes due while the AcquireAll entry is in flight, so its Expire follows that entry in
+		// the log.
+		w.log.setScript(onFirst(state.KindTogether, entryFaults{delay: 2 * time.Second}))
 		r := w.do(acquireAllReq("x", ttl, "b", "a"))
 		w.wantOK(r)
 		if r.Tokens[1] != own {
@@ -68,11 +69,12 @@ func TestGranter_AcquireAllIsIdempotent(t *testing.T) { // G3, G6
 	})
 }
 
-// Case 19.
+// Case 19: if an AcquireAll is canceled while its entry is in flight, its new grants are ended, but an older grant of
+// the same owner stays.
 func TestGranter_CanceledAcquireAllEndsItsNewGrants(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		mine := w.wantToken(w.do(acquireReq("mine", "x", time.Minute)))
-		w.log.setScript(onFirst(state.KindTogether, entryFate{delay: time.Second}))
+		w.log.setScript(onFirst(state.KindTogether, entryFaults{delay: time.Second}))
 		ctx, leave := context.WithTimeout(w.Context(), 500*time.Millisecond)
 		defer leave()
 		w.wantError(w.doCtx(ctx, acquireAllReq("x", time.Minute, "a", "mine", "b")), lease.ErrUnknownOutcome)
@@ -89,7 +91,7 @@ func TestGranter_AcquireAllBehindAnExpiry(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		old := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate}))
 		time.Sleep(ttl + time.Second)
 		all := w.start(acquireAllReq("y", ttl, "a", "b"))
 		w.wantPending(all) // only a committed expiry frees the name (rule 12)
@@ -105,7 +107,7 @@ func TestGranter_AcquireAllWithWrongNames(t *testing.T) { // G8
 		for _, names := range [][]string{nil, make([]string, 1<<15), {"a", "a"}, {"a", ""}} {
 			w.wantError(w.do(acquireAllReq("x", ttl, names...)), lease.ErrInvalid)
 		}
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{refuseWith: errQueueFull} })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{refuseWith: errQueueFull} })
 		if r := w.do(acquireAllReq("x", ttl, "a", "b")); !errors.Is(r.err, ErrNotExecuted) {
 			t.Errorf("not appended: got %+v, want ErrNotExecuted", r)
 		}

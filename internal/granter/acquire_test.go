@@ -41,7 +41,7 @@ func TestGranter_RefusalNeedsAQuorumCheck(t *testing.T) {
 		if len(w.quorum.checkTimes()) != before+1 || w.entryCount() != entries {
 			t.Errorf("got %d quorum checks and %d entries, want one check and no entry", len(w.quorum.checkTimes())-before, w.entryCount()-entries)
 		}
-		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
+		w.quorum.update(func(q *fakeQuorum) { q.failWith = errors.New("cut off") })
 		w.wantError(w.do(acquireReq("a", "y", ttl)), ErrNotExecuted)
 	})
 }
@@ -51,7 +51,7 @@ func TestGranter_AcquireRechecksAfterQuorumCheck(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil = gate })
 		y := w.start(acquireReq("a", "y", ttl))
 		w.wantPending(y)
 		w.wantOK(w.do(releaseReq("a", "x", token)))
@@ -99,11 +99,12 @@ func TestGranter_AcquireByTheHolderKeepsTheToken(t *testing.T) {
 	})
 }
 
-// If the grant is broken just before the holder's longer acquire commits, that acquire gets a new grant.
+// The holder acquires its lease again with a longer TTL. If the grant is broken just before that acquire commits, the
+// acquire gets a new grant.
 func TestGranter_AcquireByTheHolderAfterABreakInTheLog(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{before: func() { w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"}) }}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{beforeCommit: func() { w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"}) }}))
 		if got := w.wantToken(w.do(acquireReq("a", "x", 2*ttl))); got != token+1 {
 			t.Errorf("token: got %d, want %d: the first was broken", got, token+1)
 		}
@@ -125,11 +126,11 @@ func TestGranter_GrantOfAWaiterThatLeftIsEnded(t *testing.T) {
 				gone := w.startCtx(ctx, waitReq("a", "gone", time.Hour))
 				if behindRelease {
 					synctest.Wait()
-					w.log.setScript(onFirst(state.KindRelease, entryFate{hold: gate}))
+					w.log.setScript(onFirst(state.KindRelease, entryFaults{blockUntil: gate}))
 					release := w.start(releaseReq("a", "x", token))
 					defer func() { w.wantOK(<-release) }()
 				} else {
-					w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+					w.log.setScript(onFirst(state.KindAcquire, entryFaults{blockUntil: gate}))
 				}
 				synctest.Wait()
 				cancel()
@@ -159,31 +160,31 @@ func TestGranter_RetriesExpiryOfAnAbandonedGrant(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		ctx, cancel := context.WithCancel(w.Context())
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{blockUntil: gate}))
 		gone := w.startCtx(ctx, acquireReq("a", "gone", time.Hour))
 		synctest.Wait()
 		cancel()
 		w.wantError(<-gone, lease.ErrUnknownOutcome)
-		w.log.setScript(onFirst(state.KindExpire, entryFate{refuseWith: errQueueFull}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{refuseWith: errQueueFull}))
 		close(gate)
 		time.Sleep(time.Second)
 		w.wantHolder("a", "")
 	})
 }
 
-// An abandoned grant stays if its owner has claimed it with a retry, which either shared its entry or arrived just
-// after that was applied.
+// The grant of a canceled acquire stays if the same owner has retried the acquire. The retry either shares a log entry
+// with the canceled acquire, or arrives just after that entry was applied.
 func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
 	for _, packed := range []bool{true, false} {
 		t.Run(fmt.Sprint("packed ", packed), func(t *testing.T) {
 			withLeader(t, func(w *testCluster) {
 				ctx, cancel := context.WithCancel(w.Context())
 				gate, report := make(chan struct{}), make(chan struct{})
-				w.log.setScript(func(e state.Entry) entryFate {
+				w.log.setScript(func(e state.Entry) entryFaults {
 					if e.Commands[0].Name == "a" && hasCommand(e, state.KindAcquire) {
-						return entryFate{hold: gate, after: func() { <-report }}
+						return entryFaults{blockUntil: gate, afterApply: func() { <-report }}
 					}
-					return entryFate{hold: gate}
+					return entryFaults{blockUntil: gate}
 				})
 				if packed { // the next commands wait for this entry, and then share one
 					w.start(acquireReq("b", "x", ttl))
@@ -220,7 +221,7 @@ func TestGranter_ClaimedGrantIsNotTakenBack(t *testing.T) {
 func TestGranter_GrantThatRacesWithCancellationIsEnded(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		ctx, cancel := context.WithCancel(w.Context())
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond} })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{delay: 100 * time.Millisecond} })
 		answer := make(chan result, 1)
 		w.leader().Start(async.New(ctx), acquireReq("a", "x", ttl), func(a Response, err error) { answer <- result{a, err} })
 		cancel() // the task itself is not canceled yet

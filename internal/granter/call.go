@@ -28,8 +28,9 @@ type call struct {
 	answered bool
 }
 
-// delivery is a response that has not reached its caller yet. It is separate from call to keep call small: every
-// renewal allocates a call, whereas quorum checks reuse the memory of their deliveries.
+// delivery is a response that has not reached its caller yet. Its fields are not part of call in order to keep call
+// small: every renewal allocates a new call, whereas the memory of deliveries is reused from one quorum check to the
+// next.
 type delivery struct {
 	*call
 	response Response
@@ -37,8 +38,8 @@ type delivery struct {
 }
 
 // Start executes one request, following the rules of package async. It calls done when the result is known, t is
-// canceled or the term is over. The caller is expected to validate r; the state machine rejects only commands that
-// would harm it.
+// canceled or the term is over. The caller must validate r, because the state machine rejects only commands that would
+// damage the state.
 //
 // The refusals are *lease.HeldError, *lease.LostError, *lease.InvalidError and lease.ErrNotFound. ErrNotExecuted
 // means that the request had no effect, and lease.ErrUnknownOutcome that it may have been executed. Every request may
@@ -94,7 +95,7 @@ func (c *call) reply(a Response, err error) {
 	}
 }
 
-// markAnswered prevents any further reply to c, and its cancellation. Granter.mu is held.
+// markAnswered marks c as complete, so that later replies and cancellations have no effect. Granter.mu is held.
 func (c *call) markAnswered() {
 	c.answered = true
 	c.g.calls.Remove(c.callsElement)
@@ -134,11 +135,11 @@ func (c *call) Cancel(error) {
 	sent := q != nil && g.proposer.withdraw(q) // withdraw fails c if its proposal is still queued
 	g.mu.Lock()
 	defer g.unlockAndDeliver()
-	switch s := g.states[c.Name]; {
+	switch s := g.leaseStates[c.Name]; {
 	case c.answered:
 	case sent, c.queueElement != nil && s.proposedWaiter == c: // its command may be in the log
 		c.fail(lease.ErrUnknownOutcome)
-	case c.Verb == Handover && s != nil: // the holder may have seen it, and its release may be in the log
+	case c.Verb == Handover && s != nil: // the holder may have seen the handover request, and its release may already be in the log
 		s.handovers = slices.DeleteFunc(s.handovers, func(other *call) bool { return other == c })
 		s.changes.add(s.name)
 		c.fail(lease.ErrUnknownOutcome)
@@ -153,8 +154,8 @@ func (c *call) Cancel(error) {
 
 func (c *call) isAnswered() bool { return c.answered }
 
-// appendPruned is like append, but removes the finished elements before it grows s. No limit counts canceled calls,
-// so they must not accumulate behind a slow step (G8).
+// appendPruned is like append, but removes the finished elements before it grows s. Canceled calls no longer count
+// toward any concurrency limit, so they could otherwise accumulate without bound behind a slow step (G8).
 func appendPruned[T any](s []T, v T, finished func(T) bool) []T {
 	if len(s) == cap(s) {
 		s = slices.DeleteFunc(s, finished)

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G8: a canceled call stops counting toward the member's concurrency limit at once, so no limit would count memory
-// that it retains while the voters or the disk are slow.
+// G8: the granter must free the memory of canceled calls even while the voters or the disk are slow. A canceled call no
+// longer counts toward the member's concurrency limit, so nothing else would bound that memory.
 func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		verb  Verb
@@ -29,8 +29,8 @@ func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				slow := make(chan struct{})
 				defer close(slow)
-				w.quorum.set(func(q *fakeQuorum) { q.hold = slow })
-				w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: slow} })
+				w.quorum.update(func(q *fakeQuorum) { q.blockUntil = slow })
+				w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: slow} })
 				time.Sleep(c.after)
 				var tasks []weak.Pointer[async.Task]
 				for range 1000 {
@@ -100,7 +100,7 @@ func TestGranter_RefusedProposalIsNotAnUnknownOutcome(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		gate := make(chan struct{})
 		defer close(gate)
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
 		w.wantPending(w.start(acquireReq("in flight", "x", ttl)))
 		queued := w.start(acquireReq("queued", "x", ttl))
 		w.wantPending(queued)

@@ -7,10 +7,11 @@ import (
 )
 
 const (
-	// retryDelay is the delay before the granter retries a command of its own that failed to enter the log.
+	// retryDelay is how long the granter waits before it retries an expiry or a waiter's acquire whose log entry
+	// failed.
 	retryDelay = 50 * time.Millisecond
-	// maxEndsPerProposal limits the grants that one proposal ends. Each of them may add a waiter's acquire to the
-	// entry.
+	// maxEndsPerProposal limits the number of grants that one proposal ends. It leaves space in the log entry for one
+	// waiter's acquire per ended grant.
 	maxEndsPerProposal = maxEntryCommands / 2
 )
 
@@ -26,7 +27,7 @@ func (g *Granter) runExpiry() {
 		case <-g.ctx.Done():
 			return
 		}
-		if wait, scheduled := g.proposeDue(); scheduled {
+		if wait, scheduled := g.proposeDueExpiries(); scheduled {
 			timer.Reset(wait)
 		} else {
 			timer.Stop()
@@ -34,18 +35,18 @@ func (g *Granter) runExpiry() {
 	}
 }
 
-// proposeDue processes up to maxEndsPerProposal lease states that are due, and returns the time until the next one,
-// if there is any. It also reschedules renewed leases that are not due yet, because otherwise each of them would wake
-// the process.
-func (g *Granter) proposeDue() (wait time.Duration, scheduled bool) {
+// proposeDueExpiries processes up to maxEndsPerProposal lease states that are due. It returns the time until the next
+// state is due, and false if none is scheduled. It also reschedules renewed leases ahead of their old deadlines,
+// because each of those deadlines would otherwise wake the process for nothing.
+func (g *Granter) proposeDueExpiries() (wait time.Duration, scheduled bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.cfg.Clock()
 	var due []*leaseState
 	for n := 0; len(g.expiries) > 0 && n < maxEndsPerProposal; n++ {
 		s := g.expiries[0]
-		renewed := s.live && !s.expiring && s.deadline > max(s.due, now) // since it was scheduled
-		if s.due > now && !renewed {
+		renewed := s.live && !s.expiring && s.deadline > max(s.nextCheckAt, now) // the deadline has moved since s was scheduled
+		if s.nextCheckAt > now && !renewed {
 			break
 		}
 		switch {
@@ -65,7 +66,7 @@ func (g *Granter) proposeDue() (wait time.Duration, scheduled bool) {
 	if len(g.expiries) == 0 {
 		return 0, false
 	}
-	wait = g.expiries[0].due - now
+	wait = g.expiries[0].nextCheckAt - now
 	if wait > 0 {
 		wait = max(wait, time.Millisecond) // the granter's clock may run slower than the timer's
 	}
@@ -90,12 +91,12 @@ func (g *Granter) proposeExpiry(states []*leaseState) {
 	}))
 }
 
-// retryExpiry schedules another Expire after its entry failed, because renewals are waiting for the outcome. If the
-// first one was executed after all, the second has no effect. g.mu is held.
+// retryExpiry schedules another Expire command after the log entry of the first one failed, because renewals are
+// waiting for the outcome. If the first command was executed after all, the second has no effect. g.mu is held.
 func (g *Granter) retryExpiry(ends []state.ExpireTarget) {
 	for _, e := range ends {
 		if s := g.findState(e.Name); s != nil && s.live && s.token == e.Token && s.revision == e.Revision && s.expiring {
-			g.schedule(s, g.cfg.Clock()+retryDelay)
+			g.scheduleExpiryCheck(s, g.cfg.Clock()+retryDelay)
 		}
 	}
 }

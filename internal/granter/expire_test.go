@@ -19,7 +19,7 @@ func TestGranter_ExpiryInFlightDecidesTheRenewal(t *testing.T) {
 		w.elect("n1", 1)
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate}))
 		time.Sleep(2 * ttl)
 		w.wantHolder("a", "x") // rule 12
 		renewal := w.start(renewReq("a", "x", token, ttl))
@@ -44,17 +44,17 @@ func TestGranter_ExpiryInFlightDecidesTheRenewal(t *testing.T) {
 	})
 }
 
-// Rule 4: a renewal moves the deadline before its quorum check, but if the check is slow, an expiry may be in flight
-// when it ends.
+// Rule 4: a renewal moves the deadline before its quorum check. If the check is slow, even the new deadline may pass,
+// and the renewal must then wait for the expiry in flight.
 func TestGranter_RenewalWaitsForAnExpiryAfterItsQuorumCheck(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", time.Second)))
 		gate := make(chan struct{})
-		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil = gate })
 		w.quorumTimeout = time.Hour
 		renewal := w.start(renewReq("a", "x", token, time.Second))
 		expiry := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: expiry}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: expiry}))
 		time.Sleep(2 * time.Second) // the renewed deadline passes during the quorum check
 		close(gate)
 		time.Sleep(time.Second)
@@ -64,15 +64,15 @@ func TestGranter_RenewalWaitsForAnExpiryAfterItsQuorumCheck(t *testing.T) {
 	})
 }
 
-// Rules 9 and 10: an Expire names a token and a revision, so it is void if a refresh precedes it in the log. A
-// renewal that waited for it then succeeds.
+// Rules 9 and 10: an Expire command names a token and a revision, so it has no effect if a Renew command precedes it in
+// the log. A renewal that waited for that Expire then succeeds.
 func TestGranter_RenewalSucceedsWhenTheExpiryWasVoid(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		l, _ := w.log.machine.Get("a")
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate, before: func() {
-			// As if it had been ahead of the Expire in raft's queue.
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate, beforeCommit: func() {
+			// Simulate a Renew command that was ahead of the Expire in raft's queue.
 			w.injectCommand(state.Command{Kind: state.KindRenew, Name: "a", Owner: "x", Token: token, TTL: ttl})
 		}}))
 		time.Sleep(lease.Longer(ttl) + time.Second)
@@ -92,7 +92,7 @@ func TestGranter_RenewalSucceedsWhenTheExpiryWasVoid(t *testing.T) {
 
 // Case 6: an expiry whose entry failed is proposed again, so no call waits forever.
 func TestGranter_FailedExpireIsRetried(t *testing.T) {
-	for name, fate := range map[string]entryFate{
+	for name, faults := range map[string]entryFaults{
 		"queue full":      {refuseWith: errQueueFull},
 		"unknown outcome": {failWith: errUnclassified},
 	} {
@@ -101,10 +101,10 @@ func TestGranter_FailedExpireIsRetried(t *testing.T) {
 				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				waiter := w.start(waitReq("a", "y", ttl))
 				time.Sleep(ttl)
-				w.log.setScript(onFirst(state.KindExpire, fate))
+				w.log.setScript(onFirst(state.KindExpire, faults))
 				time.Sleep(20 * time.Millisecond)
 				wantRefusal[*lease.LostError](w, w.do(renewReq("a", "x", token, ttl)))
-				if r := <-waiter; fate.failWith == nil {
+				if r := <-waiter; faults.failWith == nil {
 					w.wantToken(r)
 				} else {
 					w.wantError(r, lease.ErrUnknownOutcome)
@@ -114,11 +114,12 @@ func TestGranter_FailedExpireIsRetried(t *testing.T) {
 	}
 }
 
-// A failed expiry that a refresh has overtaken is not proposed again, and delays no renewal.
+// If an Expire fails and the holder's acquire then extends the grant, the Expire is not proposed again, and delays no
+// renewal.
 func TestGranter_FailedExpireIsForgottenAfterARefresh(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		w.log.setScript(onFirst(state.KindExpire, entryFate{refuseWith: errQueueFull}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{refuseWith: errQueueFull}))
 		time.Sleep(lease.Longer(ttl) + time.Millisecond)
 		synctest.Wait()
 		// While the expiry is undecided, a non-waiting acquire goes to the log, which never received the Expire.
@@ -138,7 +139,7 @@ func TestGranter_SimultaneousExpiriesShareAnEntry(t *testing.T) {
 		for _, n := range names {
 			w.wantToken(w.do(acquireReq(n, "x", ttl)))
 		}
-		w.elect("n2", 2) // gives all the same deadline
+		w.elect("n2", 2) // the takeover gives every lease the same deadline
 		before := w.entryCount()
 		time.Sleep(lease.Longer(ttl) + 10*time.Millisecond)
 		for _, n := range names {
@@ -166,8 +167,8 @@ func TestGranter_ManyExpiriesAreSplitAcrossEntries(t *testing.T) {
 				}
 			}
 		}
-		if g := w.leader(); len(g.states) != 0 || len(g.expiries) != 0 {
-			t.Errorf("memory: got %d lease states and %d scheduled expiries, want none", len(g.states), len(g.expiries))
+		if g := w.leader(); len(g.leaseStates) != 0 || len(g.expiries) != 0 {
+			t.Errorf("memory: got %d lease states and %d scheduled expiries, want none", len(g.leaseStates), len(g.expiries))
 		}
 	})
 }
@@ -177,7 +178,7 @@ func TestGranter_EndWakesARenewalThatWaitsForAnExpiry(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate}))
 		time.Sleep(2 * ttl)
 		renewal := w.start(renewReq("a", "x", token, ttl))
 		w.wantPending(renewal)
@@ -193,7 +194,7 @@ func TestGranter_RenewalGivesUpWaitingForAnExpiry(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
 		defer close(gate)
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate}))
 		time.Sleep(2 * ttl)
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()
@@ -201,13 +202,14 @@ func TestGranter_RenewalGivesUpWaitingForAnExpiry(t *testing.T) {
 	})
 }
 
-// Otherwise thousands of healthy leases would wake the leader every millisecond.
+// The expiry loop does not wake up at the old deadline of a renewed lease. Otherwise thousands of healthy leases would
+// wake the leader every millisecond.
 func TestGranter_SleepsThroughDeadlinesThatHaveMoved(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		time.Sleep(ttl / 2)
 		w.wantOK(w.do(renewReq("a", "x", token, ttl)))
-		if got, _ := w.g.proposeDue(); got != lease.Longer(ttl)-roundTrip {
+		if got, _ := w.g.proposeDueExpiries(); got != lease.Longer(ttl)-roundTrip {
 			t.Errorf("next wakeup: got %v, want %v", got, lease.Longer(ttl)-roundTrip)
 		}
 	})

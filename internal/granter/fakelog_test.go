@@ -9,7 +9,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// Errors of the log, in the form in which raft's errors reach a granter.
+// These are the errors that a granter's Log returns for raft's failures.
 var (
 	errNotLeading   = errors.Join(ErrNotAppended, ErrTermOver)
 	errQueueFull    = ErrNotAppended
@@ -30,28 +30,29 @@ type fakeLog struct {
 	index   uint64
 	granter *Granter // is notified of applied entries
 	entries []appliedEntry
-	latency time.Duration // of one commit
-	// script chooses the fate of each entry that a granter proposes. If it is nil, entries commit normally.
-	script                 func(state.Entry) entryFate
+	latency time.Duration // how long one commit takes
+	// script chooses the faults to inject for each entry that a granter proposes. If it is nil, entries commit
+	// normally.
+	script                 func(state.Entry) entryFaults
 	inFlight, peakInFlight int
 }
 
 // appliedEntry is one entry of the log, with its results.
 type appliedEntry struct {
-	at      time.Time
-	term    uint64 // of the log entry
-	entry   state.Entry
-	results []state.Result
+	appliedAt time.Time
+	term      uint64 // the Raft term in which the entry was appended
+	entry     state.Entry
+	results   []state.Result
 }
 
-// entryFate is the failures and delays to inject for one entry.
-type entryFate struct {
-	refuseWith error           // the entry is not appended, and the proposer gets this error
-	failWith   error           // the entry is applied, but the proposer gets this error
-	delay      time.Duration   // additional commit latency
-	hold       <-chan struct{} // not committed before this is closed
-	before     func()          // called just before it is committed
-	after      func()          // called after it is applied, before the proposer gets the results
+// entryFaults describes the failures and delays to inject for one entry.
+type entryFaults struct {
+	refuseWith   error           // the entry is not appended, and the proposer gets this error
+	failWith     error           // the entry is applied, but the proposer gets this error
+	delay        time.Duration   // additional commit latency
+	blockUntil   <-chan struct{} // the entry is not committed until this channel is closed
+	beforeCommit func()          // called just before it is committed
+	afterApply   func()          // called after it is applied, before the proposer gets the results
 }
 
 // pendingEntry is an entry that a node has appended, and that awaits its outcome.
@@ -100,28 +101,28 @@ func (l *fakeLog) run() {
 			panic(err)
 		}
 		l.mu.Lock()
-		var fate entryFate
+		var faults entryFaults
 		if l.script != nil {
-			fate = l.script(e)
+			faults = l.script(e)
 		}
-		wait := l.latency + fate.delay
+		wait := l.latency + faults.delay
 		l.mu.Unlock()
-		if fate.refuseWith != nil {
-			f.err = fate.refuseWith
+		if faults.refuseWith != nil {
+			f.err = faults.refuseWith
 		} else {
-			if fate.hold != nil {
-				<-fate.hold
+			if faults.blockUntil != nil {
+				<-faults.blockUntil
 			}
 			time.Sleep(wait)
-			if fate.before != nil {
-				fate.before()
+			if faults.beforeCommit != nil {
+				faults.beforeCommit()
 			}
 			l.commit(f, e)
-			if fate.after != nil {
-				fate.after()
+			if faults.afterApply != nil {
+				faults.afterApply()
 			}
-			if fate.failWith != nil {
-				f.results, f.err = nil, fate.failWith
+			if faults.failWith != nil {
+				f.results, f.err = nil, faults.failWith
 			}
 		}
 		l.mu.Lock()
@@ -164,7 +165,7 @@ func (l *fakeLog) elect(node string, term uint64, build func() *Granter) *Grante
 }
 
 // setScript sets the script for later entries.
-func (l *fakeLog) setScript(script func(state.Entry) entryFate) {
+func (l *fakeLog) setScript(script func(state.Entry) entryFaults) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.script = script
@@ -199,14 +200,14 @@ func hasCommand(e state.Entry, kind state.Kind) bool {
 	return false
 }
 
-// onFirst returns a script that applies a fate to the first entry with a command of this kind.
-func onFirst(kind state.Kind, fate entryFate) func(state.Entry) entryFate {
+// onFirst returns a script that injects faults into the first entry that has a command of the given kind.
+func onFirst(kind state.Kind, faults entryFaults) func(state.Entry) entryFaults {
 	used := false
-	return func(e state.Entry) entryFate {
+	return func(e state.Entry) entryFaults {
 		if used || !hasCommand(e, kind) {
-			return entryFate{}
+			return entryFaults{}
 		}
 		used = true
-		return fate
+		return faults
 	}
 }

@@ -20,8 +20,8 @@ type Config struct {
 	Term  uint64 // the term to serve, which is the result of this leader's Epoch command
 	Clock clock.Granter
 	// CheckQuorum asks the voters whether Term is still the highest term that they have promised. It returns nil if a
-	// majority confirms this, each voter in response to a message that was sent after the call began. The majority
-	// must be that of a configuration that was the latest at some moment after the call began.
+	// majority confirms this. Each confirmation must respond to a message that was sent after the call began. The
+	// voters must come from a Raft configuration that was the latest at some moment after the call began.
 	//
 	// It must return within a bounded time, and soon after ctx ends. Calls never overlap.
 	CheckQuorum func(ctx context.Context) error
@@ -43,23 +43,23 @@ type Granter struct {
 	wg              sync.WaitGroup
 	wakeExpiry      chan struct{} // capacity 1: the earliest entry of expiries has changed
 	wakeQuorumCheck chan struct{} // capacity 1: a call is waiting for a quorum check
-	serving         atomic.Bool   // set by TakeOver, after machine
+	serving         atomic.Bool   // set by TakeOver, after it has set machine
 	machine         *state.Machine
 	takeOverTime    time.Duration // set together with machine
 
-	mu               sync.Mutex // held only briefly, and never across a call out
+	mu               sync.Mutex // held only briefly, and never while calling the log, the voters or a caller's callback
 	closed           bool
-	states           map[string]*leaseState // by name; look up with findState, which also covers inherited grants
+	leaseStates      map[string]*leaseState // by name; look up with findState, which also covers inherited grants
 	expiries         expiryHeap
 	waiterCount      int   // total of all queues
-	queuesLongerThan []int // element i counts the queues with more than i waiters; none is 0
+	queuesLongerThan []int // element i counts the queues with more than i waiters; trailing zeros are removed
 
 	calls          list.List  // of *call: the calls that have no response yet
 	awaitingQuorum []*call    // calls that wait for the next quorum check
 	undelivered    []delivery // responses that were decided under mu; see unlockAndDeliver
 
-	inherited     *state.Snapshot // the state at the takeover; nil once all its grants are inherited
-	inheritedUpTo string          // the last name that inheritBatch has processed
+	takeOverSnapshot *state.Snapshot // the replicated state at the takeover; nil once every grant in it has a leaseState
+	inheritedUpTo    string          // the last name that inheritBatch has processed
 
 	changes         changeLog
 	lastSilenceScan time.Duration // when markSilentHolders last scanned
@@ -81,7 +81,7 @@ func New(cfg Config) *Granter {
 		cancel:          cancel,
 		wakeExpiry:      make(chan struct{}, 1),
 		wakeQuorumCheck: make(chan struct{}, 1),
-		states:          map[string]*leaseState{},
+		leaseStates:     map[string]*leaseState{},
 	}
 	g.proposer = newProposer(cfg.Term, cfg.Log, g.End)
 	g.wg.Go(g.runQuorumChecks)
@@ -121,7 +121,7 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 		return
 	}
 	if e.Term != term {
-		return // the entry is void (rule 13), and is not the outcome of a decision of this granter
+		return // the entry is void (rule 13), because it was proposed in an earlier term
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -149,12 +149,12 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 	}
 }
 
-// applyGrant records a committed grant or refresh. g.mu is held.
+// applyGrant records a committed Acquire or Renew command. g.mu is held.
 func (g *Granter) applyGrant(c state.Command, r state.Result, now time.Duration) {
 	s := g.findOrAddState(c.Name)
 	s.recordGrant(r.Lease, now, c.TTL)
-	s.claimed = s.claimed || !r.New
-	g.schedule(s, s.deadline)
+	s.keepIfCanceled = s.keepIfCanceled || !r.New
+	g.scheduleExpiryCheck(s, s.deadline)
 	s.endHandovers(s.owner, s.token)
 	g.restartHolderWaiters(s)
 }
@@ -179,7 +179,7 @@ func (g *Granter) findOrAddState(name string) *leaseState {
 
 func (g *Granter) addState(name string) *leaseState {
 	s := &leaseState{name: name, heapIndex: -1, changes: &g.changes}
-	g.states[name] = s
+	g.leaseStates[name] = s
 	return s
 }
 
@@ -190,12 +190,12 @@ func (g *Granter) removeIfIdle(s *leaseState) {
 	}
 	g.expiries.remove(s)
 	if _, pending := g.pendingInheritance(s.name); !pending { // otherwise the ended grant would be inherited again
-		delete(g.states, s.name)
+		delete(g.leaseStates, s.name)
 	}
 }
 
-// schedule sets the time at which the expiry loop examines s, and wakes the loop if s is now first. g.mu is held.
-func (g *Granter) schedule(s *leaseState, due time.Duration) {
+// scheduleExpiryCheck sets the time at which the expiry loop examines s, and wakes the loop if s is now first. g.mu is held.
+func (g *Granter) scheduleExpiryCheck(s *leaseState, due time.Duration) {
 	g.expiries.schedule(s, due)
 	if s.heapIndex == 0 {
 		select {
@@ -205,8 +205,9 @@ func (g *Granter) schedule(s *leaseState, due time.Duration) {
 	}
 }
 
-// propose submits the commands of c to the log, followed in the same entry by the acquires of the waiters in next.
-// applied is called with the results of cmds and with g.mu held, even if c was canceled meanwhile. g.mu is held.
+// propose submits cmds to the log on behalf of c. The same entry also gets the acquires of the waiters in next. Once
+// the entry is applied, the function applied is called with the results of cmds and with g.mu held, even if c was
+// canceled meanwhile. The caller holds g.mu.
 func (g *Granter) propose(c *call, cmds []state.Command, next []*call, applied func([]state.Result)) {
 	c.proposal = g.newProposal(cmds, next, func(rs []state.Result, err error) {
 		if err != nil {
@@ -215,7 +216,7 @@ func (g *Granter) propose(c *call, cmds []state.Command, next []*call, applied f
 		}
 		applied(rs)
 	})
-	c.proposal.subjectToBacklog = c.Verb == Acquire || c.Verb == AcquireAll || c.Verb == Put
+	c.proposal.refuseIfBacklogFull = c.Verb == Acquire || c.Verb == AcquireAll || c.Verb == Put
 	if err := g.proposer.propose(c.proposal); err != nil {
 		c.fail(err)
 	}

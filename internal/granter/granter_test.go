@@ -36,7 +36,7 @@ func TestGranter_EntryOfAnEarlierTermIsVoid(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{blockUntil: gate}))
 		late := w.start(acquireReq("b", "x", ttl))
 		put := w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: []byte("late")})
 		w.wantPending(late)
@@ -60,7 +60,7 @@ func TestGranter_VoidExpireOfAnEarlierTermSettlesNothing(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.elect("n1", 3)
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate}))
 		time.Sleep(lease.Longer(ttl) + time.Millisecond)
 		renewal := w.start(renewReq("a", "x", token, ttl))
 		w.wantPending(renewal)
@@ -99,19 +99,19 @@ func TestGranter_LaterTermInTheLogEndsIt(t *testing.T) {
 	})
 }
 
-// End fails all calls at once. Those whose commands have reached the log have an unknown outcome, and the others were
-// not executed (G6).
+// End fails all calls at once. Calls whose commands have reached the log have an unknown outcome, and all other calls
+// were not executed (G6).
 func TestGranter_EndFailsAllCalls(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		held := w.wantToken(w.do(acquireReq("held", "x", ttl)))
 		mine := w.wantToken(w.do(acquireReq("mine", "x", ttl)))
 		free := w.wantToken(w.do(acquireReq("free", "x", ttl)))
 		first, gate := make(chan struct{}), make(chan struct{})
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: first} })
-		w.start(acquireReq("first", "x", ttl)) // the next commands accumulate behind it, into one entry
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: first} })
+		w.start(acquireReq("first", "x", ttl)) // while this entry is in flight, the next commands accumulate into one entry
 		synctest.Wait()
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
-		w.quorum.set(func(q *fakeQuorum) { q.hold, q.ignoreCancel = gate, true })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil, q.ignoreCancel = gate, true })
 		unknown := []<-chan result{}
 		for _, op := range []Request{
 			acquireReq("new", "x", ttl), renewReq("mine", "x", mine, 2*ttl), releaseReq("free", "x", free),
@@ -144,14 +144,14 @@ func TestGranter_EndFailsAllCalls(t *testing.T) {
 	})
 }
 
-// Close returns whatever the log reports for the calls in flight. It leaks no goroutine, which synctest would detect,
-// and nothing can start afterwards.
+// Close returns, regardless of which error the log reports for the entries in flight. It leaks no goroutine, which
+// synctest would detect, and the granter starts no work afterwards.
 func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 	for _, answer := range []error{nil, errNotLeading, errQueueFull, errDeposed, errUnclassified} {
 		t.Run(fmt.Sprint("the log returns ", answer), func(t *testing.T) {
 			withLeader(t, func(w *testCluster) {
 				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
-				w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: 100 * time.Millisecond, failWith: answer} })
+				w.log.setScript(func(state.Entry) entryFaults { return entryFaults{delay: 100 * time.Millisecond, failWith: answer} })
 				var wg sync.WaitGroup
 				for _, op := range []Request{
 					acquireReq("b", "x", ttl), waitReq("a", "y", ttl), acquireReq("a", "y", ttl), renewReq("a", "x", token, ttl),
@@ -180,15 +180,15 @@ func TestGranter_CloseWaitsForWhatItStarted(t *testing.T) {
 // G6: raft's error for an entry decides between "not executed" and "outcome unknown".
 func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		fate entryFate
-		want error
-		over bool
+		name   string
+		faults entryFaults
+		want   error
+		over   bool
 	}{
-		{"not the leader", entryFate{refuseWith: errNotLeading}, ErrNotExecuted, true},
-		{"queue full", entryFate{refuseWith: errQueueFull}, ErrNotExecuted, false},
-		{"leadership lost after commit", entryFate{failWith: errDeposed}, lease.ErrUnknownOutcome, true},
-		{"aborted by a restore", entryFate{failWith: errUnclassified}, lease.ErrUnknownOutcome, false},
+		{"not the leader", entryFaults{refuseWith: errNotLeading}, ErrNotExecuted, true},
+		{"queue full", entryFaults{refuseWith: errQueueFull}, ErrNotExecuted, false},
+		{"leadership lost after commit", entryFaults{failWith: errDeposed}, lease.ErrUnknownOutcome, true},
+		{"aborted by a restore", entryFaults{failWith: errUnclassified}, lease.ErrUnknownOutcome, false},
 	} {
 		for kind, op := range map[string]Request{
 			"acquire": acquireReq("new", "x", ttl), "wait": waitReq("new", "x", ttl), "renew": renewReq("a", "x", 1, 2*ttl),
@@ -200,7 +200,7 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 			t.Run(c.name+"/"+kind, func(t *testing.T) {
 				withLeader(t, func(w *testCluster) {
 					w.wantToken(w.do(acquireReq("a", "x", ttl)))
-					w.log.setScript(func(state.Entry) entryFate { return c.fate })
+					w.log.setScript(func(state.Entry) entryFaults { return c.faults })
 					w.wantError(w.do(op), c.want)
 					synctest.Wait()
 					if got := w.leader().TermOver(); got != c.over {
@@ -217,7 +217,7 @@ func TestGranter_LogErrorDeterminesOutcome(t *testing.T) {
 func TestGranter_RetryAtTheNextLeaderIsIdempotent(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		repeat := func(op Request) result {
-			w.log.setScript(func(state.Entry) entryFate { return entryFate{failWith: errDeposed} })
+			w.log.setScript(func(state.Entry) entryFaults { return entryFaults{failWith: errDeposed} })
 			w.wantError(w.do(op), lease.ErrUnknownOutcome)
 			w.log.setScript(nil)
 			w.elect("n1", w.leader().Term()+1)

@@ -7,12 +7,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// waiterReturnTime is how long waiters may take to queue again after a leader change. They need three seconds to
-// detect a silent connection.
-const waiterReturnTime = 5 * time.Second
+// waiterReconnectTime is how long waiters may take to queue again after a leader change. A waiter needs three seconds
+// just to detect that its connection is dead.
+const waiterReconnectTime = 5 * time.Second
 
-// handover requests that a lease go to a waiting owner. The call stays pending until that owner has the lease or
-// stops waiting, or the call is canceled. The holder learns of it at its next renewal. The first pending handover
+// handover requests that a lease go to a waiting owner. The call stays pending until that owner has the lease or stops
+// waiting, or the call is canceled. The holder learns of the request at its next renewal. The first pending handover
 // decides which waiter is served next.
 //
 // A handover revokes nothing. It is not replicated, so the caller retries it at the next leader.
@@ -29,7 +29,7 @@ func (g *Granter) handover(c *call) {
 // holder.
 func (g *Granter) resolveHandover(c *call) {
 	switch s, to := g.findState(c.Name), c.Owner; {
-	case (s == nil || s.queue.first(to) == nil && !s.hasGrant(to, s.token)) && g.cfg.Clock() < g.takeOverTime+waiterReturnTime:
+	case (s == nil || s.queue.first(to) == nil && !s.hasGrant(to, s.token)) && g.cfg.Clock() < g.takeOverTime+waiterReconnectTime:
 		c.fail(ErrNotExecuted) // the waiter may still be reconnecting to this leader
 	case s == nil:
 		c.fail(lease.ErrNotFound)
@@ -48,8 +48,8 @@ func notWaitingError(to string) error {
 	return f.Err()
 }
 
-// endHandovers completes the pending handovers to owner. token is the grant that owner has received, or 0 if it has
-// stopped waiting. Granter.mu is held.
+// endHandovers completes the pending handovers to owner. token identifies the grant that owner has received, and is 0
+// if owner has stopped waiting. Granter.mu is held.
 func (s *leaseState) endHandovers(owner string, token uint64) {
 	s.handovers = slices.DeleteFunc(s.handovers, func(c *call) bool {
 		switch {
@@ -57,7 +57,8 @@ func (s *leaseState) endHandovers(owner string, token uint64) {
 			return false
 		case token != 0:
 			c.reply(Response{Token: token}, nil)
-		case c.g.TermOver() || c.task.Err() != nil: // every waiter leaves at the end of a term, so this one proves nothing
+		// All waiters are dropped at the end of a term, so the target may still get the lease.
+		case c.g.TermOver() || c.task.Err() != nil:
 			c.fail(lease.ErrUnknownOutcome)
 		default:
 			c.fail(notWaitingError(owner))

@@ -86,7 +86,7 @@ func TestGranter_RepeatedHandoverOutlivesTheFirstCaller(t *testing.T) {
 func TestGranter_HandoverNeedsAWaitingTarget(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		w.wantError(w.do(handoverReq("a", "y")), ErrNotExecuted) // the waiter may still be reconnecting to this new leader
-		time.Sleep(waiterReturnTime)
+		time.Sleep(waiterReconnectTime)
 		w.wantError(w.do(handoverReq("a", "y")), lease.ErrNotFound)
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.wantError(w.do(handoverReq("a", "y")), lease.ErrInvalid)
@@ -161,9 +161,9 @@ func TestGranter_HandoverRevokesNothing(t *testing.T) {
 // G6: a deposed leader knows neither the current holder nor the waiters.
 func TestGranter_HandoverFailsAtADeposedLeader(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
-		time.Sleep(waiterReturnTime)
+		time.Sleep(waiterReconnectTime)
 		w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		w.quorum.update(func(q *fakeQuorum) { q.promisedTerm = 2 })
 		for _, r := range []Request{handoverReq("a", "x"), handoverReq("a", "y"), handoverReq("b", "x")} {
 			w.wantError(w.do(r), ErrNotExecuted)
 		}
@@ -173,7 +173,7 @@ func TestGranter_HandoverFailsAtADeposedLeader(t *testing.T) {
 // A free name has no lease state, and no holder can have seen the handover.
 func TestGranter_HandoverOfAFreeNameIsCanceled(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
-		w.quorum.set(func(q *fakeQuorum) { q.roundTrip = time.Second })
+		w.quorum.update(func(q *fakeQuorum) { q.roundTrip = time.Second })
 		ctx, cancel := context.WithTimeout(w.Context(), time.Millisecond)
 		defer cancel()
 		w.wantError(w.doCtx(ctx, handoverReq("a", "x")), ErrNotExecuted)

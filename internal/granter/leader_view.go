@@ -7,14 +7,14 @@ import (
 
 // Limits of the leader view.
 const (
-	maxChanges          = 4096    // names in a changeLog
-	maxViewWaiters      = 16      // owners listed in one LeaseStatus
-	maxViewBytes        = 1 << 20 // bytes of names and owners in a LeaderView
-	silenceScanInterval = 500 * time.Millisecond
-	silenceScanBatch    = 4096 // lease states scanned before g.mu is briefly released
-	// maxRenewedTTL is the longest TTL for which a new leader assumes that the holder renews. Leases that AtLeast
-	// extends, and those acquired by hand, usually have longer ones.
-	maxRenewedTTL = time.Minute
+	changeLogSize        = 4096    // names in a changeLog
+	maxViewWaiters       = 16      // owners listed in one LeaseStatus
+	maxViewBytes         = 1 << 20 // bytes of names and owners in a LeaderView
+	silenceScanInterval  = 500 * time.Millisecond
+	silenceScanBatchSize = 4096 // lease states scanned before g.mu is briefly released
+	// maxAssumedRenewalTTL is the longest TTL for which a new leader assumes that the holder renews its grant. Grants
+	// that are not renewed usually have longer TTLs: those extended by AtLeast, and those acquired by hand.
+	maxAssumedRenewalTTL = time.Minute
 )
 
 // LeaderView is the information about leases that only the leader has. It is for display only: no decision depends on
@@ -39,7 +39,7 @@ type LeaseStatus struct {
 	Waiters     []string      // the first 16 waiting owners, each listed once
 	WaiterCount int           // number of waiting acquires
 	WantedBy    string        // target of the pending handover, or ""
-	Silent      bool          // the holder has renewed, but not within half of its TTL
+	Silent      bool          // the holder used to renew, but has not done so for half of its TTL
 }
 
 // LeaderView returns the status of the named leases, and of those that have changed since the change with the
@@ -53,8 +53,8 @@ func (g *Granter) LeaderView(term, after uint64, names []string) LeaderView {
 	view := LeaderView{Term: g.cfg.Term, Sequence: g.changes.sequence, Complete: term != g.cfg.Term || !known}
 	if view.Complete {
 		changed = nil
-		for name, s := range g.states {
-			if !s.queue.empty() || len(s.handovers) > 0 || s.silent {
+		for name, s := range g.leaseStates {
+			if !s.queue.empty() || len(s.handovers) > 0 || s.holderSilent {
 				changed = append(changed, name)
 			}
 		}
@@ -83,7 +83,7 @@ func (g *Granter) leaseStatus(name string) LeaseStatus {
 		return LeaseStatus{Name: name}
 	}
 	st := LeaseStatus{
-		Name: name, Token: s.token, Remaining: g.remaining(name, s.token), WaiterCount: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.silent,
+		Name: name, Token: s.token, Remaining: g.remainingTime(name, s.token), WaiterCount: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.holderSilent,
 	}
 	for _, w := range s.distinctWaiters(maxViewWaiters) {
 		st.Waiters = append(st.Waiters, w.Owner)
@@ -91,8 +91,8 @@ func (g *Granter) leaseStatus(name string) LeaseStatus {
 	return st
 }
 
-// markSilentHolders scans for holders that have stopped renewing. Only a LeaderView needs the result, so the scan
-// runs only when one is requested.
+// markSilentHolders marks the leases whose holders have stopped renewing. Only a LeaderView needs this information, so
+// the scan runs only when a view is requested.
 func (g *Granter) markSilentHolders() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -103,11 +103,11 @@ func (g *Granter) markSilentHolders() {
 	g.lastSilenceScan = now
 	// The heap may change while g.mu is released. The next scan finds any holder that this one misses.
 	for i := 0; i < len(g.expiries); i++ {
-		if s := g.expiries[i]; s.live && !s.silent && s.deadline-now < s.renewedTTL/2 {
-			s.silent = true
+		if s := g.expiries[i]; s.live && !s.holderSilent && s.deadline-now < s.lastRenewalTTL/2 {
+			s.holderSilent = true
 			s.changes.add(s.name)
 		}
-		if i%silenceScanBatch == silenceScanBatch-1 {
+		if i%silenceScanBatchSize == silenceScanBatchSize-1 {
 			g.mu.Unlock()
 			g.mu.Lock()
 		}
@@ -117,31 +117,31 @@ func (g *Granter) markSilentHolders() {
 // recordRenewal records that the holder has renewed for ttl. A ttl of 0 means that it has not renewed since the grant
 // was last committed. Granter.mu is held.
 func (s *leaseState) recordRenewal(ttl time.Duration) {
-	s.renewedTTL = ttl
-	if s.silent {
-		s.silent = false
+	s.lastRenewalTTL = ttl
+	if s.holderSilent {
+		s.holderSilent = false
 		s.changes.add(s.name)
 	}
 }
 
 // changeLog holds the names of the leases whose status changed most recently. It is guarded by Granter.mu.
 type changeLog struct {
-	names    [maxChanges]string // ring buffer
-	sequence uint64             // number of changes so far
+	names    [changeLogSize]string // ring buffer
+	sequence uint64                // number of changes so far
 }
 
 func (n *changeLog) add(name string) {
-	n.names[n.sequence%maxChanges] = name
+	n.names[n.sequence%changeLogSize] = name
 	n.sequence++
 }
 
 // since returns the names that changed after the given sequence number. known is false if some are no longer stored.
 func (n *changeLog) since(after uint64) (names []string, known bool) {
-	if after > n.sequence || n.sequence-after > maxChanges {
+	if after > n.sequence || n.sequence-after > changeLogSize {
 		return nil, false
 	}
 	for ; after < n.sequence; after++ {
-		names = append(names, n.names[after%maxChanges])
+		names = append(names, n.names[after%changeLogSize])
 	}
 	return names, true
 }

@@ -49,7 +49,7 @@ func TestLeaderView_IsCompleteWhenChangesAreForgotten(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.queueWaiters("a", "y")
 		after := w.wantView(0, 0, true, LeaseStatus{Name: "a", Token: token, Waiters: []string{"y"}, WaiterCount: 1})
-		for i := range maxChanges + 1 {
+		for i := range changeLogSize + 1 {
 			w.leader().mu.Lock()
 			w.leader().changes.add(fmt.Sprint(i))
 			w.leader().mu.Unlock()
@@ -58,8 +58,8 @@ func TestLeaderView_IsCompleteWhenChangesAreForgotten(t *testing.T) {
 	})
 }
 
-// A holder is silent if it has renewed and then stops. It is not silent if it never renewed, or if it deliberately
-// raised its TTL and left.
+// A holder is reported as silent if it has renewed and then stops renewing. A holder is not silent if it never renewed,
+// or if its last renewal raised the TTL, as AtLeast does when a job ends.
 func TestLeaderView_ReportsSilentHolders(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		stops := w.wantToken(w.do(acquireReq("stops", "x", ttl)))
@@ -81,8 +81,8 @@ func TestLeaderView_ReportsSilentHolders(t *testing.T) {
 	})
 }
 
-// A new leader has seen no renewals. It reports a holder that does not reconnect as silent, such as one that died
-// with the previous leader.
+// A new leader has seen no renewals yet. It still reports a holder as silent if that holder does not reconnect, for
+// example because it died together with the previous leader.
 func TestLeaderView_AfterTakeOver(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		short := w.wantToken(w.do(acquireReq("short", "x", ttl)))

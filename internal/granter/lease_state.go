@@ -23,25 +23,25 @@ type leaseState struct {
 	// deadline is the earliest time, on the granter's clock, at which the grant may expire. It never moves back while
 	// the grant is live.
 	deadline time.Duration
-	// claimed means that another call of the owner relies on the grant, so the grant must stay even if the call that
-	// won it was canceled.
-	claimed bool
+	// keepIfCanceled means that another call by the same owner relies on the grant. The grant must then stay even if
+	// the acquire that created it was canceled.
+	keepIfCanceled bool
 	// expiring is set while an Expire of this grant at this revision is in flight. Renewals wait for its outcome,
 	// because the expiry could still commit after a renewal that succeeded now (rule 4).
 	expiring        bool
 	blockedRenewals []*call
 
-	// These fields serve only the LeaderView.
-	renewedTTL time.Duration // the TTL of the holder's last renewal; 0 if it has not renewed
-	silent     bool
-	changes    *changeLog
+	// These fields are used only for the LeaderView.
+	lastRenewalTTL time.Duration // the TTL of the holder's last renewal; 0 if it has not renewed
+	holderSilent   bool
+	changes        *changeLog
 
 	queue          waitQueue
 	proposedWaiter *call   // the waiter whose Acquire is in flight, or nil
 	handovers      []*call // pending handovers; the first one chooses the next holder
 
-	due       time.Duration // when the expiry loop next examines this state
-	heapIndex int           // index in Granter.expiries, or -1
+	nextCheckAt time.Duration // when the expiry loop next examines this state
+	heapIndex   int           // index in Granter.expiries, or -1
 }
 
 // hasGrant reports whether the live grant of s has this owner and token. s may be nil.
@@ -49,17 +49,17 @@ func (s *leaseState) hasGrant(owner string, token uint64) bool {
 	return s != nil && s.live && s.owner == owner && s.token == token
 }
 
-// extend moves the deadline to at least now plus ttl and the drift allowance. A shorter TTL never shortens an earlier
-// promise.
+// extend moves the deadline to at least now plus ttl and the drift allowance. It never moves the deadline back, even if
+// ttl is shorter than before.
 func (s *leaseState) extend(now, ttl time.Duration) {
 	s.deadline = max(s.deadline, now+lease.Longer(ttl))
 }
 
-// recordGrant copies the live grant from the state machine, which has granted or refreshed it for ttl.
+// recordGrant copies the live grant l into s, after the state machine has created or extended that grant for ttl.
 func (s *leaseState) recordGrant(l state.Lease, now, ttl time.Duration) {
 	if !s.live || s.token != l.Token {
 		s.live, s.owner, s.token = true, l.Owner, l.Token
-		s.deadline, s.claimed = 0, false
+		s.deadline, s.keepIfCanceled = 0, false
 	}
 	if s.revision != l.Revision {
 		s.resolveExpiry() // an Expire in flight names the previous revision, so it has no effect
@@ -89,7 +89,7 @@ func (s *leaseState) resolveExpiry() {
 type expiryHeap []*leaseState
 
 func (a expiryHeap) Len() int           { return len(a) }
-func (a expiryHeap) Less(i, j int) bool { return a[i].due < a[j].due }
+func (a expiryHeap) Less(i, j int) bool { return a[i].nextCheckAt < a[j].nextCheckAt }
 func (a expiryHeap) Swap(i, j int) {
 	a[i], a[j] = a[j], a[i]
 	a[i].heapIndex, a[j].heapIndex = i, j
@@ -114,7 +114,7 @@ func (a *expiryHeap) Pop() any {
 
 // schedule adds s to the heap, or moves it, so that it is examined at the time due.
 func (a *expiryHeap) schedule(s *leaseState, due time.Duration) {
-	s.due = due
+	s.nextCheckAt = due
 	if s.heapIndex < 0 {
 		heap.Push(a, s)
 	} else {

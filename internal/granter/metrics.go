@@ -10,9 +10,10 @@ import (
 
 // Metrics count the decisions of a node's granters, across all its terms.
 type Metrics struct {
-	Granted, Refused                  atomic.Uint64
-	Released, Expired, Broken         atomic.Uint64     // grants, by how they ended
-	Renewal, QuorumCheck, ExpiryDelay *metric.Histogram // seconds: per renewal, per quorum check, from deadline to expiry
+	Granted, Refused          atomic.Uint64
+	Released, Expired, Broken atomic.Uint64 // grants, by how they ended
+	// Durations in seconds: of a renewal, of a quorum check, and from a deadline to its expiry.
+	Renewal, QuorumCheck, ExpiryDelay *metric.Histogram
 	TTLLeft                           *metric.Histogram // fraction of the TTL that was left when a renewal arrived
 }
 

@@ -32,23 +32,22 @@ var (
 // Limits of one log entry, and of the entries in flight. A commit costs one flush however many commands it carries,
 // so batching determines the throughput.
 const (
-	maxEntryCommands = 512
-	maxEntryBytes    = 64 << 10
-	maxInFlight      = 4
+	maxEntryCommands   = 512
+	maxEntryBytes      = 64 << 10
+	maxEntriesInFlight = 4
 )
 
-// proposal is a group of commands that go into one log entry together, in
-// order. done is called exactly once, with a result for each command or with an
-// error of the log, and must not block.
+// proposal is a group of commands that go into one log entry together, in order. The function done is called exactly
+// once, either with a result for each command or with the log's error. It must not block.
 type proposal struct {
 	cmds []state.Command
 	done func([]state.Result, error)
 
-	subjectToBacklog bool // it is refused while the backlog is full
+	refuseIfBacklogFull bool // whether to refuse the proposal while the backlog is full
 
 	// Guarded by proposer.mu.
-	queued bool // neither taken nor withdrawn yet
-	sent   bool // taken for a log entry, and not to be refused
+	queued bool // still in the queue: not yet put into a batch or withdrawn
+	sent   bool // put into a batch that is appended to the log
 }
 
 func (q *proposal) size() (n int) {
@@ -58,19 +57,20 @@ func (q *proposal) size() (n int) {
 	return n
 }
 
-// proposer batches proposals into log entries. It uses no timer: while entries are in flight, commands accumulate for
-// the next one, which is appended early only if it is full. It is safe for concurrent use.
+// proposer batches proposals into log entries. It uses no timer. While entries are in flight, new commands accumulate
+// for the next entry. That entry is appended once nothing is in flight, or earlier if it is full. It is safe for
+// concurrent use.
 type proposer struct {
 	term       uint64 // the term in which all proposals were decided
 	log        Log
 	onTermOver func() // called when the log has reported that the term is over
 
-	mu          sync.Mutex
-	queue       []*proposal
-	queuedBytes int  // total size of the queued proposals
-	inFlight    int  // entries appended whose outcome is not known
-	termOver    bool // the log has reported that the term is over
-	closed      bool
+	mu            sync.Mutex
+	queue         []*proposal
+	queuedBytes   int  // total size of the queued proposals
+	inFlightCount int  // number of appended entries whose outcome is not known yet
+	termOver      bool // the log has reported that the term is over
+	closed        bool
 
 	wake    chan struct{} // capacity 1
 	stop    chan struct{} // closed when the field closed is set
@@ -94,7 +94,7 @@ func newProposer(term uint64, log Log, onTermOver func()) *proposer {
 		stop:       make(chan struct{}),
 		// Two more entries are in flight outside the channel: awaitOutcomes holds one, and appendEntries holds one
 		// while it waits to send.
-		entries: make(chan inFlightEntry, maxInFlight-2),
+		entries: make(chan inFlightEntry, maxEntriesInFlight-2),
 	}
 	p.wg.Go(p.appendEntries)
 	p.wg.Go(p.awaitOutcomes)
@@ -109,33 +109,33 @@ func (p *proposer) propose(q *proposal) error {
 	switch {
 	case p.closed:
 		return ErrNotExecuted
-	case q.subjectToBacklog && p.queuedBytes >= maxBacklog:
-		return fullError("commands that wait for the log", p.queuedBytes, maxBacklog, "bytes: retry, or check the leader's disk")
+	case q.refuseIfBacklogFull && p.queuedBytes >= maxBacklogBytes:
+		return fullError("commands that wait for the log", p.queuedBytes, maxBacklogBytes, "bytes: retry, or check the leader's disk")
 	}
 	q.queued = true
 	p.queue = appendPruned(p.queue, q, func(q *proposal) bool { return !q.queued })
 	p.queuedBytes += q.size()
-	p.signal()
+	p.wakeAppender()
 	return nil
 }
 
-// signal wakes appendEntries.
-func (p *proposer) signal() {
+// wakeAppender wakes appendEntries.
+func (p *proposer) wakeAppender() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
 }
 
-// backlog returns the bytes of commands that wait to enter the log.
-func (p *proposer) backlog() int {
+// backlogBytes returns the bytes of commands that wait to enter the log.
+func (p *proposer) backlogBytes() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.queuedBytes
 }
 
-// withdraw fails q with ErrNotAppended if it is still queued, and otherwise does nothing. It reports whether q was
-// sent to the log. If not, it never will be, although another goroutine may still be about to fail it.
+// withdraw fails q with ErrNotAppended if q is still queued, and otherwise does nothing. It reports whether q was sent
+// to the log. After a result of false, q is never sent, although another goroutine may not have failed it yet.
 func (p *proposer) withdraw(q *proposal) (sent bool) {
 	p.mu.Lock()
 	queued, sent := q.queued, q.sent
@@ -167,7 +167,7 @@ func (p *proposer) takeBatch() (batch []*proposal, refuse bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	refuse = p.closed || p.termOver
-	if !refuse && p.inFlight > 0 && p.queuedBytes < maxEntryBytes {
+	if !refuse && p.inFlightCount > 0 && p.queuedBytes < maxEntryBytes {
 		return nil, false
 	}
 	n, cmds, size := 0, 0, 0
@@ -190,7 +190,7 @@ func (p *proposer) takeBatch() (batch []*proposal, refuse bool) {
 		p.queue = nil
 	}
 	if len(batch) > 0 && !refuse {
-		p.inFlight++
+		p.inFlightCount++
 	}
 	return batch, refuse
 }
@@ -228,7 +228,7 @@ func (p *proposer) awaitOutcomes() {
 		results, err := e.awaitOutcome()
 		completeBatch(e.batch, results, err)
 		if err == nil && len(e.batch) > 1 {
-			runtime.Gosched() // lets these callers submit their next commands in time to share an entry
+			runtime.Gosched() // lets the callers of this batch submit their next commands in time to share an entry
 		}
 		if p.entryFinished(err) {
 			p.onTermOver()
@@ -236,18 +236,18 @@ func (p *proposer) awaitOutcomes() {
 	}
 }
 
-// entryFinished records the outcome of an entry, and reports whether the granter should end its term. It reports that
-// only when no entry is in flight, because ending earlier would give the other entries' callers an unknown outcome.
-// The delay is short, because raft fails all entries at once.
+// entryFinished records the outcome of an entry, and reports whether the granter should now end its term. It returns
+// true only when no entry is in flight, because ending the term earlier would give the callers of the other entries an
+// unknown outcome. The delay is short, because raft fails all entries at once.
 func (p *proposer) entryFinished(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.inFlight--
+	p.inFlightCount--
 	if len(p.queue) > 0 {
-		p.signal()
+		p.wakeAppender()
 	}
 	p.termOver = p.termOver || errors.Is(err, ErrTermOver)
-	return p.termOver && p.inFlight == 0
+	return p.termOver && p.inFlightCount == 0
 }
 
 // completeBatch passes each proposal its share of the results.

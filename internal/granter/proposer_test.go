@@ -28,7 +28,7 @@ func proposeOne(t *testing.T, p *proposer) error {
 	}
 	err := <-got
 	synctest.Wait()
-	p.withdraw(q) // has no effect any more
+	p.withdraw(q) // has no effect, because q is already complete
 	if len(got) > 0 {
 		t.Error("done was called twice")
 	}
@@ -68,15 +68,16 @@ func TestProposer_WrongResultCountIsAnUnknownOutcome(t *testing.T) {
 	})
 }
 
-// gatedLog counts entries, and refuses them once gate is closed.
+// gatedLog is a Log that counts its entries. Each entry stays in flight until gate is closed, and then fails with
+// ErrNotAppended.
 type gatedLog struct {
-	entries atomic.Int32
-	gate    chan struct{}
+	entryCount atomic.Int32
+	gate       chan struct{}
 }
 
 // Append implements Log.
 func (l *gatedLog) Append([]byte) func() ([]state.Result, error) {
-	l.entries.Add(1)
+	l.entryCount.Add(1)
 	return func() ([]state.Result, error) {
 		<-l.gate
 		return nil, ErrNotAppended
@@ -84,7 +85,7 @@ func (l *gatedLog) Append([]byte) func() ([]state.Result, error) {
 }
 
 func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {
-	for data, want := range map[int]struct{ inFlight, all int32 }{1: {1, 2}, maxEntryBytes: {maxInFlight, 10}} {
+	for data, want := range map[int]struct{ inFlight, all int32 }{1: {1, 2}, maxEntryBytes: {maxEntriesInFlight, 10}} {
 		synctest.Test(t, func(t *testing.T) {
 			log := &gatedLog{gate: make(chan struct{})}
 			p := newProposer(1, log, func() {})
@@ -96,10 +97,10 @@ func TestProposer_OnlyFullEntriesFollowOneInFlight(t *testing.T) {
 				}
 				synctest.Wait()
 			}
-			inFlight := log.entries.Load()
+			inFlight := log.entryCount.Load()
 			close(log.gate)
 			synctest.Wait()
-			if all := log.entries.Load(); inFlight != want.inFlight || all != want.all {
+			if all := log.entryCount.Load(); inFlight != want.inFlight || all != want.all {
 				t.Errorf("commands with %d bytes: got %d entries in flight and %d in all, want %+v", data, inFlight, all, want)
 			}
 		})
@@ -120,8 +121,8 @@ func TestGranter_EntriesArePacked(t *testing.T) {
 		}
 		w.log.mu.Lock()
 		defer w.log.mu.Unlock()
-		if w.log.peakInFlight > maxInFlight {
-			t.Errorf("in flight: got %d, want %d at most", w.log.peakInFlight, maxInFlight)
+		if w.log.peakInFlight > maxEntriesInFlight {
+			t.Errorf("in flight: got %d, want %d at most", w.log.peakInFlight, maxEntriesInFlight)
 		}
 		for _, a := range w.log.entries {
 			if len(a.entry.Commands) > maxEntryCommands {

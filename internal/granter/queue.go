@@ -84,7 +84,7 @@ func (g *Granter) dequeue(s *leaseState, w *call) {
 }
 
 // restartHolderWaiters restarts the queued calls of the owner that has just got the lease, so that they receive the
-// same grant. It skips the waiter whose Acquire is in flight, which gets that command's result.
+// same grant. It skips the waiter whose Acquire command is in flight, because that waiter gets the command's result.
 func (g *Granter) restartHolderWaiters(s *leaseState) {
 	ofOwner := s.queue.byOwner[s.owner]
 	if ofOwner == nil {
@@ -145,7 +145,7 @@ func (g *Granter) finishWaiters(waiters []*call, rs []state.Result, err error) {
 		switch {
 		case s.live:
 		case retryLater:
-			g.schedule(s, g.cfg.Clock()+retryDelay)
+			g.scheduleExpiryCheck(s, g.cfg.Clock()+retryDelay)
 		default:
 			g.proposeNextWaiter(s)
 		}

@@ -53,8 +53,8 @@ func TestGranter_ManyWaitersCostNoLogEntries(t *testing.T) {
 			t.Errorf("%d waiters were granted the lease, want 1", granted)
 		}
 		w.wantOK(w.do(Request{Verb: Break, Name: "a"}))
-		if g := w.leader(); len(g.states) != 0 || len(g.expiries) != 0 {
-			t.Errorf("memory: got %d lease states and %d scheduled expiries, want none", len(g.states), len(g.expiries))
+		if g := w.leader(); len(g.leaseStates) != 0 || len(g.expiries) != 0 {
+			t.Errorf("memory: got %d lease states and %d scheduled expiries, want none", len(g.leaseStates), len(g.expiries))
 		}
 	})
 }
@@ -87,7 +87,7 @@ func BenchmarkGranter_Crowd(b *testing.B) {
 			queueLength := func() int {
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				return g.states["a"].queue.all.Len()
+				return g.leaseStates["a"].queue.all.Len()
 			}
 			for b.Loop() {
 				ctx, leave := context.WithCancel(b.Context())

@@ -36,12 +36,12 @@ func TestGranter_WaitersAreServedInFIFOOrder(t *testing.T) {
 func TestGranter_WaiterThatLostTheRaceKeepsItsPosition(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{blockUntil: gate}))
 		x := w.start(acquireReq("a", "x", ttl))
 		synctest.Wait()
 		first := w.start(waitReq("a", "first", ttl)) // its Acquire is in the log behind x's
 		synctest.Wait()
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{delay: time.Second}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{delay: time.Second}))
 		close(gate)
 		token := w.wantToken(<-x)
 		second := w.start(waitReq("a", "second", ttl))
@@ -134,13 +134,13 @@ func TestGranter_WaiterIsServedAfterAStaleRefusal(t *testing.T) {
 				w.log.latency = time.Second
 				x := w.start(acquireReq("a", "x", ttl))
 				synctest.Wait()
-				w.log.setScript(onFirst(state.KindAcquire, entryFate{after: func() {
+				w.log.setScript(onFirst(state.KindAcquire, entryFaults{afterApply: func() {
 					w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
 					if own {
 						w.injectCommand(state.Command{Kind: state.KindAcquire, Name: "a", Owner: "y", TTL: ttl})
 					}
 				}}))
-				y := w.start(waitReq("a", "y", ttl)) // behind x's
+				y := w.start(waitReq("a", "y", ttl)) // this Acquire follows the Acquire of x in the log
 				first := w.wantToken(<-x)
 				begin := time.Now()
 				if token := w.wantToken(<-y); token != first+1 {
@@ -158,24 +158,24 @@ func TestGranter_WaiterIsServedAfterAStaleRefusal(t *testing.T) {
 func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
 	for _, c := range []struct {
 		name        string
-		fate        entryFate
+		faults      entryFaults
 		err         error
 		first, then string
 	}{
-		{"queue full", entryFate{refuseWith: errQueueFull}, nil, "y", "z"},
-		{"unknown", entryFate{refuseWith: errUnclassified}, lease.ErrUnknownOutcome, "z", ""},
+		{"queue full", entryFaults{refuseWith: errQueueFull}, nil, "y", "z"},
+		{"unknown", entryFaults{refuseWith: errUnclassified}, lease.ErrUnknownOutcome, "z", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withLeader(t, func(w *testCluster) {
 				w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				waiting := w.queueWaiters("a", "y", "z")
 				refused := 0
-				w.log.setScript(func(e state.Entry) entryFate {
+				w.log.setScript(func(e state.Entry) entryFaults {
 					refused++
 					if refused > 1 && c.err != nil || refused > 20 {
-						return entryFate{}
+						return entryFaults{}
 					}
-					return c.fate
+					return c.faults
 				})
 				w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
 				if c.err != nil {
@@ -198,7 +198,7 @@ func TestGranter_WithdrawnProposalNeverEntersTheLog(t *testing.T) {
 		held := w.wantToken(w.do(acquireReq("held", "x", ttl)))
 		waiter := w.start(waitReq("held", "y", ttl))
 		gate := make(chan struct{})
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
 		w.start(acquireReq("b", "x", ttl))
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(w.Context())
@@ -250,13 +250,13 @@ func TestGranter_WaiterIsServedWhenItsOwnerHasTheName(t *testing.T) {
 	})
 }
 
-// An owner that waits behind a void expiry of its own grant keeps that grant, and each of its calls gets one
-// response.
+// An owner queues for its own lease while an Expire of its grant is in flight, and that Expire turns out to have no
+// effect. The owner keeps its grant, and each of its calls gets one response.
 func TestGranter_WaiterBehindAVoidExpiryOfItsOwnGrant(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindExpire, entryFate{hold: gate, before: func() {
+		w.log.setScript(onFirst(state.KindExpire, entryFaults{blockUntil: gate, beforeCommit: func() {
 			w.injectCommand(state.Command{Kind: state.KindRenew, Name: "a", Owner: "x", Token: token, TTL: ttl})
 		}}))
 		y := w.start(waitReq("a", "y", ttl))

@@ -2,9 +2,9 @@ package granter
 
 import "time"
 
-// afterQuorumCheck calls then, with g.mu held, after a quorum check that starts later than this call. The check
-// therefore proves that no later leader had begun when c took its steps so far (rule 1). A failed check proves
-// nothing, and c fails with ErrNotExecuted. g.mu is held.
+// afterQuorumCheck calls the function then, with g.mu held, after the next quorum check that has not started yet. Such
+// a check proves that no later term had begun at the time of this call (rule 1). If the check fails, c fails with
+// ErrNotExecuted instead. The caller holds g.mu.
 func (g *Granter) afterQuorumCheck(c *call, then func()) {
 	c.onQuorum = then
 	g.awaitingQuorum = appendPruned(g.awaitingQuorum, c, (*call).isAnswered)
@@ -16,7 +16,7 @@ func (g *Granter) afterQuorumCheck(c *call, then func()) {
 	}
 }
 
-// runQuorumChecks runs one quorum check at a time, each for all calls that arrived before it started.
+// runQuorumChecks runs one quorum check at a time. Each check serves all calls that were waiting when it started.
 func (g *Granter) runQuorumChecks() {
 	var calls []*call
 	var answered []delivery

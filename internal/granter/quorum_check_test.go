@@ -14,7 +14,7 @@ func TestGranter_QuorumCheckTimesOut(t *testing.T) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
 		defer close(gate)
-		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil = gate })
 		begin := time.Now()
 		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotExecuted)
 		if d := time.Since(begin); d != quorumTimeout {
@@ -28,7 +28,7 @@ func TestGranter_RenewalNeedsAQuorumCheckThatStartsLater(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil = gate })
 		first := w.start(renewReq("a", "x", token, ttl))
 		synctest.Wait()
 		time.Sleep(time.Millisecond)
@@ -51,7 +51,7 @@ func TestGranter_RenewalNeedsAQuorumCheckThatStartsLater(t *testing.T) {
 func TestGranter_RenewalFailsWhenALaterTermWasPromised(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
-		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		w.quorum.update(func(q *fakeQuorum) { q.promisedTerm = 2 })
 		w.wantError(w.do(renewReq("a", "x", token, ttl)), ErrNotExecuted)
 	})
 }

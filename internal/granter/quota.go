@@ -6,36 +6,36 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Quota limits how much owners can store on every replica. The leader checks it before proposing; if the state
-// machine checked it, all replicas would need the same quota at the same entry. Commands in flight may exceed it, by
-// at most the leader's backlog.
+// Quota limits how much owners can store on every replica. The leader checks it before proposing a command. If the
+// state machine checked it instead, all replicas would need the same quota at the same entry. Commands in flight may
+// exceed the quota, by at most the size of the leader's backlog.
 type Quota struct {
 	Names int // names with a grant or data
 	Data  int // bytes of data, over all names
 }
 
 const (
-	// maxWaiters limits the waiting acquires in total, and maxQueueLength those for one name. Each takes about a
-	// kilobyte at the leader.
+	// maxWaiters limits the total number of waiting acquires, and maxQueueLength limits the number for one name. Each
+	// waiter takes about a kilobyte of the leader's memory.
 	maxWaiters     = 1 << 16
 	maxQueueLength = 1 << 15
 
-	// maxBacklog limits the bytes of commands that wait to enter the log. On a slow disk, a full backlog delays the
+	// maxBacklogBytes limits the bytes of commands that wait to enter the log. On a slow disk, a full backlog delays the
 	// next command, such as a release, by about a second.
-	maxBacklog = 8 << 20
+	maxBacklogBytes = 8 << 20
 )
 
 // Usage is the amount in use of each resource that a granter limits. Queue is the length of the longest wait queue.
 type Usage struct{ Waiters, Queue, Backlog int }
 
 // Limits has the maximum of each field of Usage.
-var Limits = Usage{Waiters: maxWaiters, Queue: maxQueueLength, Backlog: maxBacklog}
+var Limits = Usage{Waiters: maxWaiters, Queue: maxQueueLength, Backlog: maxBacklogBytes}
 
 // Usage returns the current usage.
 func (g *Granter) Usage() Usage {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Usage{Waiters: g.waiterCount, Queue: len(g.queuesLongerThan), Backlog: g.proposer.backlog()}
+	return Usage{Waiters: g.waiterCount, Queue: len(g.queuesLongerThan), Backlog: g.proposer.backlogBytes()}
 }
 
 // checkQuota returns a *lease.FullError if r would exceed the quota.

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-func (w *testCluster) wantFull(r result, field string) {
+func (w *testCluster) wantFullError(r result, field string) {
 	w.Helper()
 	var e *lease.FullError
 	if !errors.As(r.err, &e) || e.Field != field || !errors.Is(r.err, lease.ErrUnavailable) {
@@ -28,13 +28,13 @@ func TestGranter_Quota(t *testing.T) {
 			return w.do(Request{Verb: Put, Name: name, Owner: owner, Token: token, Data: make([]byte, n)})
 		}
 		a, b := w.wantToken(w.do(acquireReq("a", "x", ttl))), w.wantToken(w.do(acquireReq("b", "x", ttl)))
-		w.wantFull(w.do(acquireReq("c", "x", ttl)), "names")
-		w.wantFull(w.do(waitReq("c", "x", ttl)), "names")
+		w.wantFullError(w.do(acquireReq("c", "x", ttl)), "names")
+		w.wantFullError(w.do(waitReq("c", "x", ttl)), "names")
 		w.wantOK(put("a", "x", a, 60))
-		w.wantFull(put("b", "x", b, 41), "data")
+		w.wantFullError(put("b", "x", b, 41), "data")
 		w.wantError(put("b", "y", b+1, 41), lease.ErrLost)
 
-		// Requests that add nothing still succeed.
+		// Requests that do not increase the usage still succeed.
 		w.wantOK(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: a, TTL: 2 * ttl}))
 		w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		w.wantOK(put("b", "x", b, 40))
@@ -53,15 +53,15 @@ func TestGranter_Backlog(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
-		for range 2 * maxBacklog / (64 << 10) {
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
+		for range 2 * maxBacklogBytes / (64 << 10) {
 			w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 64<<10)})
 		}
 		synctest.Wait()
-		if n := w.leader().Usage().Backlog; n < maxBacklog || n > maxBacklog+1<<20 { // the last accepted put may exceed the limit
-			t.Errorf("a backlog of %d bytes, want about %d", n, maxBacklog)
+		if n := w.leader().Usage().Backlog; n < maxBacklogBytes || n > maxBacklogBytes+1<<20 { // the last accepted put may exceed the limit
+			t.Errorf("a backlog of %d bytes, want about %d", n, maxBacklogBytes)
 		}
-		w.wantFull(w.do(acquireReq("b", "y", ttl)), "commands that wait for the log")
+		w.wantFullError(w.do(acquireReq("b", "y", ttl)), "commands that wait for the log")
 		w.wantOK(w.do(Request{Verb: Renew, Name: "a", Owner: "x", Token: token, TTL: ttl}))
 		released := w.start(releaseReq("a", "x", token))
 		close(gate)
@@ -101,9 +101,9 @@ func TestGranter_BoundsItsWaiters(t *testing.T) {
 		for range maxQueueLength {
 			long.queue.all.PushBack(nil)
 		}
-		w.wantFull(result{err: g.checkWaiterLimit(long)}, "acquires that wait for this name")
+		w.wantFullError(result{err: g.checkWaiterLimit(long)}, "acquires that wait for this name")
 		w.wantOK(result{err: g.checkWaiterLimit(nil)})
 		g.waiterCount = maxWaiters
-		w.wantFull(result{err: g.checkWaiterLimit(nil)}, "acquires that wait")
+		w.wantFullError(result{err: g.checkWaiterLimit(nil)}, "acquires that wait")
 	})
 }

@@ -15,44 +15,44 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// holdPeriod is the period for which one response lets an owner hold a grant.
+// holdPeriod is the period during which an owner may rely on a grant, according to one successful response.
 type holdPeriod struct {
-	name, owner string
-	token       uint64
-	sent, until time.Time
+	name, owner   string
+	token         uint64
+	sentAt, until time.Time
 }
 
-// oracle collects the responses that owners received, and checks them against the log.
-type oracle struct {
-	mu       sync.Mutex
-	holds    []holdPeriod
-	released map[uint64]time.Time // when the release of a token was first sent
-	lost     []holdPeriod         // refused renewals; until is when the refusal arrived
+// guaranteeChecker collects the responses that owners received, and checks them against the log.
+type guaranteeChecker struct {
+	mu              sync.Mutex
+	holds           []holdPeriod
+	releaseSentAt   map[uint64]time.Time // when the release of a token was first sent
+	refusedRenewals []holdPeriod         // refused renewals; until is when the refusal arrived
 }
 
-func (o *oracle) recordHold(name, owner string, token uint64, sent time.Time, queueTime, ttl time.Duration) {
+func (o *guaranteeChecker) recordHold(name, owner string, token uint64, sent time.Time, queueTime, ttl time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.holds = append(o.holds, holdPeriod{name, owner, token, sent, sent.Add(lease.Shorter(queueTime) + lease.Shorter(ttl))})
 }
 
-func (o *oracle) recordRelease(token uint64) {
+func (o *guaranteeChecker) recordRelease(token uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, twice := o.released[token]; !twice {
-		o.released[token] = time.Now()
+	if _, twice := o.releaseSentAt[token]; !twice {
+		o.releaseSentAt[token] = time.Now()
 	}
 }
 
-func (o *oracle) recordLoss(name, owner string, token uint64, sent time.Time) {
+func (o *guaranteeChecker) recordLoss(name, owner string, token uint64, sent time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.lost = append(o.lost, holdPeriod{name, owner, token, sent, time.Now()})
+	o.refusedRenewals = append(o.refusedRenewals, holdPeriod{name, owner, token, sent, time.Now()})
 }
 
 // check verifies G1, G2 and G3 for a whole run: tokens increase in the log, and no grant is ended, reassigned or
 // refused while its owner still holds it.
-func (o *oracle) check(t testing.TB, log []appliedEntry) {
+func (o *guaranteeChecker) check(t testing.TB, log []appliedEntry) {
 	t.Helper()
 	end := map[uint64]time.Time{} // when each token's grant ended
 	last := uint64(0)
@@ -65,21 +65,21 @@ func (o *oracle) check(t testing.TB, log []appliedEntry) {
 				last = r.Lease.Token
 			}
 			for _, l := range r.Ended {
-				end[l.Token] = a.at
+				end[l.Token] = a.appliedAt
 			}
 		}
 	}
 	for _, b := range o.holds {
 		at, ended := end[b.token]
-		if sent, own := o.released[b.token]; own && !at.Before(sent) {
+		if sent, own := o.releaseSentAt[b.token]; own && !at.Before(sent) {
 			continue
 		}
 		if ended && at.Before(b.until) {
 			t.Errorf("G3: %q of %q with token %d ended %v before its owner stopped holding it (sent %v)",
-				b.name, b.owner, b.token, b.until.Sub(at), b.sent.Format("05.000"))
+				b.name, b.owner, b.token, b.until.Sub(at), b.sentAt.Format("05.000"))
 		}
-		for _, l := range o.lost {
-			if l.token == b.token && b.sent.Before(l.sent) && l.until.Before(b.until) {
+		for _, l := range o.refusedRenewals {
+			if l.token == b.token && b.sentAt.Before(l.sentAt) && l.until.Before(b.until) {
 				t.Errorf("G5: %q of %q with token %d was refused %v too early", b.name, b.owner, b.token, b.until.Sub(l.until))
 			}
 		}
@@ -89,7 +89,7 @@ func (o *oracle) check(t testing.TB, log []appliedEntry) {
 // chaosRun is one run with random calls, faults and elections.
 type chaosRun struct {
 	*testCluster
-	oracle
+	guaranteeChecker
 	randMu    sync.Mutex
 	rand      *rand.Rand
 	oldLeader *Granter // the previous leader, which may not know that it was deposed
@@ -123,8 +123,9 @@ const ownerCount = 8
 var randomTTLs = []time.Duration{time.Second, 4500 * time.Millisecond, 5 * time.Second, time.Minute}
 
 // runOwner makes random calls for one owner until ctx ends. It does not wait for responses, so calls with very
-// different TTLs overlap, as they do when several processes share an owner. It may then pause for longer than a TTL.
-// Both are needed to expose a promise that the next leader does not know about.
+// different TTLs overlap, as they do when several processes share an owner. Sometimes it then pauses for longer than a
+// TTL. The overlap and the pause are both needed to detect an extension of a grant that the next leader does not know
+// about.
 func (c *chaosRun) runOwner(ctx context.Context, owner string) {
 	var tokens sync.Map // by name
 	var wg sync.WaitGroup
@@ -136,7 +137,7 @@ func (c *chaosRun) runOwner(ctx context.Context, owner string) {
 			own, cancel := context.WithTimeout(ctx, []time.Duration{3 * time.Second, 8 * time.Second, 20 * time.Millisecond}[c.randInt(3)])
 			wg.Go(func() {
 				defer cancel()
-				c.randomCall(own, name, owner, length, &tokens)
+				c.makeRandomCall(own, name, owner, length, &tokens)
 			})
 			time.Sleep(c.randMillis([]int{3, 1500}[c.randInt(2)]))
 		}
@@ -144,7 +145,7 @@ func (c *chaosRun) runOwner(ctx context.Context, owner string) {
 	}
 }
 
-func (c *chaosRun) randomCall(ctx context.Context, name, owner string, length time.Duration, tokens *sync.Map) {
+func (c *chaosRun) makeRandomCall(ctx context.Context, name, owner string, length time.Duration, tokens *sync.Map) {
 	v, _ := tokens.LoadOrStore(name, uint64(0))
 	held, sent := v.(uint64), time.Now()
 	switch k := c.randInt(10); {
@@ -168,7 +169,7 @@ func (c *chaosRun) randomCall(ctx context.Context, name, owner string, length ti
 			c.recordHold(name, owner, a.Token, sent, a.QueueTime, a.TTL)
 		}
 	case k <= 3:
-		c.oracle.recordRelease(held)
+		c.guaranteeChecker.recordRelease(held)
 		_, _ = c.send(ctx, releaseReq(name, owner, held))
 		tokens.CompareAndDelete(name, held)
 	case k == 4:
@@ -184,21 +185,21 @@ func (c *chaosRun) randomCall(ctx context.Context, name, owner string, length ti
 	}
 }
 
-// chooseFate chooses the fate of an entry. Most entries commit after a short delay.
-func (c *chaosRun) chooseFate(state.Entry) entryFate {
+// chooseFaults chooses random faults for an entry. Most entries commit after a short delay.
+func (c *chaosRun) chooseFaults(state.Entry) entryFaults {
 	switch c.randInt(40) {
 	case 0:
-		return entryFate{refuseWith: errQueueFull}
+		return entryFaults{refuseWith: errQueueFull}
 	case 1:
-		return entryFate{failWith: errUnclassified} // an unknown outcome that does not end the term
+		return entryFaults{failWith: errUnclassified} // an unknown outcome that does not end the term
 	case 2, 3, 4, 5, 6, 7, 8, 9:
-		return entryFate{delay: c.randMillis(3000)}
+		return entryFaults{delay: c.randMillis(3000)}
 	case 10:
 		if c.randInt(5) == 0 { // all later entries are refused until the next election
-			return entryFate{failWith: errDeposed}
+			return entryFaults{failWith: errDeposed}
 		}
 	}
-	return entryFate{delay: c.randMillis([]int{5, 5, 1500}[c.randInt(3)])}
+	return entryFaults{delay: c.randMillis([]int{5, 5, 1500}[c.randInt(3)])}
 }
 
 // runElections elects one of two nodes at random intervals. The previous leader keeps running until it notices.
@@ -207,7 +208,7 @@ func (c *chaosRun) runElections(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(2*time.Second + c.randMillis(8000))
 		term += uint64(1 + c.randInt(2))
-		c.quorum.set(func(q *fakeQuorum) { q.promised = term }) // voted, and not yet applied
+		c.quorum.update(func(q *fakeQuorum) { q.promisedTerm = term }) // the voters have voted, but the new leader has not taken over yet
 		time.Sleep(c.randMillis(500))
 		// The rates of the granters' clocks stay within the allowed drift.
 		c.clock = scaledClock(clock.Monotonic(), 0.99+float64(c.randInt(11))/1000)
@@ -219,7 +220,7 @@ func (c *chaosRun) runElections(ctx context.Context) {
 	}
 }
 
-// G1, G2, G3, G5: owners, faults and elections at random.
+// G1, G2, G3, G5: the guarantees hold under random calls, log faults and elections.
 func TestGranter_RandomRuns(t *testing.T) {
 	runs := 100
 	if testing.Short() {
@@ -228,7 +229,7 @@ func TestGranter_RandomRuns(t *testing.T) {
 	for seed := range runs {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := randomRun(t, rand.NewPCG(uint64(seed), 1), 3*time.Minute)
+				c := runChaos(t, rand.NewPCG(uint64(seed), 1), 3*time.Minute)
 				if grants := c.log.machine.NextToken(); grants < 5 || len(c.holds) < 20 {
 					t.Errorf("%d grants and %d responses: the run is too idle to prove anything", grants, len(c.holds))
 				}
@@ -240,15 +241,15 @@ func TestGranter_RandomRuns(t *testing.T) {
 	}
 }
 
-// fuzzSource is a random source that returns the fuzzer's bytes first, and then falls back to rest.
+// fuzzSource is a random source that returns the fuzzer's bytes first, and then uses fallback.
 type fuzzSource struct {
-	data []byte
-	rest rand.Source
+	data     []byte
+	fallback rand.Source
 }
 
 func (c *fuzzSource) Uint64() uint64 {
 	if len(c.data) == 0 {
-		return c.rest.Uint64()
+		return c.fallback.Uint64()
 	}
 	n := c.data[0]
 	c.data = c.data[1:]
@@ -261,14 +262,14 @@ func FuzzGranter(f *testing.F) { // G1, G2, G3, G5
 	f.Add([]byte("acquire, renew, expire, elect; acquire, renew, expire, elect"))
 	f.Add([]byte{0, 255, 128, 3, 77, 200, 9, 31, 64, 250, 1, 2, 90, 160, 240, 17})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		synctest.Test(t, func(t *testing.T) { randomRun(t, &fuzzSource{data, rand.NewPCG(1, 2)}, time.Minute) })
+		synctest.Test(t, func(t *testing.T) { runChaos(t, &fuzzSource{data, rand.NewPCG(1, 2)}, time.Minute) })
 	})
 }
 
-// randomRun performs and checks one run of the given length.
-func randomRun(t *testing.T, source rand.Source, length time.Duration) *chaosRun {
-	c := &chaosRun{testCluster: newTestCluster(t), oracle: oracle{released: map[uint64]time.Time{}}, rand: rand.New(source)}
-	c.log.setScript(c.chooseFate)
+// runChaos performs and checks one run of the given length.
+func runChaos(t *testing.T, source rand.Source, length time.Duration) *chaosRun {
+	c := &chaosRun{testCluster: newTestCluster(t), guaranteeChecker: guaranteeChecker{releaseSentAt: map[uint64]time.Time{}}, rand: rand.New(source)}
+	c.log.setScript(c.chooseFaults)
 	c.elect("n1", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
@@ -279,7 +280,7 @@ func randomRun(t *testing.T, source rand.Source, length time.Duration) *chaosRun
 	wg.Go(func() { c.runElections(ctx) })
 	wg.Wait()
 	c.log.setScript(nil)
-	c.elect("n1", c.leader().Term()+1) // the last one may have been deposed
+	c.elect("n1", c.leader().Term()+1) // the previous leader may have been deposed
 	time.Sleep(65 * time.Second)       // more than the longest TTL, so every grant has expired
 	for l := range c.log.machine.Snapshot().All("") {
 		t.Errorf("%q is still held by %q with token %d, want everything ended", l.Name, l.Owner, l.Token)

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Limits of one page of List, which may delay renewals on the same connection (G8). A record's size is that of its
-// name, owner and data. The largest possible record must fit.
+// Limits of one page of List. A large page would delay renewals on the same connection (G8). The size of a record is
+// the total length of its name, owner and data. The largest possible record must fit on a page.
 const (
 	maxPageRecords = 1024
 	maxPageBytes   = 128 << 10
@@ -26,7 +26,7 @@ const maxListedWaiters = 4096
 // quorum check proves that no later term had begun when it started. Each page of a list is linearizable on its own.
 func (g *Granter) read(c *call, query func(Request) (Response, error)) {
 	g.afterQuorumCheck(c, func() {
-		c.markAnswered() // a canceled call would escape the concurrency limits while query runs (G8)
+		c.markAnswered() // prevents cancellation, after which the running query would not count toward any concurrency limit (G8)
 		g.wg.Go(func() { c.done(query(c.Request)) })
 	})
 }
@@ -75,7 +75,8 @@ func Page(view *state.Snapshot, r Request) Response {
 	return a
 }
 
-// listWaiters returns the owners that are waiting at this leader. After a leader change they return one by one.
+// listWaiters returns the owners that are waiting at this leader. After a leader change, the list is incomplete until
+// all waiters have reconnected.
 func (g *Granter) listWaiters(r Request) (Response, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -90,8 +91,8 @@ func (g *Granter) listWaiters(r Request) (Response, error) {
 	return a, nil
 }
 
-// distinctWaiters returns up to limit waiters in queue order. An owner may wait in several calls, of which only the
-// first is returned. Granter.mu is held.
+// distinctWaiters returns up to limit waiters in queue order. If an owner waits in several calls, only its first call
+// is returned. Granter.mu is held.
 func (s *leaseState) distinctWaiters(limit int) (first []*call) {
 	seen := map[string]bool{}
 	for e := s.queue.all.Front(); e != nil && len(first) < limit; e = e.Next() {
@@ -107,7 +108,7 @@ func (s *leaseState) distinctWaiters(limit int) (first []*call) {
 func (g *Granter) withRemaining(r lease.Record) lease.Record {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r.Remaining = g.remaining(r.Name, r.Token)
+	r.Remaining = g.remainingTime(r.Name, r.Token)
 	return r
 }
 

@@ -33,7 +33,7 @@ func TestGranter_ReadsNeedAQuorumCheck(t *testing.T) {
 			}
 		}
 		w.wantError(w.do(Request{Verb: Get, Name: "c"}), lease.ErrNotFound)
-		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		w.quorum.update(func(q *fakeQuorum) { q.promisedTerm = 2 })
 		w.wantError(w.do(Request{Verb: Get, Name: "a/1"}), ErrNotExecuted)
 		w.wantError(w.do(Request{Verb: List}), ErrNotExecuted)
 	})
@@ -149,7 +149,7 @@ func TestGranter_ListsWaiters(t *testing.T) {
 		expect()
 		w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
 		gate := make(chan struct{})
-		w.log.setScript(onFirst(state.KindAcquire, entryFate{hold: gate}))
+		w.log.setScript(onFirst(state.KindAcquire, entryFaults{blockUntil: gate}))
 		ctx, leave = context.WithCancel(w.Context())
 		gone := w.startCtx(ctx, waitReq("a", "gone", ttl)) // its Acquire is in flight
 		expect(lease.Waiting{Owner: "gone", Waited: roundTrip})
@@ -157,7 +157,7 @@ func TestGranter_ListsWaiters(t *testing.T) {
 		w.wantError(<-gone, lease.ErrUnknownOutcome)
 		expect()
 		close(gate)
-		w.quorum.set(func(q *fakeQuorum) { q.promised = 2 })
+		w.quorum.update(func(q *fakeQuorum) { q.promisedTerm = 2 })
 		w.wantError(w.do(Request{Verb: Waiters, Name: "a"}), ErrNotExecuted)
 	})
 }

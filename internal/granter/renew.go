@@ -7,8 +7,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// maxUnrecordedTTL exceeds the TTL limit of every store. A longer TTL does not move the deadline until the state
-// machine has accepted it. Otherwise a rejected renewal would keep the grant alive for as long as this node leads.
+// maxUnrecordedTTL is the longest TTL that may move a deadline before the state machine has accepted that TTL. It
+// exceeds the TTL limit of every store. Without this bound, a renewal that is rejected for its huge TTL would still
+// keep the grant alive for as long as this node leads.
 const maxUnrecordedTTL = 366 * 24 * time.Hour
 
 func (g *Granter) renew(c *call) {
@@ -25,15 +26,16 @@ func (g *Granter) renew(c *call) {
 
 // extend makes the live grant of s last c.TTL from now, and replies to c once that is certain.
 //
-// The deadline moves first, before anything is sent. The quorum check that starts afterwards proves that no later
-// leader had begun by then. A leader that begins later restarts the grant with the recorded TTL, so a longer TTL is
-// first recorded by a command of the given kind (rule 16). The deadline moves before that command is proposed,
-// because otherwise an expiry could be decided while the command is in flight, and follow it in the log (rule 10).
+// The deadline moves first, before anything is sent. The quorum check that starts afterwards proves that no later term
+// had begun by then. The leader of a later term restarts the grant with the TTL in the replicated state, so a longer
+// TTL is first recorded there by a command of the given kind (rule 16). The deadline moves before that command is
+// proposed. Otherwise the grant could become due while the command is in flight, and an Expire would follow the command
+// in the log (rule 10).
 func (g *Granter) extend(c *call, s *leaseState, kind state.Kind) {
 	if c.TTL <= maxUnrecordedTTL {
 		s.extend(g.cfg.Clock(), c.TTL)
 	}
-	s.claimed = true
+	s.keepIfCanceled = true
 	if c.TTL > s.recordedTTL {
 		cmd := state.Command{Kind: kind, Name: c.Name, Owner: c.Owner, Token: c.Token, TTL: c.TTL}
 		g.propose(c, []state.Command{cmd}, nil, func(rs []state.Result) {

@@ -32,7 +32,7 @@ func TestGranter_RenewedGrantLastsItsTTLFromTheRenewal(t *testing.T) {
 func TestGranter_DeadlineAllowsForDrift(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		w.wantToken(w.do(acquireReq("a", "x", time.Hour)))
-		granted := w.log.history()[w.entryCount()-1].at
+		granted := w.log.history()[w.entryCount()-1].appliedAt
 		time.Sleep(time.Hour + time.Hour/1000 - time.Millisecond)
 		w.wantHolder("a", "x")
 		time.Sleep(50 * time.Millisecond)
@@ -91,7 +91,7 @@ func TestGranter_LongerRenewalIsRecordedFirst(t *testing.T) {
 	})
 }
 
-// G3: a shorter TTL does not shorten an earlier promise, at this leader or the next.
+// G3: a renewal with a shorter TTL does not shorten the grant, at this leader or the next.
 func TestGranter_ShorterRenewalKeepsTheLongerPromise(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", time.Minute)))
@@ -110,10 +110,10 @@ func TestGranter_TakeOverCoversThePromiseThatWasInFlight(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		first := w.start(acquireReq("a", "x", 5*time.Second))
 		synctest.Wait()
-		w.log.setScript(func(state.Entry) entryFate { return entryFate{delay: time.Second} })
+		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{delay: time.Second} })
 		longest := w.start(acquireReq("a", "x", time.Minute))
 		token := w.wantToken(<-first)
-		time.Sleep(600 * time.Millisecond) // so that 4.5 s reach beyond the first promise
+		time.Sleep(600 * time.Millisecond) // so that a renewal for 4.5 s moves the deadline of the first acquire
 		w.wantOK(w.do(renewReq("a", "x", token, 4500*time.Millisecond)))
 		w.wantToken(<-longest)
 		time.Sleep(2 * time.Second)
@@ -123,8 +123,8 @@ func TestGranter_TakeOverCoversThePromiseThatWasInFlight(t *testing.T) {
 	})
 }
 
-// Rule 10: a refresh that goes through the log moves the deadline when it is proposed, so that no expiry can be
-// decided that would follow it in the log.
+// Rule 10: a renewal or acquire that raises the TTL moves the deadline as soon as its command is proposed. Otherwise
+// the grant could become due meanwhile, and an Expire would follow that command in the log.
 func TestGranter_RefreshExtendsWhenItIsProposed(t *testing.T) {
 	for name, op := range map[string]func(token uint64) Request{
 		"longer renewal":           func(token uint64) Request { return renewReq("a", "x", token, 2*ttl) },
@@ -134,7 +134,7 @@ func TestGranter_RefreshExtendsWhenItIsProposed(t *testing.T) {
 			withLeader(t, func(w *testCluster) {
 				token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 				gate := make(chan struct{})
-				w.log.setScript(func(state.Entry) entryFate { return entryFate{hold: gate} })
+				w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
 				answer := w.start(op(token))
 				time.Sleep(2*ttl - time.Second) // its old deadline is over
 				w.wantPending(answer)
@@ -156,7 +156,7 @@ func TestGranter_RenewalRechecksAfterQuorumCheck(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
 		gate := make(chan struct{})
-		w.quorum.set(func(q *fakeQuorum) { q.hold = gate })
+		w.quorum.update(func(q *fakeQuorum) { q.blockUntil = gate })
 		renewal := w.start(renewReq("a", "x", token, ttl))
 		w.wantPending(renewal)
 		w.injectCommand(state.Command{Kind: state.KindBreak, Name: "a"})
@@ -186,7 +186,7 @@ func TestGranter_RenewalOfAnUnknownGrantIsLost(t *testing.T) {
 				t.Errorf("%s: refused without a quorum check", name)
 			}
 		}
-		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
+		w.quorum.update(func(q *fakeQuorum) { q.failWith = errors.New("cut off") })
 		w.wantError(w.do(renewReq("a", "x", token+1, ttl)), ErrNotExecuted)
 	})
 }

@@ -40,7 +40,7 @@ type Request struct {
 	TTL   time.Duration
 	Wait  bool // Acquire: wait in the queue while another owner has the lease
 	Data  []byte
-	Order Order // the same in every attempt of one call
+	Order Order // Put: orders the puts of one process; every attempt of a call has the same value
 }
 
 // Order is the sequence number of a Put among those of one process.
@@ -70,7 +70,7 @@ var errChanged = errors.New("the lease has changed")
 // heldError returns the refusal of an acquire, and counts it. g.mu is held.
 func (g *Granter) heldError(name, owner string, token uint64) error {
 	g.cfg.Metrics.Refused.Add(1)
-	return &lease.HeldError{Name: name, Owner: owner, Token: token, Remaining: g.remaining(name, token)}
+	return &lease.HeldError{Name: name, Owner: owner, Token: token, Remaining: g.remainingTime(name, token)}
 }
 
 // lostError returns the refusal of a call whose grant is not live. deliver fills in the reason. g.mu is held.
@@ -105,8 +105,8 @@ func rejectedError(r state.Result) error {
 	return e
 }
 
-// remaining returns the time left for the given grant, or 0 if it is not live. g.mu is held.
-func (g *Granter) remaining(name string, token uint64) time.Duration {
+// remainingTime returns the time left for the given grant, or 0 if it is not live. g.mu is held.
+func (g *Granter) remainingTime(name string, token uint64) time.Duration {
 	if s := g.findState(name); s != nil && s.live && s.token == token {
 		return max(s.deadline-g.cfg.Clock(), 0)
 	}

@@ -9,28 +9,28 @@ const inheritBatchSize = 256
 // of the term, and Applied must be called for every later entry. The caller must ensure that no entry is applied
 // during TakeOver.
 //
-// The full TTL is enough, because the previous leader made its promises before this one was elected, and for no
+// The full TTL is enough: the previous leader last extended each grant before this leader was elected, and for no
 // longer than the recorded TTL.
 //
-// Creating a million lease states takes a second, so they are created while the granter already serves: in name
-// order, and on demand when a request needs one. The result is the same as if all were created now, because nothing
-// changes a grant without looking up its state first. A grant without a state cannot expire yet, which breaks no
-// promise.
+// Creating a million lease states takes a second, so the granter creates them while it already serves requests. It
+// creates them in name order, and on demand when a request needs one. The result is the same as if all were created
+// now, because nothing changes a grant without looking up its state first. A grant cannot expire until it has a state,
+// which is safe because a late expiry breaks no guarantee.
 func (g *Granter) TakeOver(m *state.Machine) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return
 	}
-	g.machine, g.inherited, g.takeOverTime = m, m.Snapshot(), g.cfg.Clock()
+	g.machine, g.takeOverSnapshot, g.takeOverTime = m, m.Snapshot(), g.cfg.Clock()
 	if g.inheritBatch() {
-		g.wg.Go(g.inheritRest)
+		g.wg.Go(g.inheritRemainingGrants)
 	}
 	g.wg.Go(g.runExpiry)
 	g.serving.Store(true)
 }
 
-func (g *Granter) inheritRest() {
+func (g *Granter) inheritRemainingGrants() {
 	for more := true; more && !g.TermOver(); {
 		g.mu.Lock()
 		more = g.inheritBatch()
@@ -41,9 +41,9 @@ func (g *Granter) inheritRest() {
 // inheritBatch creates the next batch of lease states, and reports whether more remain. g.mu is held.
 func (g *Granter) inheritBatch() (more bool) {
 	n := 0
-	for l := range g.inherited.After("", g.inheritedUpTo) {
+	for l := range g.takeOverSnapshot.After("", g.inheritedUpTo) {
 		g.inheritedUpTo = l.Name
-		if s := g.states[l.Name]; s != nil {
+		if s := g.leaseStates[l.Name]; s != nil {
 			g.removeIfIdle(s)
 		} else if l.Token != 0 { // a lease without a token has only data
 			g.inherit(l)
@@ -53,7 +53,7 @@ func (g *Granter) inheritBatch() (more bool) {
 			return true
 		}
 	}
-	g.inherited = nil
+	g.takeOverSnapshot = nil
 	return false
 }
 
@@ -61,27 +61,27 @@ func (g *Granter) inheritBatch() (more bool) {
 func (g *Granter) inherit(l state.Lease) *leaseState {
 	s := g.addState(l.Name)
 	s.recordGrant(l, g.takeOverTime, l.TTL)
-	if l.TTL <= maxRenewedTTL {
+	if l.TTL <= maxAssumedRenewalTTL {
 		s.recordRenewal(l.TTL)
 	}
-	g.schedule(s, s.deadline)
+	g.scheduleExpiryCheck(s, s.deadline)
 	return s
 }
 
 // pendingInheritance returns the grant that name had at the takeover, if inheritBatch has not reached name yet. g.mu
 // is held.
 func (g *Granter) pendingInheritance(name string) (state.Lease, bool) {
-	if g.inherited == nil || name <= g.inheritedUpTo {
+	if g.takeOverSnapshot == nil || name <= g.inheritedUpTo {
 		return state.Lease{}, false
 	}
-	l, _ := g.inherited.Get(name)
+	l, _ := g.takeOverSnapshot.Get(name)
 	return l, l.Token != 0
 }
 
-// findState returns the state of name, which it inherits if necessary. It returns nil if name has neither a grant nor
-// waiters. g.mu is held.
+// findState returns the state of name. If name has a grant from an earlier term but no state yet, findState creates the
+// state. It returns nil if name has neither a grant nor waiters. g.mu is held.
 func (g *Granter) findState(name string) *leaseState {
-	if s := g.states[name]; s != nil {
+	if s := g.leaseStates[name]; s != nil {
 		return s
 	}
 	if l, ok := g.pendingInheritance(name); ok {

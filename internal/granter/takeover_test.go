@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G3, rule 2: there are more leases than one batch inherits.
+// G3, rule 2: a takeover covers all leases, even if there are more than inheritBatchSize.
 func TestGranter_TakeOverOfManyLeases(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		const leases = 3*inheritBatchSize + 1
@@ -38,7 +38,7 @@ func TestGranter_RequestsAheadOfTheTakeOver(t *testing.T) {
 		g := w.elect("n2", 2)
 		synctest.Wait()
 		g.mu.Lock() // rewind the takeover to its start
-		g.states, g.expiries, g.inherited, g.inheritedUpTo = map[string]*leaseState{}, nil, w.log.machine.Snapshot(), ""
+		g.leaseStates, g.expiries, g.takeOverSnapshot, g.inheritedUpTo = map[string]*leaseState{}, nil, w.log.machine.Snapshot(), ""
 		g.mu.Unlock()
 
 		time.Sleep(ttl / 2)
@@ -54,7 +54,7 @@ func TestGranter_RequestsAheadOfTheTakeOver(t *testing.T) {
 			}
 		}
 		stayLost()
-		g.inheritRest()
+		g.inheritRemainingGrants()
 		stayLost()
 
 		time.Sleep(3 * ttl / 4)
@@ -63,8 +63,8 @@ func TestGranter_RequestsAheadOfTheTakeOver(t *testing.T) {
 		time.Sleep(ttl)
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if len(g.states) > 0 {
-			t.Errorf("%d lease states are left", len(g.states))
+		if len(g.leaseStates) > 0 {
+			t.Errorf("%d lease states are left", len(g.leaseStates))
 		}
 	})
 }

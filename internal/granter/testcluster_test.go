@@ -22,20 +22,20 @@ const (
 
 // fakeQuorum simulates the voters.
 type fakeQuorum struct {
-	mu           sync.Mutex
-	promised     uint64 // highest term a majority promised
-	roundTrip    time.Duration
-	fail         error
-	hold         <-chan struct{} // checks block until this is closed
-	ignoreCancel bool            // checks wait for hold even after their context ends
-	starts       []time.Time
+	mu              sync.Mutex
+	promisedTerm    uint64 // the highest term in which a majority has voted
+	roundTrip       time.Duration
+	failWith        error
+	blockUntil      <-chan struct{} // checks block until this is closed
+	ignoreCancel    bool            // checks wait for blockUntil even after their context ends
+	checkStartTimes []time.Time
 }
 
 // check is a quorum check, which reaches the voters after half a round trip.
 func (q *fakeQuorum) check(ctx context.Context, term uint64) error {
 	q.mu.Lock()
-	q.starts = append(q.starts, time.Now())
-	half, hold, ignoreCancel := q.roundTrip/2, q.hold, q.ignoreCancel
+	q.checkStartTimes = append(q.checkStartTimes, time.Now())
+	half, hold, ignoreCancel := q.roundTrip/2, q.blockUntil, q.ignoreCancel
 	q.mu.Unlock()
 	if ignoreCancel {
 		<-hold
@@ -51,7 +51,7 @@ func (q *fakeQuorum) check(ctx context.Context, term uint64) error {
 		return err
 	}
 	q.mu.Lock()
-	promised, fail := q.promised, q.fail
+	promised, fail := q.promisedTerm, q.failWith
 	q.mu.Unlock()
 	if err := sleep(ctx, half); err != nil {
 		return err
@@ -71,7 +71,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (q *fakeQuorum) set(f func(*fakeQuorum)) {
+func (q *fakeQuorum) update(f func(*fakeQuorum)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	f(q)
@@ -80,7 +80,7 @@ func (q *fakeQuorum) set(f func(*fakeQuorum)) {
 func (q *fakeQuorum) checkTimes() []time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.starts[:len(q.starts):len(q.starts)]
+	return q.checkStartTimes[:len(q.checkStartTimes):len(q.checkStartTimes)]
 }
 
 // testCluster is a fake cluster, as seen by its granters.
@@ -89,9 +89,9 @@ type testCluster struct {
 	quorumTimeout time.Duration
 	log           *fakeLog
 	quorum        *fakeQuorum
-	clock         clock.Granter // of the next leader
+	clock         clock.Granter // the clock for the next granter that is created
 	endReason     func(uint64) (lease.Reason, bool)
-	quota         Quota // of the next leader
+	quota         Quota // the quota for the next granter that is created
 
 	mu sync.Mutex
 	g  *Granter // the current leader
@@ -115,7 +115,7 @@ func newTestCluster(t testing.TB) *testCluster {
 // as after a partition.
 func (w *testCluster) elect(node string, term uint64) *Granter {
 	w.Helper()
-	w.quorum.set(func(q *fakeQuorum) { q.promised = term })
+	w.quorum.update(func(q *fakeQuorum) { q.promisedTerm = term })
 	g := w.log.elect(node, term, func() *Granter { return w.newGranter(node, term) })
 	w.mu.Lock()
 	w.g = g

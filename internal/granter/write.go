@@ -5,8 +5,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// release ends the grant that c names, and no other. The next waiter's acquire goes into the same entry, so both cost
-// one commit.
+// release ends the grant with the name, owner and token of c, if that grant is live. The next waiter's acquire goes
+// into the same log entry, so that both together cost one commit.
 func (g *Granter) release(c *call) {
 	s := g.findState(c.Name)
 	if !s.hasGrant(c.Owner, c.Token) {
@@ -26,7 +26,8 @@ func (g *Granter) put(c *call) {
 		c.fail(g.lostError(c))
 		return
 	}
-	if err := g.checkQuota(c.Request); s.hasGrant(c.Owner, c.Token) && err != nil { // a lost grant is reported as lost instead
+	// If the grant is lost, report the loss rather than the quota.
+	if err := g.checkQuota(c.Request); s.hasGrant(c.Owner, c.Token) && err != nil {
 		c.fail(err)
 		return
 	}

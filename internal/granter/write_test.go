@@ -21,12 +21,12 @@ func TestGranter_ReleaseFreesExactlyThatGrant(t *testing.T) {
 		}
 		w.wantOK(w.do(releaseReq("a", "x", token)))
 		w.wantHolder("a", "")
-		w.quorum.set(func(q *fakeQuorum) { q.fail = errors.New("cut off") })
+		w.quorum.update(func(q *fakeQuorum) { q.failWith = errors.New("cut off") })
 		w.wantError(w.do(releaseReq("a", "x", token)), ErrNotExecuted)
 	})
 }
 
-// G7: data is written by the live token only.
+// G7: only the holder of the live grant can write the lease's data.
 func TestGranter_PutIsForTheLiveGrant(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))

@@ -7,8 +7,8 @@ import (
 
 type clockKey struct{}
 
-// WithClock returns a context under which package jobs reads the time of day from now. Tests use it
-// to give each replica and operator its own wrong clock.
+// WithClock returns a context that makes package jobs call the function now to read the time of day. Tests use it to
+// give each replica and operator its own wrong clock.
 func WithClock(ctx context.Context, now func() time.Time) context.Context {
 	return context.WithValue(ctx, clockKey{}, now)
 }

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// Suffix turns the name of a job into the name of its companion lease. The companion lies below
-	// the job's name, so that the same access rules cover both.
+	// Suffix turns the name of a job into the name of its companion lease. That name starts with the job's name and a
+	// slash, so that the same access rules cover both leases.
 	Suffix = "/.job"
 
-	// Format is the version of the record. Only a change that older readers would misinterpret raises
-	// it. A new top-level field does not, because writers keep the fields that they do not know.
+	// Format is the version of the record. It is raised only for a change that older readers would misinterpret. Adding
+	// a top-level field is not such a change, because writers preserve the fields that they do not know.
 	Format = 1
 
 	// MaxRecent is the number of results that a record keeps. With 8, the records of 5,000 healthy
@@ -68,7 +68,7 @@ type Record struct {
 	Schedule string    `json:"schedule,omitempty"` // the cron expression of the replica that started last
 	Zone     string    `json:"zone,omitempty"`
 	Next     time.Time `json:"next,omitzero"`   // the first time of Schedule that has no outcome
-	Times    string    `json:"times,omitempty"` // the times that have an outcome or a run, as a slotmark.Mark
+	Times    string    `json:"times,omitempty"` // the scheduled times that have an outcome or a run, as an encoded slotmark.Mark
 	Retry    *Retry    `json:"retry,omitempty"`
 	Trigger  time.Time `json:"trigger,omitzero"` // when an operator requested a run that has not started
 	Pause    *Pause    `json:"pause,omitempty"`
@@ -122,12 +122,12 @@ type Retry struct {
 	At time.Time `json:"at"`
 }
 
-// Pause is an operator's request not to run a job. It stays in the record of a cron job after its
-// end, until a replica has recorded the times that it covered.
+// Pause is an operator's request not to run a job. A cron job keeps an ended pause in its record until a replica has
+// recorded the scheduled times during the pause as skipped.
 type Pause struct {
 	Since   time.Time `json:"since"`
 	Until   time.Time `json:"until,omitzero"`    // zero for no limit
-	Resumed bool      `json:"resumed,omitempty"` // an operator ended the pause, whatever the reader's clock says
+	Resumed bool      `json:"resumed,omitempty"` // set if an operator ended the pause, which then counts as ended on every clock
 }
 
 // Active reports whether p is in effect at now. p may be nil.
@@ -148,8 +148,8 @@ func ReplicaKey(owner string) string { return owner[:max(strings.LastIndexByte(o
 // ShardPrefix returns the start of the names that [lease.Spread] gives to the shards of a job.
 func ShardPrefix(name string) string { return name + "/shard/" }
 
-// Add records an outcome. A skip extends the newest result if that is a skip for the same reason, so that a long
-// pause does not evict the recent runs.
+// Add records an outcome. If both the outcome and the newest result are skips for the same reason, Add merges them, so
+// that a long pause does not evict the recent runs.
 func (r *Record) Add(result Result) {
 	if len(result.Error) > MaxError {
 		result.Error = strings.ToValidUTF8(result.Error[:MaxError], "") + "…"
@@ -171,7 +171,7 @@ func (r *Record) Add(result Result) {
 		}
 	case Skipped:
 		r.Counts.Skipped += uint64(result.Times)
-		if len(r.Recent) > 0 && r.Current == nil { // a current run lies between the two
+		if len(r.Recent) > 0 && r.Current == nil { // do not merge skips from before and after a run that is still in progress
 			last := &r.Recent[0]
 			if last.Outcome == Skipped && last.Error == result.Error && last.Through.Before(result.ScheduledAt) {
 				last.Through, last.Times, last.Ended = result.Through, last.Times+result.Times, result.Ended

@@ -12,17 +12,17 @@ import (
 	"github.com/raftlease/raftlease/test/golden"
 )
 
-func at(hour int) time.Time { return time.Date(2027, 1, 2, hour, 4, 5, 6e6, time.UTC) }
+func timeAtHour(hour int) time.Time { return time.Date(2027, 1, 2, hour, 4, 5, 6e6, time.UTC) }
 
 func TestGolden_Record(t *testing.T) {
 	result := Result{
-		Outcome: Failed, Error: "gateway is down", ScheduledAt: at(1), Manual: true, Through: at(2), Times: 2,
-		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: at(3), Ended: at(4),
+		Outcome: Failed, Error: "gateway is down", ScheduledAt: timeAtHour(1), Manual: true, Through: timeAtHour(2), Times: 2,
+		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: timeAtHour(3), Ended: timeAtHour(4),
 	}
 	golden.JSON(t, "record.json", Record{
-		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: at(5),
-		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z", Retry: &Retry{At: at(6)}, Trigger: at(7),
-		Pause: &Pause{Since: at(8), Until: at(9), Resumed: true}, Shards: 16,
+		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5),
+		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z", Retry: &Retry{At: timeAtHour(6)}, Trigger: timeAtHour(7),
+		Pause: &Pause{Since: timeAtHour(8), Until: timeAtHour(9), Resumed: true}, Shards: 16,
 		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true}}, URLs: map[string]string{"a": "http://a:8080"},
 		Current: &result, LastSuccess: &result, LastFailure: &result, Recent: []Result{result},
 		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5}, Checkpoint: []byte("row 17"),
@@ -66,13 +66,13 @@ func TestRecord_StaysWithinTheDataLimit(t *testing.T) {
 	}
 }
 
-// manyJobs returns the leases of 5,000 cron jobs with full histories.
-func manyJobs(t testing.TB) (leases []lease.Record) {
+// leasesOfManyJobs returns the leases of 5,000 cron jobs with full histories.
+func leasesOfManyJobs(t testing.TB) (leases []lease.Record) {
 	mark := strings.Repeat("0", 300)
-	r := Record{Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: at(5), Times: mark}
+	r := Record{Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5), Times: mark}
 	for range MaxRecent {
 		r.Add(Result{
-			Outcome: Succeeded, ScheduledAt: at(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: at(1), Ended: at(2),
+			Outcome: Succeeded, ScheduledAt: timeAtHour(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: timeAtHour(1), Ended: timeAtHour(2),
 		})
 	}
 	data, err := r.Encode(nil)
@@ -88,7 +88,7 @@ func manyJobs(t testing.TB) (leases []lease.Record) {
 
 func TestRecord_5000JobsFitTheDefaultQuota(t *testing.T) {
 	size := 0
-	for _, l := range manyJobs(t) {
+	for _, l := range leasesOfManyJobs(t) {
 		size += len(l.Data)
 	}
 	if size > 16<<20 {
@@ -97,9 +97,9 @@ func TestRecord_5000JobsFitTheDefaultQuota(t *testing.T) {
 }
 
 func BenchmarkStatuses_5000Jobs(b *testing.B) {
-	leases := manyJobs(b)
+	leases := leasesOfManyJobs(b)
 	for b.Loop() {
-		if n := len(Statuses(leases, at(3))); n != 5000 {
+		if n := len(Statuses(leases, timeAtHour(3))); n != 5000 {
 			b.Fatalf("%d jobs", n)
 		}
 	}

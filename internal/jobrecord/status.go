@@ -56,8 +56,8 @@ type Status struct {
 // Statuses returns the status at now of each job whose record is in leases, sorted by name. leases
 // must be sorted by name and include the jobs' own leases and shards, as a result of List does.
 //
-// A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases
-// is not an atomic snapshot, a run that has just started can appear so.
+// A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases is not an atomic
+// snapshot, a run that has just started can wrongly appear as crashed.
 func Statuses(leases []lease.Record, now time.Time) []Status {
 	var statuses []Status
 	for _, companion := range leases {

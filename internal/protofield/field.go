@@ -32,25 +32,26 @@ func AppendMessage(b []byte, field protowire.Number, m []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), m)
 }
 
-// Reader reads the fields of a message in the order in which they were written. A field that does not come
-// next reads as its zero value. The results are valid only if Complete returns true afterwards.
+// Reader reads the fields of a message in the order in which they were written. If the requested field is not the next
+// one in the message, its method returns the zero value. The results are valid only if Complete returns true
+// afterwards.
 type Reader struct {
-	rest    []byte
+	unread  []byte
 	invalid bool
 }
 
 // NewReader returns a Reader of the message m.
-func NewReader(m []byte) Reader { return Reader{rest: m} }
+func NewReader(m []byte) Reader { return Reader{unread: m} }
 
 // Complete reports whether the message is well-formed and has no fields other than those that were read.
-func (r *Reader) Complete() bool { return !r.invalid && len(r.rest) == 0 }
+func (r *Reader) Complete() bool { return !r.invalid && len(r.unread) == 0 }
 
 // Number reads a varint field.
 func (r *Reader) Number(field protowire.Number) uint64 {
 	if !r.consumeTag(field, protowire.VarintType) {
 		return 0
 	}
-	v, n := protowire.ConsumeVarint(r.rest)
+	v, n := protowire.ConsumeVarint(r.unread)
 	r.skip(n)
 	return v
 }
@@ -69,14 +70,14 @@ func (r *Reader) Message(field protowire.Number) ([]byte, bool) {
 	if !r.consumeTag(field, protowire.BytesType) {
 		return nil, false
 	}
-	b, n := protowire.ConsumeBytes(r.rest)
+	b, n := protowire.ConsumeBytes(r.unread)
 	r.skip(n)
 	return b, true
 }
 
-// consumeTag skips the next tag and returns true if it is that of field.
+// consumeTag reports whether the next tag has the given field number and type, and skips the tag if so.
 func (r *Reader) consumeTag(field protowire.Number, kind protowire.Type) bool {
-	tag, n := protowire.ConsumeVarint(r.rest)
+	tag, n := protowire.ConsumeVarint(r.unread)
 	if n < 0 || tag != protowire.EncodeTag(field, kind) {
 		return false
 	}
@@ -84,11 +85,11 @@ func (r *Reader) consumeTag(field protowire.Number, kind protowire.Type) bool {
 	return true
 }
 
-// skip advances by a length from package protowire, where a negative one is an error.
+// skip advances by n bytes, where n comes from a protowire.Consume function. A negative n marks the message as invalid.
 func (r *Reader) skip(n int) {
 	if n < 0 {
-		r.rest, r.invalid = nil, true
+		r.unread, r.invalid = nil, true
 		return
 	}
-	r.rest = r.rest[n:]
+	r.unread = r.unread[n:]
 }

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// resolution is the width of a batch: calls that are due in the same interval share it.
-	resolution = time.Millisecond
-	// A running batch has stalled if it starts fewer than minProgress functions within stallCheck. Starting a
-	// renewal takes a few microseconds.
-	stallCheck  = 5 * time.Millisecond
-	minProgress = 50
+	// batchInterval is the resolution of a Schedule: functions that are due within the same interval form one batch.
+	batchInterval = time.Millisecond
+	// A running batch has stalled if it starts fewer than minStartsPerCheck functions within stallCheckInterval.
+	// Starting a renewal normally takes a few microseconds.
+	stallCheckInterval = 5 * time.Millisecond
+	minStartsPerCheck  = 50
 )
 
 // Schedule is time.AfterFunc for many short functions: those that are due together share one timer and
@@ -32,18 +32,18 @@ func (s *Schedule) After(d time.Duration, f func()) {
 		s.epoch, s.batches = time.Now(), map[time.Duration]*batch{}
 	}
 	now := time.Since(s.epoch)
-	due := (now + d + resolution - 1).Truncate(resolution)
+	due := (now + d + batchInterval - 1).Truncate(batchInterval)
 	b := s.batches[due]
 	if b == nil {
 		b = &batch{}
 		s.batches[due] = b
-		time.AfterFunc(due-now, func() { s.remove(due).run() })
+		time.AfterFunc(due-now, func() { s.takeBatch(due).run() })
 	}
-	b.calls = append(b.calls, f)
+	b.funcs = append(b.funcs, f)
 }
 
-// remove returns the batch for the time due, and prevents further additions to it.
-func (s *Schedule) remove(due time.Duration) *batch {
+// takeBatch returns the batch for the time due, and prevents further additions to it.
+func (s *Schedule) takeBatch(due time.Duration) *batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.batches[due]
@@ -51,26 +51,27 @@ func (s *Schedule) remove(due time.Duration) *batch {
 	return b
 }
 
-// batch is the functions that are due at one time.
+// batch holds the functions that are due at the same time.
 type batch struct {
-	calls []func()
-	taken atomic.Int64 // how often next was called
+	funcs      []func()
+	takenCount atomic.Int64 // how often next was called
 }
 
 // next returns the next function that has not been taken, or nil.
 func (b *batch) next() func() {
-	i := b.taken.Add(1) - 1
-	if i >= int64(len(b.calls)) {
+	i := b.takenCount.Add(1) - 1
+	if i >= int64(len(b.funcs)) {
 		return nil
 	}
-	return b.calls[i]
+	return b.funcs[i]
 }
 
-// run calls the functions in order on one goroutine. If that stalls, each remaining function gets its own.
-// Starting a renewal can stall because a link writes a lone request on the goroutine of its caller.
+// run calls the functions in order on one goroutine. If that goroutine stalls, each remaining function gets its own
+// goroutine. A stall is possible because a link (a multiplexed connection) writes a single request directly on the
+// caller's goroutine.
 func (b *batch) run() {
-	if len(b.calls) == 1 {
-		b.calls[0]()
+	if len(b.funcs) == 1 {
+		b.funcs[0]()
 		return
 	}
 	var workers sync.WaitGroup
@@ -91,16 +92,16 @@ func (b *batch) run() {
 
 // awaitStall returns true when the batch has stalled, and false when finished is closed.
 func (b *batch) awaitStall(finished <-chan struct{}) bool {
-	check := time.NewTimer(stallCheck)
+	check := time.NewTimer(stallCheckInterval)
 	defer check.Stop()
-	for before := int64(0); ; check.Reset(stallCheck) {
+	for before := int64(0); ; check.Reset(stallCheckInterval) {
 		select {
 		case <-finished:
 			return false
 		case <-check.C:
 		}
-		taken := b.taken.Load()
-		if taken-before < minProgress {
+		taken := b.takenCount.Load()
+		if taken-before < minStartsPerCheck {
 			return true
 		}
 		before = taken

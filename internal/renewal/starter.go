@@ -44,7 +44,7 @@ func For[G any](store any) (Starter[G], bool) {
 	return starter.(func(any) Starter[G])(store), true
 }
 
-// Request is the arguments of a renewal, for packages that do not import lease.
+// Request holds the arguments of a renewal, for packages that do not import package lease.
 type Request struct {
 	Name  string
 	Owner string

@@ -2,14 +2,15 @@ package slotmark
 
 import "time"
 
-// LatestDue returns the latest slot of s after slot that is due at now, or else the first slot after slot.
+// LatestDue returns the latest slot of the schedule s that is after slot and due at now. If no such slot is due, it
+// returns the first slot after slot.
 func LatestDue(s func(time.Time) time.Time, slot, now time.Time) time.Time {
 	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
 	slot = s(slot)
 	if !passed(slot) {
 		return slot
 	}
-	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // millions of times may have passed
+	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // take large steps first, because millions of slots may have passed
 		if later := s(slot.Add(step)); passed(later) {
 			slot = later
 		}

@@ -18,21 +18,23 @@ import (
 // execution depends on no clock: a marked slot is never inside a gap, and gaps only shrink or close.
 type Mark struct {
 	Latest time.Time // zero if no slot was marked
-	gaps   []gap     // the least recently changed first; the last one ends at the slot marked last
+	gaps   []gap     // ordered from least to most recently changed; the last gap ends at the most recently marked slot
 }
 
-// gap is an open interval in which no slot was marked. from is zero below the first slot.
+// gap is an interval, excluding both bounds, in which no slot was marked. The gap before the first slot has a zero
+// from.
 type gap struct{ from, to time.Time }
 
 const (
-	// A mark keeps at most maxGaps gaps: the recentGaps that changed last, and the widest of the others.
+	// A mark keeps at most maxGaps gaps. It keeps the recentGaps most recently changed gaps, and the widest of the
+	// older gaps.
 	maxGaps    = 6
 	recentGaps = 4
 
-	// The stored form is markPrefix and latest in RFC 3339. The bounds of the gaps follow the nine
-	// digits of the fraction as further digits: for each bound, 12 for the seconds since the year 1 and 9
-	// for the nanoseconds. time.Parse ignores those digits. This keeps the data readable for
-	// releases that know only latest, which end their schedule if they find any other text.
+	// The stored form is markPrefix, followed by Mark.Latest in RFC 3339. The bounds of the gaps are appended to the
+	// nine fractional digits of that time. Each bound has 12 digits for the seconds since the year 1, and 9 for the
+	// nanoseconds. time.Parse ignores these extra digits. Releases that know only Mark.Latest can therefore still read
+	// the data; they would stop their schedule if they found any other text.
 	markPrefix  = "raftlease-once/1 "
 	markLayout  = "2006-01-02T15:04:05.000000000"
 	boundDigits = 12 + 9
@@ -71,21 +73,21 @@ func (m Mark) Encode() []byte {
 	return append(data, 'Z')
 }
 
-// gapAround returns the index of the gap that contains t, or -1.
-func (m Mark) gapAround(t time.Time) int {
+// gapContaining returns the index of the gap that contains t, or -1.
+func (m Mark) gapContaining(t time.Time) int {
 	return slices.IndexFunc(m.gaps, func(g gap) bool { return g.from.Before(t) && t.Before(g.to) })
 }
 
-// IsOpen reports whether slot may run. A later slot supersedes it, unless that slot is still in
+// IsOpen reports whether slot may run. A slot may not run if it is marked, or if a later slot is marked and is not in
 // the future.
 func (m Mark) IsOpen(slot, now time.Time) bool {
-	i := m.gapAround(slot)
+	i := m.gapContaining(slot)
 	return slot.After(m.Latest) || i >= 0 && m.gaps[i].to.After(now)
 }
 
 // Before returns the marked slot that precedes t, or the zero time if none is known.
 func (m Mark) Before(t time.Time) time.Time {
-	if i := m.gapAround(t); i >= 0 {
+	if i := m.gapContaining(t); i >= 0 {
 		return m.gaps[i].from
 	}
 	if m.Latest.After(t) {
@@ -94,11 +96,11 @@ func (m Mark) Before(t time.Time) time.Time {
 	return m.Latest
 }
 
-// With returns m with an open slot added.
+// With returns a copy of m in which slot is marked. slot must be open.
 func (m Mark) With(slot time.Time) Mark {
 	below := gap{m.Before(slot), slot}
 	m.gaps = slices.Clone(m.gaps)
-	if i := m.gapAround(slot); i >= 0 {
+	if i := m.gapContaining(slot); i >= 0 {
 		above := gap{slot, m.gaps[i].to}
 		m.gaps = append(slices.Delete(m.gaps, i, i+1), above)
 	} else {
@@ -117,10 +119,10 @@ func (m Mark) With(slot time.Time) Mark {
 	return m
 }
 
-// SkipReason returns why a slot that is not open did not run when it was due. It returns nil if there is no sign of
-// that, which is the normal case of a slot that another replica has run.
+// SkipReason returns why a slot that is not open did not run when it was due. It returns nil if m does not show that
+// the slot was skipped. That is the normal case, in which another replica has run the slot.
 func (m Mark) SkipReason(slot, now time.Time) error {
-	if i := m.gapAround(slot); i >= 0 {
+	if i := m.gapContaining(slot); i >= 0 {
 		return fmt.Errorf("slot %s never ran: the later slot %s ran first", FormatSlot(slot), FormatSlot(m.gaps[i].to))
 	}
 	if n := len(m.gaps); n > 0 && m.gaps[n-1].to.Before(slot) {

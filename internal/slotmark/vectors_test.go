@@ -29,8 +29,9 @@ type markStep struct {
 	Skipped string `json:"skipped,omitempty"` // the reason that is logged
 }
 
-// recordMarks returns the vector for calls, each of which is a slot and the current time.
-func recordMarks(name, data string, calls ...[2]time.Time) markVector {
+// buildMarkVector applies calls to a mark that starts as data, and returns the results as a test vector. Each call is a
+// pair of a slot and the current time.
+func buildMarkVector(name, data string, calls ...[2]time.Time) markVector {
 	m, ok := ParseMark([]byte(data))
 	vector := markVector{Case: name, Data: data, Invalid: !ok}
 	for _, call := range calls {
@@ -61,22 +62,22 @@ func markVectors() []markVector {
 		centuries = append(centuries, due(hour(0).AddDate(years, 0, 0)))
 	}
 	vectors := []markVector{
-		recordMarks("each slot runs once", "", call(1, 1), call(1, 1), call(2, 2), call(1, 2)),
-		recordMarks("a later slot supersedes a missed one", "", call(1, 1), call(3, 3), call(2, 3)),
-		recordMarks("a slot that ran early blocks no earlier one", "", call(9, 1), call(1, 1), call(2, 2), call(9, 9), call(10, 10)),
-		recordMarks("a time zone does not matter", "", due(hour(1).In(time.FixedZone("", 19800))), call(1, 1)),
-		recordMarks("fractions of a second", "", due(hour(1).Add(500*time.Millisecond)), due(hour(1).Add(500_000_001)), call(1, 2)),
-		recordMarks("before 1970", "", due(hour(0).AddDate(-60, 0, 0).Add(time.Microsecond)), call(0, 0)),
-		recordMarks("wrong clocks", "", wrongClocks...),
-		recordMarks("gaps that are wider than a time.Duration", "", centuries...),
-		recordMarks("an older release", markPrefix+"2026-12-24T02:00:00Z", call(2, 2), call(1, 2), call(1, 1), call(3, 3)),
-		recordMarks("a short fraction and a time zone", markPrefix+"2026-12-24T03:00:00.5+01:00", call(2, 3), call(3, 3)),
+		buildMarkVector("each slot runs once", "", call(1, 1), call(1, 1), call(2, 2), call(1, 2)),
+		buildMarkVector("a later slot supersedes a missed one", "", call(1, 1), call(3, 3), call(2, 3)),
+		buildMarkVector("a slot that ran early blocks no earlier one", "", call(9, 1), call(1, 1), call(2, 2), call(9, 9), call(10, 10)),
+		buildMarkVector("a time zone does not matter", "", due(hour(1).In(time.FixedZone("", 19800))), call(1, 1)),
+		buildMarkVector("fractions of a second", "", due(hour(1).Add(500*time.Millisecond)), due(hour(1).Add(500_000_001)), call(1, 2)),
+		buildMarkVector("before 1970", "", due(hour(0).AddDate(-60, 0, 0).Add(time.Microsecond)), call(0, 0)),
+		buildMarkVector("wrong clocks", "", wrongClocks...),
+		buildMarkVector("gaps that are wider than a time.Duration", "", centuries...),
+		buildMarkVector("an older release", markPrefix+"2026-12-24T02:00:00Z", call(2, 2), call(1, 2), call(1, 1), call(3, 3)),
+		buildMarkVector("a short fraction and a time zone", markPrefix+"2026-12-24T03:00:00.5+01:00", call(2, 3), call(3, 3)),
 	}
 	for _, data := range []string{
 		"row 7", "2026-12-24T02:00:00Z", markPrefix, "raftlease-once/2 2026-12-24T02:00:00Z",
 		markPrefix + "2026-02-30T02:00:00Z", markPrefix + "2026-12-24T02:00:00", markPrefix + "2026-12-24T02:00:00Z\n",
 	} {
-		vectors = append(vectors, recordMarks("other data", data))
+		vectors = append(vectors, buildMarkVector("other data", data))
 	}
 	return vectors
 }

@@ -22,14 +22,14 @@ const (
 // Log holds the latest changes of the state, in the order in which this node applied them, and the reasons why the
 // latest grants ended. It is not replicated, and no decision depends on it. It is safe for concurrent use.
 type Log struct {
-	mu        sync.Mutex
-	events    history.Window[lease.Event]
-	dataBytes int    // bytes of data in events
-	floor     uint64 // all changes after this index are in events
-	changed   chan struct{}
+	mu            sync.Mutex
+	events        history.Window[lease.Event]
+	dataBytes     int    // bytes of data in events
+	completeAfter uint64 // all changes after this index are in events
+	changed       chan struct{}
 
-	endReasons map[uint64]lease.Reason // by token
-	endOrder   []uint64                // tokens in ends, the oldest first
+	endReasons  map[uint64]lease.Reason // by token
+	endedTokens []uint64                // the keys of endReasons, the oldest first
 }
 
 // New returns an empty Log.
@@ -84,20 +84,20 @@ func (l *Log) add(index uint64, kind lease.EventKind, changed state.Lease) {
 
 func (l *Log) recordEnd(token uint64, reason lease.Reason) {
 	l.endReasons[token] = reason
-	l.endOrder = append(l.endOrder, token)
-	if len(l.endOrder) > maxEndReasons {
-		delete(l.endReasons, l.endOrder[0])
-		l.endOrder = l.endOrder[1:]
+	l.endedTokens = append(l.endedTokens, token)
+	if len(l.endedTokens) > maxEndReasons {
+		delete(l.endReasons, l.endedTokens[0])
+		l.endedTokens = l.endedTokens[1:]
 	}
 }
 
-// trim drops the oldest events that exceed the limits. It drops whole log entries, so that every change after floor
-// is still present.
+// trim drops the oldest events that exceed the limits. It drops all events of a log entry together, so that every
+// change after the index completeAfter is still present.
 func (l *Log) trim() {
 	n, all := 0, l.events.All()
 	for n < len(all) && (len(all)-n > maxEvents || l.dataBytes > maxDataBytes) {
-		l.floor = all[n].Index
-		for n < len(all) && all[n].Index == l.floor {
+		l.completeAfter = all[n].Index
+		for n < len(all) && all[n].Index == l.completeAfter {
 			l.dataBytes -= len(all[n].Record.Data)
 			n++
 		}
@@ -109,7 +109,7 @@ func (l *Log) trim() {
 func (l *Log) Reset(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.events, l.dataBytes, l.floor = history.Window[lease.Event]{}, 0, index
+	l.events, l.dataBytes, l.completeAfter = history.Window[lease.Event]{}, 0, index
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -119,7 +119,7 @@ func (l *Log) Reset(index uint64) {
 func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if after < l.floor {
+	if after < l.completeAfter {
 		return nil, false, l.changed
 	}
 	all := l.events.All()

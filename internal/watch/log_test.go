@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// recordGrant records one grant at an index, with data bytes of data.
+// recordGrant records one grant at the given index. data is the size of the lease's data in bytes.
 func recordGrant(l *Log, index uint64, data int) {
 	l.Record(index, []state.Command{{Kind: state.KindAcquire}}, []state.Result{{
 		Code: state.OK, New: true, Lease: state.Lease{Name: fmt.Sprint(index), Owner: "x", Token: index, Data: make([]byte, data)},
@@ -93,7 +93,7 @@ func TestLog_RemembersReasonsWithinBounds(t *testing.T) {
 			Code: state.OK, Ended: []state.Lease{{Name: "a", Owner: "x", Token: i}},
 		}})
 	}
-	if _, ok := l.Ended(5); ok || len(l.endReasons) != maxEndReasons || len(l.endOrder) != maxEndReasons {
+	if _, ok := l.Ended(5); ok || len(l.endReasons) != maxEndReasons || len(l.endedTokens) != maxEndReasons {
 		t.Errorf("token 5 is known: %v; %d reasons, want %d", ok, len(l.endReasons), maxEndReasons)
 	}
 	if why, ok := l.Ended(6); !ok || why != lease.ReasonBroken {

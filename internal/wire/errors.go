@@ -11,8 +11,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// sentinels are the errors that consist only of their kind, in order of precedence. For example, a canceled call with
-// an unknown outcome is sent as an unknown outcome.
+// sentinels maps the errors that have no fields to their codes. The first match wins. For example, a call that was
+// canceled and has an unknown outcome is sent as an unknown outcome.
 var sentinels = []struct {
 	err  error
 	code pb.ErrorCode
