@@ -25,8 +25,8 @@ import (
 func New() raftlease.LogStore { return raftstore.Bolt(open) }
 
 func open(path string) (raftstore.BoltStore, error) {
-	// The free list stays on disk, although every commit then writes it. raft-boltdb has no checksum over the whole
-	// file, so only the list exposes a reference to an outdated page at the next start.
+	// The free list is stored on disk, although every commit must then write it. raft-boltdb has no checksum over the
+	// whole file, so the next start needs the free list to detect a reference to an outdated page.
 	s, err := raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
 		BoltOptions:             &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType},

@@ -21,6 +21,7 @@ import (
 
 const boltFile = "raft-boltdb.db"
 
+// journal is the zero LogStore, which selects the built-in log store.
 var journal raftlease.LogStore
 
 func must(t testing.TB, errs ...error) {
@@ -34,15 +35,15 @@ func openStore(dir string, l raftlease.LogStore) (*raftstore.Store, error) {
 	return raftstore.Open(l.In(raftstore.Directory(dir)), raftstore.Options{Node: "a", WriteTimeout: time.Minute})
 }
 
-func entries(from, to, term uint64, size int) (all []*raft.Log) {
+func makeEntries(from, to, term uint64, size int) (all []*raft.Log) {
 	for i := from; i <= to; i++ {
 		all = append(all, &raft.Log{Index: i, Term: term, Data: bytes.Repeat([]byte{byte(i)}, size), AppendedAt: time.Unix(int64(i), 0)})
 	}
 	return all
 }
 
-// contents returns everything that Raft can read from s.
-func contents(s *raftstore.Store) (all []string) {
+// readableContents returns everything that Raft can read from s.
+func readableContents(s *raftstore.Store) (all []string) {
 	first, _ := s.Logs.FirstIndex()
 	last, _ := s.Logs.LastIndex()
 	for i := first; i <= last && last > 0; i++ {
@@ -58,15 +59,15 @@ func contents(s *raftstore.Store) (all []string) {
 	return append(all, fmt.Sprint(s.Stable.Promised(), candidate))
 }
 
-// steps has one write of each kind that Raft makes.
-var steps = []func(*raftstore.Store) error{
-	func(s *raftstore.Store) error { return s.Logs.StoreLogs(entries(1, 100, 1, 40)) },
+// raftWrites has one write of each kind that Raft makes.
+var raftWrites = []func(*raftstore.Store) error{
+	func(s *raftstore.Store) error { return s.Logs.StoreLogs(makeEntries(1, 100, 1, 40)) },
 	func(s *raftstore.Store) error {
 		return errors.Join(s.Stable.SetUint64([]byte("LastVoteTerm"), 2), s.Stable.Set([]byte("LastVoteCand"), []byte("b")))
 	},
-	func(s *raftstore.Store) error { return s.Logs.StoreLogs(entries(80, 90, 2, 40)) }, // replaces a suffix
+	func(s *raftstore.Store) error { return s.Logs.StoreLogs(makeEntries(80, 90, 2, 40)) }, // replaces a suffix
 	func(s *raftstore.Store) error { return s.Logs.DeleteRange(1, 20) },
-	func(s *raftstore.Store) error { // a snapshot that the log does not reach
+	func(s *raftstore.Store) error { // stores a snapshot whose last entry is not in the log
 		sink, err := s.Snapshots.Create(1, 90, 3, raft.Configuration{}, 1, nil)
 		if err != nil {
 			return err
@@ -75,7 +76,7 @@ var steps = []func(*raftstore.Store) error{
 		return errors.Join(err, sink.Close())
 	},
 	func(s *raftstore.Store) error { return s.Logs.DeleteRange(90, 90) }, // leaves the log empty
-	func(s *raftstore.Store) error { return s.Logs.StoreLogs(entries(91, 250, 3, 40)) },
+	func(s *raftstore.Store) error { return s.Logs.StoreLogs(makeEntries(91, 250, 3, 40)) },
 }
 
 // A node keeps its grants and its token order when it changes the log store at each start.
@@ -103,7 +104,7 @@ func TestNode_ConvertsInBothDirections(t *testing.T) {
 		if info, err := raftlease.InspectDirectory(dir); err != nil || info.Leases != i+1 {
 			t.Errorf("start %d: inspect: %+v, %v", i, info, err)
 		}
-		// The inspection has converted nothing, and stock raft-boltdb reads the log.
+		// InspectDirectory must not have converted the directory, and plain raft-boltdb must be able to read the log.
 		if _, err := os.Stat(path); (err == nil) != (logStore.String() == "boltdb") {
 			t.Fatalf("start %d with %v: %s: %v", i, logStore, boltFile, err)
 		} else if err == nil {
@@ -131,7 +132,7 @@ func BenchmarkAppend(b *testing.B) {
 				must(b, err)
 				defer s.Close()
 				for i := uint64(1); b.Loop(); i++ {
-					must(b, s.Logs.StoreLogs(entries(i, i, 1, size)))
+					must(b, s.Logs.StoreLogs(makeEntries(i, i, 1, size)))
 				}
 			})
 		}

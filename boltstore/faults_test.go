@@ -20,15 +20,15 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-var flips = flag.Int("flips", 200, "number of single-bit errors to try")
+var flipCount = flag.Int("flips", 200, "number of single-bit errors to try")
 
-// crashingStore fails one call, before or after it takes effect, and all later calls.
+// crashingStore simulates a crash: one call fails, before or after it takes effect, and all later calls fail too.
 type crashingStore struct {
 	raftstore.BoltStore
 	stepsLeft *int
 }
 
-func (c crashingStore) do(call func() error) error {
+func (c crashingStore) callOrCrash(call func() error) error {
 	*c.stepsLeft--
 	if *c.stepsLeft >= 0 {
 		if err := call(); err != nil {
@@ -43,19 +43,19 @@ func (c crashingStore) do(call func() error) error {
 }
 
 func (c crashingStore) Set(key, value []byte) error {
-	return c.do(func() error { return c.BoltStore.Set(key, value) })
+	return c.callOrCrash(func() error { return c.BoltStore.Set(key, value) })
 }
 
 func (c crashingStore) StoreLogs(e []*raft.Log) error {
-	return c.do(func() error { return c.BoltStore.StoreLogs(e) })
+	return c.callOrCrash(func() error { return c.BoltStore.StoreLogs(e) })
 }
 
 func (c crashingStore) DeleteRange(from, to uint64) error {
-	return c.do(func() error { return c.BoltStore.DeleteRange(from, to) })
+	return c.callOrCrash(func() error { return c.BoltStore.DeleteRange(from, to) })
 }
 
-// A crash around any raft-boltdb call, including those of the conversion, leaves a write complete
-// or absent. The next start may use either log store.
+// A crash just before or after any raft-boltdb call leaves each write either complete or absent. This includes the
+// calls that convert the directory. The next start may use either log store.
 func TestStore_CrashAtEachCall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: opens about 200 directories")
@@ -63,23 +63,23 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 	s, err := openStore(t.TempDir(), journal)
 	must(t, err)
 	var after [][]string // the contents after each step
-	for _, step := range steps {
+	for _, step := range raftWrites {
 		must(t, step(s))
-		after = append(after, contents(s))
+		after = append(after, readableContents(s))
 	}
 	must(t, s.Close())
-	for crashAt, done := 0, 0; done < len(steps); crashAt++ {
+	for crashAt, done := 0, 0; done < len(raftWrites); crashAt++ {
 		for _, next := range []raftlease.LogStore{New(), journal} {
 			dir, left := t.TempDir(), crashAt
 			s, err := openStore(dir, journal)
-			must(t, err, steps[0](s), s.Close())
+			must(t, err, raftWrites[0](s), s.Close())
 			done = 1
 			s, err = openStore(dir, raftstore.Bolt(func(path string) (raftstore.BoltStore, error) {
 				inner, err := open(path)
 				return crashingStore{inner, &left}, err
 			}))
 			if err == nil {
-				for done < len(steps) && steps[done](s) == nil {
+				for done < len(raftWrites) && raftWrites[done](s) == nil {
 					done++
 				}
 				must(t, s.Close())
@@ -87,7 +87,7 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 			for range 2 {
 				s, err = openStore(dir, next)
 				must(t, err)
-				if got := contents(s); !slices.Equal(got, after[done-1]) && !slices.Equal(got, after[min(done, len(steps)-1)]) {
+				if got := readableContents(s); !slices.Equal(got, after[done-1]) && !slices.Equal(got, after[min(done, len(raftWrites)-1)]) {
 					t.Errorf("crash %d, in step %d, then %v: got %d lines, the last %q", crashAt, done, next, len(got), got[len(got)-1])
 				}
 				must(t, s.Close())
@@ -96,27 +96,29 @@ func TestStore_CrashAtEachCall(t *testing.T) {
 	}
 }
 
-// populatedDir returns a directory that uses raft-boltdb, with its contents and the bytes of the file.
+// populatedDir creates a directory that uses raft-boltdb. It returns the path, the result of readableContents, and the
+// bytes of the raft-boltdb file.
 func populatedDir(t *testing.T) (dir string, want []string, file []byte) {
 	t.Helper()
 	dir = t.TempDir()
 	s, err := openStore(dir, New())
 	must(t, err)
-	for _, step := range steps {
+	for _, step := range raftWrites {
 		must(t, step(s))
 	}
 	for i := uint64(251); i < 260; i++ { // leaves outdated versions of the last page
-		must(t, s.Logs.StoreLogs(entries(i, i, 3, 40)))
+		must(t, s.Logs.StoreLogs(makeEntries(i, i, 3, 40)))
 	}
-	want = contents(s)
+	want = readableContents(s)
 	must(t, s.Close())
 	file, err = os.ReadFile(filepath.Join(dir, boltFile))
 	must(t, err)
 	return dir, want, file
 }
 
-// refusedOrIntact stores file in dir, and reports whether Open refuses it. If not, the contents must be want.
-func refusedOrIntact(t *testing.T, dir string, file []byte, want []string) bool {
+// isRefusedElseIntact writes file as the raft-boltdb file of dir, and reports whether Open refuses the directory. If
+// Open accepts it, the store's contents must equal want.
+func isRefusedElseIntact(t *testing.T, dir string, file []byte, want []string) bool {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(dir, boltFile), file, 0o600))
 	s, err := openStore(dir, New())
@@ -126,24 +128,24 @@ func refusedOrIntact(t *testing.T, dir string, file []byte, want []string) bool 
 		}
 		return true
 	}
-	if got := contents(s); !slices.Equal(got, want) {
+	if got := readableContents(s); !slices.Equal(got, want) {
 		t.Errorf("a damaged file was opened with other contents: %d lines, want %d", len(got), len(want))
 	}
 	must(t, s.Close())
 	return false
 }
 
-// A conversion to the journal that crashes before it removes the file leaves a stale one.
+// A conversion to the journal may crash before it removes the raft-boltdb file. Open must ignore that stale file.
 func TestOpen_IgnoresALeftoverFile(t *testing.T) {
 	dir, _, stale := populatedDir(t)
 	s, err := openStore(dir, journal)
-	must(t, err, s.Logs.StoreLogs(entries(260, 270, 4, 1)))
-	want := contents(s)
+	must(t, err, s.Logs.StoreLogs(makeEntries(260, 270, 4, 1)))
+	want := readableContents(s)
 	must(t, s.Close())
-	if refusedOrIntact(t, dir, stale, want) {
+	if isRefusedElseIntact(t, dir, stale, want) {
 		t.Error("a leftover file was refused")
 	}
-	if !refusedOrIntact(t, dir, stale, want) {
+	if !isRefusedElseIntact(t, dir, stale, want) {
 		t.Error("the file of an earlier conversion was accepted")
 	}
 }
@@ -155,17 +157,17 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 	dir, want, file := populatedDir(t)
 	seed, refused := rand.Uint64(), 0
 	r := rand.New(rand.NewPCG(seed, 0))
-	for range *flips {
+	for range *flipCount {
 		damaged, bit := bytes.Clone(file), r.IntN(len(bytes.TrimRight(file, "\x00"))*8)
-		if r.IntN(2) == 0 { // the start of a page leads to all other bytes
+		if r.IntN(2) == 0 { // half of the flips hit the start of a page, which has the header and the offsets
 			bit = bit/(4096*8)*(4096*8) + r.IntN(100*8)
 		}
 		damaged[bit/8] ^= 1 << (bit % 8)
-		if refusedOrIntact(t, dir, damaged, want) {
+		if isRefusedElseIntact(t, dir, damaged, want) {
 			refused++
 		}
 	}
-	t.Logf("seed %d: %d of %d flips were refused, the others had no effect", seed, refused, *flips)
+	t.Logf("seed %d: %d of %d flips were refused, the others had no effect", seed, refused, *flipCount)
 }
 
 // Damage to the page structure can hide the newest entries while every checksum still matches.
@@ -186,12 +188,12 @@ func TestOpen_LostTailIsRefused(t *testing.T) {
 
 	damaged := bytes.Clone(file)
 	damaged[lastLeaf*size+10]--
-	if !refusedOrIntact(t, dir, damaged, want) {
+	if !isRefusedElseIntact(t, dir, damaged, want) {
 		t.Error("a smaller element count was accepted")
 	}
 	for page := range len(file) / size {
 		order.PutUint64(file[pointer:], uint64(page))
-		if page != lastLeaf && !refusedOrIntact(t, dir, file, want) {
+		if page != lastLeaf && !isRefusedElseIntact(t, dir, file, want) {
 			t.Errorf("page %d was accepted in place of page %d", page, lastLeaf)
 		}
 	}
@@ -200,7 +202,7 @@ func TestOpen_LostTailIsRefused(t *testing.T) {
 func TestOpen_TruncatedOrMissingFileIsRefused(t *testing.T) {
 	dir, want, file := populatedDir(t)
 	for _, length := range []int{0, 100, 5000, 9000} {
-		if !refusedOrIntact(t, dir, file[:length], want) {
+		if !isRefusedElseIntact(t, dir, file[:length], want) {
 			t.Errorf("a file of %d bytes was accepted", length)
 		}
 	}

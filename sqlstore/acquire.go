@@ -23,17 +23,17 @@ func (s *Store) Acquire(ctx context.Context, name, owner string, ttl time.Durati
 
 func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	var last precondition
-	for delay, misses := (backoff{}), 0; misses < maxMisses; delay.wait(ctx) {
+	for delay, misses := (backoff{}), 0; misses < maxIneffectiveWrites; delay.wait(ctx) {
 		seen, err := c.readPrecondition(ctx, name, owner, last)
 		if err != nil {
 			return lease.Grant{}, err
 		}
-		if err := c.requireSafe(ctx, c.table, seen.first); err != nil {
+		if err := c.requireSafeTable(ctx, c.table, seen.firstGrant); err != nil {
 			return lease.Grant{}, err
 		}
 		var token uint64
 		var sendTime lease.Anchor
-		err = c.retry(ctx, writes, func(ctx context.Context) error {
+		err = c.retry(ctx, effectWrite, func(ctx context.Context) error {
 			sendTime = lease.AnchorOn(c.config.Holder)
 			return c.withSession(ctx, writeAccess, func(in session) (err error) {
 				token, err = c.tryGrant(ctx, in, name, owner, ttl, seen)
@@ -42,7 +42,7 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 		})
 		switch {
 		case err != nil:
-			return lease.Grant{}, c.explain(ctx, c.table, err)
+			return lease.Grant{}, c.explainRejection(ctx, c.table, err)
 		case token != 0:
 			return sendTime.Grant(name, owner, token, ttl, 0), nil
 		case seen == last:
@@ -56,39 +56,39 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 // precondition is the condition under which a write grants a name. It makes a statement harmless if the server executes
 // it late, after other grants of the name.
 type precondition struct {
-	// first reports that the name has no row.
-	first bool
-	// token is the row's token. For a first grant it is the smallest token that is safe.
+	// firstGrant reports that the name has no row yet.
+	firstGrant bool
+	// token is the token that the row had when it was read. For a first grant, it is the smallest token that is safe.
 	token int64
 }
 
 // readPrecondition reads the row of name and returns the precondition for granting it, or a *lease.HeldError. last is
 // the precondition of the previous attempt.
 //
-// A missing row may have been deleted since its last grant. No token is later than the clock step in which it was
-// granted, so a first grant is safe once the clock has moved past the reading at which the row was missing. A precise
-// clock has done so by the time the write arrives. On a coarse clock the write misses, and is retried with the same
-// precondition.
+// A missing row may have existed and been deleted, so a first grant must exceed any earlier token. Tokens come from the
+// clock, and no token is later than the clock step in which it was granted. A first grant is therefore safe once the
+// clock has advanced past the time at which the row was found missing. A precise clock has advanced by the time the
+// write arrives. On a coarse clock the write changes nothing, and is retried with the same precondition.
 func (c *call) readPrecondition(ctx context.Context, name, owner string, last precondition) (precondition, error) {
 	began := time.Now().UnixMicro()
-	r, micro, err := c.read(ctx, name)
+	r, micro, err := c.readRow(ctx, name)
 	switch {
 	case err != nil:
-		return precondition{}, c.explain(ctx, c.table, err)
-	case r == nil && last.first:
+		return precondition{}, c.explainRejection(ctx, c.table, err)
+	case r == nil && last.firstGrant:
 		return last, nil
 	case r == nil && c.dialect.embedded:
-		// SQLite reads this machine's clock, but only in milliseconds.
+		// SQLite uses this machine's clock, but reads it only in milliseconds. Read that clock here, in microseconds.
 		for time.Now().UnixMicro() == began && ctx.Err() == nil {
 			sleep(ctx, time.Millisecond)
 		}
-		return precondition{first: true, token: time.Now().UnixMicro()}, nil
+		return precondition{firstGrant: true, token: time.Now().UnixMicro()}, nil
 	case r == nil:
-		return precondition{first: true, token: micro + 1}, nil
+		return precondition{firstGrant: true, token: micro + 1}, nil
 	case r.live() && r.owner != owner:
 		return precondition{}, c.refuseHeld(ctx, name, r)
 	case r.token == 0:
-		// Replicas of earlier releases insert an empty row before they grant it.
+		// Earlier releases insert an empty row before they grant a name. Wait one clock step, as for a missing row.
 		sleep(ctx, MaxClockStep+time.Millisecond)
 	}
 	return precondition{token: r.token}, nil
@@ -96,20 +96,20 @@ func (c *call) readPrecondition(ctx context.Context, name, owner string, last pr
 
 // tryGrant grants name if the precondition still holds, and returns the token. It returns 0 otherwise.
 func (c *call) tryGrant(ctx context.Context, in session, name, owner string, ttl time.Duration, seen precondition) (uint64, error) {
-	text := c.text.acquire
-	if seen.first {
-		text = c.text.first
+	text := c.statements.acquire
+	if seen.firstGrant {
+		text = c.statements.first
 	}
-	token, changed, err := c.writeIn(ctx, in, text, []any{name, owner, seen.token, ttl.Milliseconds(), storedDuration(ttl)})
-	if seen.first && c.isDuplicate(err) {
+	token, changed, err := c.writeIn(ctx, in, text, []any{name, owner, seen.token, ttl.Milliseconds(), storedDurationMillis(ttl)})
+	if seen.firstGrant && c.isDuplicate(err) {
 		return 0, nil
 	}
 	if !changed || token != 0 {
 		return uint64(token), err
 	}
-	// MySQL does not return the token. The row may by now show a later grant to the same owner.
-	// That one began later, so it covers the caller's deadline unless its ttl is shorter.
-	r, _, err := c.readIn(ctx, in, name)
+	// MySQL does not return the token, so read the row back. The row may by now show a later grant to the same owner.
+	// The later grant lasts beyond the caller's deadline too, unless its TTL is shorter.
+	r, _, err := c.readRowIn(ctx, in, name)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errReadBack, err)
 	}
@@ -120,13 +120,13 @@ func (c *call) tryGrant(ctx context.Context, in session, name, owner string, ttl
 	return uint64(r.token), nil
 }
 
-// refuseHeld returns the *lease.HeldError for a row. If the expiry is later than the TTL allows, the clock has been set
-// back since the grant. refuseHeld then shortens the lease; otherwise a dead owner would keep the name for the size of
-// the step.
-func (c *call) refuseHeld(ctx context.Context, name string, r *record) error {
-	if r.expires-r.now > r.maxRemaining() {
-		err := c.retry(ctx, reads, func(ctx context.Context) error {
-			_, err := c.write(ctx, c.text.shorten, name, r.owner, r.token)
+// refuseHeld returns the *lease.HeldError for a row that another owner holds. If the expiry is later than the TTL
+// allows, the database's clock has been set back since the grant. refuseHeld then corrects the expiry. Otherwise a dead
+// owner would keep the name for as much longer as the clock was set back.
+func (c *call) refuseHeld(ctx context.Context, name string, r *leaseRow) error {
+	if r.expires-r.now > r.maxRemainingMillis() {
+		err := c.retry(ctx, effectNone, func(ctx context.Context) error {
+			_, err := c.write(ctx, c.statements.shorten, name, r.owner, r.token)
 			return err
 		})
 		if err != nil {

@@ -30,7 +30,7 @@ func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, tt
 
 func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	var last map[string]precondition
-	for delay, misses := (backoff{}), 0; misses < maxMisses; delay.wait(ctx) {
+	for delay, misses := (backoff{}), 0; misses < maxIneffectiveWrites; delay.wait(ctx) {
 		seen := map[string]precondition{}
 		for _, name := range names {
 			var err error
@@ -39,12 +39,12 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 				return nil, err
 			}
 		}
-		inserts := slices.ContainsFunc(names, func(name string) bool { return seen[name].first })
-		if err := c.requireSafe(ctx, c.table, inserts); err != nil {
+		inserts := slices.ContainsFunc(names, func(name string) bool { return seen[name].firstGrant })
+		if err := c.requireSafeTable(ctx, c.table, inserts); err != nil {
 			return nil, err
 		}
 		var grants []lease.Grant
-		err := c.retry(ctx, writes, func(ctx context.Context) error {
+		err := c.retry(ctx, effectWrite, func(ctx context.Context) error {
 			err := c.withSession(ctx, transactionAccess, func(in session) (err error) {
 				grants, err = c.tryGrantAll(ctx, in, names, owner, ttl, seen)
 				return err
@@ -56,7 +56,7 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 		})
 		switch {
 		case err != nil:
-			return nil, c.explain(ctx, c.table, err)
+			return nil, c.explainRejection(ctx, c.table, err)
 		case grants != nil:
 			return grants, nil
 		case maps.Equal(seen, last):
@@ -71,7 +71,8 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 var errPreconditionFailed = errors.New("a lease has changed since it was read")
 
 // tryGrantAll grants all names in a transaction, or returns errPreconditionFailed. It locks the rows in name order, so
-// that two callers do not deadlock. If it waits for a row for longer than the TTL, the grants are returned expired.
+// that two callers do not deadlock. If it waits for a row for longer than the TTL, the returned grants have already
+// expired.
 func (c *call) tryGrantAll(ctx context.Context, tx session, names []string, owner string, ttl time.Duration, seen map[string]precondition) ([]lease.Grant, error) {
 	sendTime := lease.AnchorOn(c.config.Holder)
 	grants := make([]lease.Grant, len(names))

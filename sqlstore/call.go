@@ -16,18 +16,19 @@ type errorClass int
 
 const (
 	classUnknown     errorClass = iota // the statement may have been executed
-	classNotExecuted                   // it was not executed
-	classRetryable                     // it was not executed, and a retry can succeed: a deadlock, a busy database
-	classDuplicate                     // it was not executed, because the row or table already exists
-	classReadOnly                      // it was not executed, because this server accepts no writes
+	classNotExecuted                   // the statement was not executed
+	classRetryable                     // not executed, and a retry can succeed, as after a deadlock or a busy database
+	classDuplicate                     // not executed, because the row or table already exists
+	classReadOnly                      // not executed, because this server accepts no writes
 )
 
-// effect says whether the caller must be told that a statement may have been executed despite an error.
-type effect bool
+// statementEffect says whether a statement has an effect that matters to the caller. If such a statement fails but may
+// have been executed, the call reports an unknown outcome.
+type statementEffect bool
 
 const (
-	reads  effect = false
-	writes effect = true
+	effectNone  statementEffect = false
+	effectWrite statementEffect = true
 )
 
 var (
@@ -35,18 +36,18 @@ var (
 	errTimeout = errors.New("exceeded Config.Timeout, which includes the wait for a connection and for locks")
 	// errReadBack marks the failure of a read that follows a successful write.
 	errReadBack = errors.New("the row was written, but reading it back failed")
-	// errWriteIgnored is the result of maxMisses writes that should have changed a row and did not.
+	// errWriteIgnored is returned after maxIneffectiveWrites writes that should have changed a row and did not.
 	errWriteIgnored = errors.New("the database accepts the write but does not change the row; check the table's triggers and row-level security policies")
 )
 
-// maxMisses bounds the writes that change nothing although the row looks the same before and
-// after. A few are normal while a coarse clock stands still.
-const maxMisses = 100
+// maxIneffectiveWrites limits how often a call retries a write that changes nothing although the row still meets the
+// write's condition. A few such writes are normal while a coarse clock stands still.
+const maxIneffectiveWrites = 100
 
 // notSentError is the error of a statement that never left this process.
 type notSentError struct {
 	error
-	dead bool // the connection was dead, so another one may work
+	deadConnection bool // the connection was dead, so another one may work
 }
 
 // Unwrap returns the cause.
@@ -60,19 +61,19 @@ type call struct {
 	mayHaveWritten bool
 }
 
-// retry repeats attempt after deadlocks, serialization failures, a busy database, and dead or
-// read-only connections, until ctx ends. The error is ErrUnavailable, ErrUnknownOutcome or
-// ErrClosed.
-func (c *call) retry(ctx context.Context, e effect, attempt func(ctx context.Context) error) error {
+// retry calls attempt until it succeeds, fails for a permanent reason, or ctx ends. It retries after deadlocks,
+// serialization failures, a busy database, and dead or read-only connections. The returned error matches
+// ErrUnavailable, ErrUnknownOutcome or ErrClosed.
+func (c *call) retry(ctx context.Context, e statementEffect, attempt func(ctx context.Context) error) error {
 	var last error
 	replaced, pooled := 0, 0
 	for delay := (backoff{}); ; delay.wait(ctx) {
-		err := c.attempt(ctx, attempt)
+		err := c.runAttempt(ctx, attempt)
 		if err == nil {
 			return nil
 		}
 		class, dead := c.classify(err), errors.Is(err, driver.ErrBadConn)
-		if e == writes && (class == classUnknown || dead && !errors.As(err, new(notSentError))) {
+		if e == effectWrite && (class == classUnknown || dead && !errors.As(err, new(notSentError))) {
 			c.mayHaveWritten = true
 		}
 		retryable := class == classRetryable
@@ -96,11 +97,13 @@ func (c *call) retry(ctx context.Context, e effect, attempt func(ctx context.Con
 	}
 }
 
-// maxNewConnections is how many connections retry tries beyond those that were in the pool. Those of a second pool
-// below database/sql cannot be counted, so it may take several calls to close them.
+// maxNewConnections is how many new connections retry tries, in addition to those that were in the pool. If the driver
+// has its own pool below database/sql, retry cannot count those connections, so closing them all may take several
+// calls.
 const maxNewConnections = 5
 
-// finalError returns the error with which the call ends.
+// finalError wraps err for the caller: in ErrUnknownOutcome if a write may have been executed, and otherwise in
+// ErrUnavailable. ErrClosed without a possible write is returned unchanged.
 func (c *call) finalError(ctx context.Context, err error) error {
 	switch {
 	case c.mayHaveWritten:
@@ -108,10 +111,11 @@ func (c *call) finalError(ctx context.Context, err error) error {
 	case errors.Is(err, lease.ErrClosed):
 		return err
 	}
-	return wrapWithCause(ctx, lease.ErrUnavailable, explainPooler(err))
+	return wrapWithCause(ctx, lease.ErrUnavailable, withPoolerAdvice(err))
 }
 
-func (s *Store) attempt(ctx context.Context, attempt func(ctx context.Context) error) error {
+// runAttempt calls attempt once, with a context that ends after Config.Timeout or when the Store is closed.
+func (s *Store) runAttempt(ctx context.Context, attempt func(ctx context.Context) error) error {
 	if s.lifetime.Err() != nil {
 		return notSentError{error: lease.ErrClosed}
 	}
@@ -135,14 +139,14 @@ func (s *Store) attempt(ctx context.Context, attempt func(ctx context.Context) e
 // classify classifies an error of the database, the driver or this package.
 func (s *Store) classify(err error) errorClass {
 	var unsent notSentError
-	var safe interface{ SafeToRetry() bool } // pgx, when it has sent nothing
+	var safe interface{ SafeToRetry() bool } // pgx errors implement this; true if nothing was sent
 	switch {
 	case err == nil:
 		return classNotExecuted
 	case errors.Is(err, ErrReadOnly) && !errors.Is(err, errReadBack):
 		return classReadOnly
 	case errors.As(err, &unsent):
-		if unsent.dead || s.dialect.classify(err) == classRetryable { // opening a connection to SQLite may find it busy
+		if unsent.deadConnection || s.dialect.classify(err) == classRetryable { // opening a connection to SQLite may find it busy
 			return classRetryable
 		}
 		return classNotExecuted
@@ -158,8 +162,8 @@ func (s *Store) classify(err error) errorClass {
 	return s.dialect.classify(err)
 }
 
-// isDuplicate reports whether an INSERT failed because its row exists. Where the statement ignores that conflict
-// itself, a duplicate key comes from a trigger and is a real error.
+// isDuplicate reports whether an INSERT failed because its row exists. It is always false for dialects with ON
+// CONFLICT: their INSERT ignores an existing row, so a duplicate key must come from a trigger and is a real error.
 func (s *Store) isDuplicate(err error) bool {
 	return s.dialect.fragments.onConflict == "" && s.classify(err) == classDuplicate
 }
@@ -172,7 +176,7 @@ func wrapWithCause(ctx context.Context, kind, err error) error {
 	return fmt.Errorf("%w: %w", kind, err)
 }
 
-// Bounds of the delay between attempts. Jitter separates callers that collided.
+// Bounds of the delay between attempts. The delay is randomized, so that callers that collided do not collide again.
 const (
 	minBackoff = time.Millisecond
 	maxBackoff = 64 * time.Millisecond

@@ -52,18 +52,18 @@ func TestStore_ClassifiesDatabaseErrors(t *testing.T) {
 		{SQLite, errors.New("database table is locked"), again},
 		{SQLite, errors.New("NOT NULL constraint failed: raftlease.token"), unavailable},
 		{SQLite, text, unknown},
-		{SQLServer, sqlError{1205, 13}, again},
-		{SQLServer, sqlError{1222, 16}, again},
-		{SQLServer, sqlError{3960, 16}, again},
-		{SQLServer, sqlError{208, 16}, unavailable}, // no such table
-		{SQLServer, sqlError{3906, 16}, again},
-		{SQLServer, sqlError{40197, 17}, unknown}, // a failover of Azure SQL
-		{SQLServer, sqlError{40197, 16}, unknown},
-		{SQLServer, sqlError{9002, 17}, unknown},    // the log is full
-		{SQLServer, sqlError{229, 14}, unavailable}, // permission denied
-		{SQLServer, sqlError{596, 21}, unknown},     // the session was ended
-		{SQLServer, sqlError{50000, 16}, unknown},   // RAISERROR in a trigger
-		{SQLServer, sqlError{3609, 16}, unknown},    // a trigger ended the transaction
+		{SQLServer, sqlServerErr{1205, 13}, again},
+		{SQLServer, sqlServerErr{1222, 16}, again},
+		{SQLServer, sqlServerErr{3960, 16}, again},
+		{SQLServer, sqlServerErr{208, 16}, unavailable}, // no such table
+		{SQLServer, sqlServerErr{3906, 16}, again},
+		{SQLServer, sqlServerErr{40197, 17}, unknown}, // a failover of Azure SQL
+		{SQLServer, sqlServerErr{40197, 16}, unknown},
+		{SQLServer, sqlServerErr{9002, 17}, unknown},    // the log is full
+		{SQLServer, sqlServerErr{229, 14}, unavailable}, // permission denied
+		{SQLServer, sqlServerErr{596, 21}, unknown},     // the session was ended
+		{SQLServer, sqlServerErr{50000, 16}, unknown},   // RAISERROR in a trigger
+		{SQLServer, sqlServerErr{3609, 16}, unknown},    // a trigger ended the transaction
 		{SQLServer, text, unknown},
 		{SQLServer, driver.ErrBadConn, again},
 		{MySQL, mysqlErr("Error 1213 (40001): Deadlock found"), again},
@@ -120,7 +120,7 @@ func TestStore_ClassifiesDatabaseErrors(t *testing.T) {
 	}
 }
 
-// A statement that only reads has no unknown outcome.
+// A failed read returns ErrUnavailable, never ErrUnknownOutcome.
 func TestStore_ReadsAreNeverUnknown(t *testing.T) {
 	f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return response{err: io.ErrUnexpectedEOF} }}
 	s := f.newStore(t, Postgres, Config{})
@@ -134,10 +134,10 @@ func TestStore_ReadsAreNeverUnknown(t *testing.T) {
 	}
 }
 
-// Without a connection, nothing is sent.
+// If no connection can be opened, nothing was sent, so the error is ErrUnavailable.
 func TestStore_NoConnection(t *testing.T) {
 	refused := errors.New("connection refused")
-	f := &fakeDB{open: func() error { return refused }}
+	f := &fakeDB{onConnect: func() error { return refused }}
 	s := f.newStore(t, Postgres, Config{})
 	_, err := s.Renew(bg, grantA, time.Minute)
 	if !errors.Is(err, lease.ErrUnavailable) || !errors.Is(err, refused) {
@@ -207,8 +207,8 @@ func TestStore_DeadConnections(t *testing.T) {
 	if _, err := f.newStore(t, Postgres, Config{}).Renew(bg, grantA, time.Minute); err != nil {
 		t.Error(err)
 	}
-	if f.conns != dead+1 {
-		t.Errorf("%d connections were opened, want %d", f.conns, dead+1)
+	if f.openedConnections != dead+1 {
+		t.Errorf("%d connections were opened, want %d", f.openedConnections, dead+1)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestStore_DeadConnectionWithoutReplacement(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := &fakeDB{}
 			f.reply = func(context.Context, string, []driver.NamedValue) response {
-				f.open = func() error { return refused }
+				f.onConnect = func() error { return refused }
 				return response{err: driver.ErrBadConn}
 			}
 			if err := c.call(f.newStore(t, Postgres, Config{})); !errors.Is(err, c.want) || !errors.Is(err, refused) {

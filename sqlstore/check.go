@@ -40,15 +40,15 @@ func (s *Store) Check(ctx context.Context, tx *sql.Tx, g lease.Grant) error {
 			return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, err))
 		}
 	}
-	var r *record // locked by tx from here on
-	err := s.query(ctx, tx, s.text.check, []any{g.Name}, func(scan func(to ...any) error) error {
-		r = new(record)
+	var r *leaseRow // locked by tx from here on
+	err := s.query(ctx, tx, s.statements.check, []any{g.Name}, func(scan func(to ...any) error) error {
+		r = new(leaseRow)
 		return scan(r.scanTargets()...)
 	})
 	switch {
 	case err != nil:
 		return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, err))
-	case r == nil || !r.isGrant(g):
+	case r == nil || !r.hasLiveGrant(g):
 		return r.lostError(g)
 	}
 	return nil

@@ -41,7 +41,7 @@ func (c Config) Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	r := &registry{name: name}
 	r.store, r.configErr = c.Open(db, d)
 	if r.configErr == nil {
-		r.text = d.clusterStatements(d.quoteTable(c.Table + clusterSuffix))
+		r.statements = d.clusterStatements(d.quoteTable(c.Table + clusterSuffix))
 		r.table = d.newTable(c.Table + clusterSuffix)
 	}
 	return cluster.Recorded(r)
@@ -55,7 +55,7 @@ const clusterSuffix = "_cluster"
 type registry struct {
 	name       string
 	store      *Store // provides the connections
-	text       clusterStatements
+	statements clusterStatements
 	table      *table
 	configErr  error       // the configuration error, if any
 	tableReady atomic.Bool // the table is known to exist
@@ -70,11 +70,11 @@ var (
 // String returns the dialect and the name of the cluster.
 func (r *registry) String() string { return fmt.Sprintf("%s:%s", r.store.dialect, r.name) }
 
-var clusterName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,64}$`)
+var clusterNamePattern = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,64}$`)
 
 // Validate implements cluster.Validator.
 func (r *registry) Validate() error {
-	if !clusterName.MatchString(r.name) {
+	if !clusterNamePattern.MatchString(r.name) {
 		return errors.New("a name of 1 to 64 letters, digits, dots, underscores or hyphens")
 	}
 	return r.configErr
@@ -102,8 +102,8 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 	return r.compareAndSwap(ctx, r.name, string(text), seen)
 }
 
-func (r *registry) loadRecord(ctx context.Context) (record cluster.Record, seen version, err error) {
-	value, seen, _, err := r.read(ctx, r.name)
+func (r *registry) loadRecord(ctx context.Context) (record cluster.Record, seen rowVersion, err error) {
+	value, seen, _, err := r.readRow(ctx, r.name)
 	if err != nil || value == "" {
 		return record, seen, err
 	}
@@ -114,41 +114,41 @@ func (r *registry) loadRecord(ctx context.Context) (record cluster.Record, seen 
 	return record, seen, nil
 }
 
-// version identifies one write of a row. It is the database's time in milliseconds, or the previous version plus one if
-// that is larger, so it never repeats. A missing row has version 0.
-type version int64
+// rowVersion identifies one write of a row. It is the database's time in milliseconds, or the previous version plus one
+// if that is larger, so it never repeats. A missing row has version 0.
+type rowVersion int64
 
-// read returns a row's value, its version and its age in milliseconds, or zero values if it is missing.
-func (r *registry) read(ctx context.Context, name string) (value string, seen version, age int64, err error) {
+// readRow returns a row's value, its version and its age in milliseconds, or zero values if it is missing.
+func (r *registry) readRow(ctx context.Context, name string) (value string, seen rowVersion, age int64, err error) {
 	if err := r.ensureTable(ctx); err != nil {
 		return "", 0, 0, err
 	}
 	c := &call{Store: r.store}
-	err = c.retry(ctx, reads, func(ctx context.Context) error {
+	err = c.retry(ctx, effectNone, func(ctx context.Context) error {
 		var now int64
-		found, err := r.store.lookupOne(ctx, r.text.read, name, &value, (*int64)(&seen), &now)
+		found, err := r.store.lookupOne(ctx, r.statements.read, name, &value, (*int64)(&seen), &now)
 		if !found {
 			value, seen, now = "", 0, 0
 		}
 		age = now - int64(seen)
 		return err
 	})
-	return value, seen, age, c.explain(ctx, r.table, err)
+	return value, seen, age, c.explainRejection(ctx, r.table, err)
 }
 
-// compareAndSwap writes a row in one statement if it still has the version seen. Otherwise it returns
+// compareAndSwap writes a row in one statement if the row's version still equals seen. Otherwise it returns
 // cluster.ErrChanged.
-func (r *registry) compareAndSwap(ctx context.Context, name, value string, seen version) error {
-	text, args := r.text.change, []any{name, value, int64(seen)}
+func (r *registry) compareAndSwap(ctx context.Context, name, value string, seen rowVersion) error {
+	text, args := r.statements.change, []any{name, value, int64(seen)}
 	if seen == 0 {
-		text, args = r.text.create, args[:2]
+		text, args = r.statements.create, args[:2]
 	}
 	c := &call{Store: r.store}
-	if err := c.requireSafe(ctx, r.table, seen == 0); err != nil {
+	if err := c.requireSafeTable(ctx, r.table, seen == 0); err != nil {
 		return err
 	}
 	written := false
-	err := c.retry(ctx, writes, func(ctx context.Context) (err error) {
+	err := c.retry(ctx, effectWrite, func(ctx context.Context) (err error) {
 		written, err = c.write(ctx, text, args...)
 		if seen == 0 && c.isDuplicate(err) {
 			return nil
@@ -157,8 +157,8 @@ func (r *registry) compareAndSwap(ctx context.Context, name, value string, seen 
 	})
 	switch {
 	case err != nil || written:
-		return c.explain(ctx, r.table, err)
-	case c.mayHaveWritten: // an earlier attempt may have written it
+		return c.explainRejection(ctx, r.table, err)
+	case c.mayHaveWritten: // an earlier attempt of this call may have written the row
 		return lease.ErrUnknownOutcome
 	}
 	return cluster.ErrChanged
@@ -169,19 +169,19 @@ func (r *registry) ensureTable(ctx context.Context) error {
 	if r.tableReady.Load() {
 		return nil
 	}
-	err := r.store.tryQuery(ctx, r.text.probe)
+	err := r.store.tryQuery(ctx, r.statements.probe)
 	if r.store.isMissingTable(err) {
-		err = r.store.createTable(ctx, r.table, r.text.probe, r.text.schema)
+		err = r.store.createTable(ctx, r.table, r.statements.probe, r.statements.schema)
 		if errors.Is(err, ErrUnsafeTable) {
 			return err
 		}
 		if err != nil {
-			return fmt.Errorf("create the cluster table: %w; if this database user cannot create tables, have an administrator run:\n%s;", err, r.text.schema)
+			return fmt.Errorf("create the cluster table: %w; if this database user cannot create tables, have an administrator run:\n%s;", err, r.statements.schema)
 		}
-		err = r.store.tryQuery(ctx, r.text.probe)
+		err = r.store.tryQuery(ctx, r.statements.probe)
 	}
 	if r.store.isRejected(err) {
-		return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.text.schema)
+		return fmt.Errorf("read the cluster table: %w; grant this database user access to it, or alter it to match this schema:\n%s;", err, r.statements.schema)
 	}
 	if err != nil {
 		return err

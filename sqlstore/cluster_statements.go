@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// clusterStatements holds the SQL for the cluster table; compare statements. The arguments are always in this order:
-// name, value, the version last seen; or they are those of Dialect.prefixArgs. The golden files contain the field
-// names.
+// clusterStatements holds the SQL for the cluster table, as the type statements does for the lease table. A comment on
+// a field lists the statement's arguments before the colon. "Lookup" means a query for Store.lookup. The golden files
+// contain the field names.
 type clusterStatements struct {
 	schema string // creates the table unless it exists
 	probe  string // selects every column and no row
 
-	read   string // name: a lookup of value, updated and the time
+	read   string // name: a lookup of the columns value and updated, and the database's time
 	create string // name, value: inserts the row unless it exists
 	change string // name, value, version: updates the row if it has that version
 	find   string // Dialect.prefixArgs: a lookup of the value of each row written within discoveryWindow
@@ -27,7 +27,7 @@ const clusterSchema = `{create} (
 
 // clusterStatements returns the SQL for a table.
 func (d Dialect) clusterStatements(table string) clusterStatements {
-	text := func(s string) string { return d.expand(s, table, "{result}", "updated") }
+	text := func(s string) string { return d.expandTemplate(s, table, "{result}", "updated") }
 	before := func(age time.Duration) string { return fmt.Sprintf("{clock} - %d", age.Milliseconds()) }
 	return clusterStatements{
 		schema: text(clusterSchema),

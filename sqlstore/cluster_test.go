@@ -24,7 +24,7 @@ func TestCluster_StoredRecord(t *testing.T) {
 		return oneRowOf(int64(1))
 	}
 	probe, noRow, row := oneRowOf(int64(0)), oneRowOf(false, nil, nil, nil, int64(1)), oneRowOf(false, "orders", stored, int64(1), int64(1))
-	s := script(t, respond(probe), respond(noRow), insert, respond(row)).newStore(t, Postgres, Config{})
+	s := scriptedDB(t, respond(probe), respond(noRow), insert, respond(row)).newStore(t, Postgres, Config{})
 	registry := Cluster(s.db, Postgres, "orders").Registry()
 	if err := registry.Swap(bg, cluster.Record{}, record); err != nil {
 		t.Fatal(err)

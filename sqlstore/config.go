@@ -83,11 +83,11 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 		return nil, f.Err()
 	}
 	c = c.withDefaults()
-	s := &Store{db: db, dialect: d, text: d.statements(t), table: d.newTable(c.Table), config: c}
+	s := &Store{db: db, dialect: d, statements: d.statements(t), table: d.newTable(c.Table), config: c}
 	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	if c.Listen != nil {
-		s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waiting: map[string][]chan struct{}{}}
-		s.text.release = strings.NewReplacer("{release}", s.text.release, "{channel}", s.listener.channel).Replace(d.notifyingRelease)
+		s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waitersByName: map[string][]chan struct{}{}}
+		s.statements.release = strings.NewReplacer("{release}", s.statements.release, "{channel}", s.listener.channel).Replace(d.notifyingRelease)
 	}
 	return s, nil
 }

@@ -42,23 +42,23 @@ const diagnosisLease = "raftlease diagnosis"
 // lease named "raftlease diagnosis", whose row stays in the table. With an error, it also returns
 // what it has found so far. Concurrent calls may fail with [lease.ErrHeld].
 func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
-	if err := s.scanRow(ctx, s.dialect.fragments.server, &d.Version, &d.Isolation, &d.ReadOnly); err != nil {
+	if err := s.scanRow(ctx, s.dialect.fragments.serverInfoQuery, &d.Version, &d.Isolation, &d.ReadOnly); err != nil {
 		return d, fmt.Errorf("query the server version: %w", err)
 	}
 	if err := s.measureClock(ctx, &d); err != nil {
 		return d, fmt.Errorf("read the clock: %w", err)
 	}
-	if err := s.probe(ctx); err != nil {
+	if err := s.probeTable(ctx); err != nil {
 		return d, fmt.Errorf("read table %q%s: %w", s.config.Table, s.describeMissingColumns(ctx, err), err)
 	}
 	if err := (&call{Store: s}).verifyTable(ctx, s.table); err != nil {
 		return d, err
 	}
 	d.Fits = true
-	if err := s.checkHidden(ctx, &d); err != nil {
+	if err := s.checkHiddenTable(ctx, &d); err != nil {
 		return d, err
 	}
-	err = s.measureCalls(ctx, &d)
+	err = s.measureLatency(ctx, &d)
 	if err != nil && s.classify(err) == classReadOnly {
 		d.ReadOnly = true
 	}
@@ -68,8 +68,8 @@ func (s *Store) Diagnose(ctx context.Context) (d Diagnosis, err error) {
 // Triggers returns the sorted names of the table's enabled triggers. MySQL and MariaDB show them
 // only to a user with the TRIGGER privilege.
 func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
-	text := s.dialect.triggers(s.table.schema, s.table.name, s.table.quoted)
-	err = (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
+	text := s.dialect.triggersQuery(s.table.schema, s.table.name, s.table.quoted)
+	err = (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
 		names = nil
 		return s.queryRows(ctx, text, nil, func(scan func(to ...any) error) error {
 			names = append(names, "")
@@ -83,12 +83,13 @@ func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
 	return names, nil
 }
 
-// checkHidden sets d.Hides, and returns ErrUnsafeTable if that is not empty.
-func (s *Store) checkHidden(ctx context.Context, d *Diagnosis) error {
-	if s.table.otherSchemas == "" {
+// checkHiddenTable looks for another table of the same name in the search path. If there is one, it sets d.Hides and
+// returns ErrUnsafeTable.
+func (s *Store) checkHiddenTable(ctx context.Context, d *Diagnosis) error {
+	if s.table.otherSchemasQuery == "" {
 		return nil
 	}
-	err := s.scanRow(ctx, s.table.otherSchemas, &d.Hides)
+	err := s.scanRow(ctx, s.table.otherSchemasQuery, &d.Hides)
 	if s.isRejected(err) {
 		return nil // a user may be denied the catalog and still use the store
 	}
@@ -101,13 +102,13 @@ func (s *Store) checkHidden(ctx context.Context, d *Diagnosis) error {
 
 // scanRow runs a query without arguments, with retries, and scans its single row.
 func (s *Store) scanRow(ctx context.Context, query string, to ...any) error {
-	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
+	return (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
 		_, err := s.queryRow(ctx, query, nil, to...)
 		return err
 	})
 }
 
-func (s *Store) measureCalls(ctx context.Context, d *Diagnosis) error {
+func (s *Store) measureLatency(ctx context.Context, d *Diagnosis) error {
 	const rounds = 21
 	owner, ttl := rand.Text(), min(max(s.config.Limits.MinTTL, 10*time.Second), s.config.Limits.MaxTTL)
 	var grants, renewals []time.Duration
@@ -133,11 +134,12 @@ func (s *Store) measureCalls(ctx context.Context, d *Diagnosis) error {
 	return nil
 }
 
-// measureClock reads the database's clock until it has advanced a few times. The fastest
-// response gives the offset. If two readings are equal, the smallest advance is the step.
+// measureClock sets the clock fields of d. It reads the database's clock until that has advanced a few times. The
+// fastest response determines ClockAhead. If two readings were equal, the clock is coarse, and ClockStep is the
+// smallest advance.
 func (s *Store) measureClock(ctx context.Context, d *Diagnosis) error {
 	const advances, timeout = 8, 2 * time.Second
-	query := s.dialect.expand("SELECT {micro}", "")
+	query := s.dialect.expandTemplate("SELECT {micro}", "")
 	var last time.Time
 	step, repeated, fastest := timeout, false, time.Duration(0)
 	for n, began := 0, time.Now(); n < advances && time.Since(began) < timeout; {
@@ -161,7 +163,8 @@ func (s *Store) measureClock(ctx context.Context, d *Diagnosis) error {
 	if repeated {
 		d.ClockStep = step
 	}
-	// A reading lags by up to one step, and SQLite's by a millisecond even if none was seen.
+	// A reading lags behind the true time by up to one clock step. SQLite's lags by up to a millisecond, even if no
+	// step was observed.
 	lag := max(d.ClockStep, time.Millisecond) / 2
 	d.ClockAhead, d.ClockError = d.ClockAhead+lag, fastest+lag
 	return nil

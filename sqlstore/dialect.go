@@ -13,28 +13,31 @@ type Dialect struct {
 	name      string
 	quote     func(identifier string) string
 	fragments fragments
-	// parameter returns the placeholder for an argument; kind is its type on PostgreSQL.
-	parameter func(position int, kind string) string
-	classify  func(err error) errorClass
+	// placeholder returns the SQL placeholder for the argument at position. kind is the argument's type on PostgreSQL.
+	placeholder func(position int, kind string) string
+	classify    func(err error) errorClass
 	// prefixArgs returns the arguments of statements.list.
 	prefixArgs func(prefix string) []any
-	// notifyingRelease wraps {release} with a notification on {channel}. It is "" if the database has no notifications.
+	// notifyingRelease is a template that wraps the {release} statement so that it sends a notification on {channel}.
+	// It is "" if the database has no notifications.
 	notifyingRelease string
-	// triggers returns the query for the names of a table's triggers. schema may be empty. All
-	// three arguments have passed checkTable, so they are safe inside a string literal.
-	triggers func(schema, table, quoted string) string
-	// keys returns the query for a table's keyState, with the arguments of triggers. It returns no
-	// row for a view or a synonym.
-	keys func(schema, table, quoted string) string
-	// otherSchemas returns the query for the schemas in which an unqualified name would find another table if the first
-	// one were dropped, or if the user had access. It is nil without a search path.
-	otherSchemas func(table, quoted string) string
-	// isNoTable reports whether err says that the table does not exist.
-	isNoTable func(err error) bool
-	// mysqlProtocol means that parameters have no numbers, that a write returns no row, and that sessions need
-	// mysqlSession.
+	// triggersQuery returns the query for the names of a table's triggers. schema may be empty. All three arguments
+	// have passed checkTable, so they are safe inside a string literal.
+	triggersQuery func(schema, table, quoted string) string
+	// keysQuery returns the query for a table's keyState. It takes the same arguments as triggersQuery. The query
+	// returns no row for a view or a synonym.
+	keysQuery func(schema, table, quoted string) string
+	// otherSchemasQuery returns a query that lists the other schemas in the search path that have a table of this name.
+	// The unqualified name would refer to such a table if the current table were dropped, or if the user gained access
+	// to the schema. The field is nil for databases without a search path.
+	otherSchemasQuery func(table, quoted string) string
+	// isMissingTable reports whether err says that the table does not exist.
+	isMissingTable func(err error) bool
+	// mysqlProtocol is set for MySQL and MariaDB. Their parameters have no numbers, their writes return no row, and
+	// their sessions must go through withMySQLSession.
 	mysqlProtocol bool
-	// embedded means that there is no server: the clock is this machine's, and no connection is better than another.
+	// embedded is set for SQLite, which has no server. The database uses this machine's clock, and replacing a
+	// connection never helps.
 	embedded bool
 }
 
@@ -70,8 +73,8 @@ func (d Dialect) quoteTable(name string) string {
 	return d.quote(schema) + "." + d.quote(name)
 }
 
-// prefixRange is Dialect.prefixArgs for databases that sort names by byte. The upper bound is longer than any name and
-// consists of the largest rune.
+// prefixRange implements Dialect.prefixArgs for databases that sort names by byte. It returns the bounds of the names
+// that start with prefix. The upper bound is prefix followed by the largest rune, repeated to be longer than any name.
 func prefixRange(prefix string) []any {
 	return []any{prefix, prefix + strings.Repeat(string(utf8.MaxRune), lease.MaxNameLen/utf8.UTFMax+1)}
 }
@@ -82,11 +85,11 @@ func Dialects() []Dialect { return []Dialect{Postgres, SQLServer, SQLite, MySQL}
 // isZero reports whether d is the zero value.
 func (d Dialect) isZero() bool { return d.quote == nil }
 
-// maxIdentifierLen limits each part of a table's name. PostgreSQL keeps 63 bytes, and the table's index has a longer
-// name.
+// maxIdentifierLen limits each part of a table's name, in bytes. PostgreSQL truncates identifiers to 63 bytes, and the
+// name of the table's index is longer than the table's.
 const maxIdentifierLen = 48
 
-// checkTable checks the parts of a table's name.
+// checkTable adds a validation error to f unless name is a valid "name" or "schema.name".
 func checkTable(f *lease.Faults, name string) {
 	parts := strings.Split(name, ".")
 	ok := len(parts) <= 2

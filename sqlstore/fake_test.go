@@ -19,25 +19,25 @@ var bg = context.Background()
 
 // response is the fake database's response to one statement.
 type response struct {
-	rows        [][]driver.Value
-	err         error     // instead of rows
-	trailingErr error     // after the rows, as from a commit
-	next        *response // a second result set; the first one then comes from a trigger
+	rows          [][]driver.Value
+	err           error     // if set, the statement fails with this error and returns no rows
+	trailingErr   error     // returned after the rows, like the error of a commit
+	nextResultSet *response // a second result set; the first one then comes from a trigger
 }
 
 // fakeDB is a database whose responses the test controls.
 type fakeDB struct {
-	// open is called for each new connection. Nil means that it succeeds.
-	open func() error
+	// onConnect is called for each new connection. Nil means that it succeeds.
+	onConnect func() error
 	// reply is called for each statement, one at a time.
 	reply func(ctx context.Context, text string, args []driver.NamedValue) response
-	// count, if set, replaces the row count of every Exec.
-	count *int64
-	// keyless says that the table has no primary key.
-	keyless bool
+	// rowsAffected, if set, overrides the row count of every Exec.
+	rowsAffected *int64
+	// noPrimaryKey makes the catalog report that the table has no primary key.
+	noPrimaryKey bool
 
-	mu    sync.Mutex
-	conns int
+	mu                sync.Mutex
+	openedConnections int
 }
 
 // newStore returns a Store that uses f.
@@ -60,12 +60,12 @@ func (f *fakeDB) newStore(t testing.TB, d Dialect, c Config) *Store {
 func (f *fakeDB) Connect(context.Context) (driver.Conn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.open != nil {
-		if err := f.open(); err != nil {
+	if f.onConnect != nil {
+		if err := f.onConnect(); err != nil {
 			return nil, err
 		}
 	}
-	f.conns++
+	f.openedConnections++
 	return fakeConn{f}, nil
 }
 
@@ -79,11 +79,11 @@ func (c fakeConn) Begin() (driver.Tx, error)           { return nil, errors.New(
 func (c fakeConn) Close() error                        { return nil }
 
 func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if text == mysqlStateText {
+	if text == mysqlStateSQL {
 		return &fakeRows{response: oneRowOf(true, false, false)}, nil
 	}
-	if strings.HasPrefix(text, "SELECT EXISTS (") || strings.HasPrefix(text, "SELECT CASE WHEN EXISTS (") { // Dialect.keys
-		return &fakeRows{response: oneRowOf(!c.keyless, false, true)}, nil
+	if strings.HasPrefix(text, "SELECT EXISTS (") || strings.HasPrefix(text, "SELECT CASE WHEN EXISTS (") { // the query of Dialect.keysQuery
+		return &fakeRows{response: oneRowOf(!c.noPrimaryKey, false, true)}, nil
 	}
 	a := c.reply(ctx, text, args)
 	if a.err != nil {
@@ -93,15 +93,15 @@ func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.N
 }
 
 func (c fakeConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if text == Postgres.fragments.abandon {
+	if text == Postgres.fragments.forceDisconnect {
 		return driver.ResultNoRows, nil
 	}
 	a := c.reply(ctx, text, args)
 	switch {
 	case a.err != nil:
 		return nil, a.err
-	case c.count != nil:
-		return driver.RowsAffected(*c.count), a.trailingErr
+	case c.rowsAffected != nil:
+		return driver.RowsAffected(*c.rowsAffected), a.trailingErr
 	}
 	return driver.RowsAffected(len(a.rows)), a.trailingErr
 }
@@ -113,17 +113,17 @@ func (r *fakeRows) Columns() []string {
 	if len(r.rows) > 0 {
 		columns = make([]string, len(r.rows[0]))
 	}
-	if r.next == nil {
+	if r.nextResultSet == nil {
 		columns[0] = resultColumn
 	}
 	return columns
 }
-func (r *fakeRows) HasNextResultSet() bool { return r.next != nil }
+func (r *fakeRows) HasNextResultSet() bool { return r.nextResultSet != nil }
 func (r *fakeRows) NextResultSet() error {
-	if r.next == nil {
+	if r.nextResultSet == nil {
 		return io.EOF
 	}
-	r.response = *r.next
+	r.response = *r.nextResultSet
 	return nil
 }
 func (r *fakeRows) Close() error { return nil }
@@ -145,7 +145,7 @@ func oneRowOf(values ...driver.Value) response { return response{rows: [][]drive
 // noRows is a response without rows.
 var noRows = response{}
 
-// freeRow, missingRow and heldRow return results of statements.read.
+// freeRow, missingRow and heldRow return fake responses to the statements.read query.
 func freeRow(token int64) response {
 	return oneRowOf("", token, int64(0), int64(0), int64(5_000_000), false)
 }
@@ -176,21 +176,21 @@ func (c *manualClock) advance(d time.Duration) {
 
 // These types imitate the errors of real drivers.
 type (
-	sqlState  string                      // pgx, lib/pq
-	sqliteErr int                         // modernc.org/sqlite
-	sqlError  struct{ number, class int } // go-mssqldb
-	mysqlErr  string                      // go-sql-driver/mysql
-	unsentErr struct{ error }             // pgx, before anything was sent
+	sqlState     string                      // pgx, lib/pq
+	sqliteErr    int                         // modernc.org/sqlite
+	sqlServerErr struct{ number, class int } // go-mssqldb
+	mysqlErr     string                      // go-sql-driver/mysql
+	unsentErr    struct{ error }             // pgx, before anything was sent
 )
 
-func (e sqlState) Error() string         { return "SQLSTATE " + string(e) }
-func (e sqlState) SQLState() string      { return string(e) }
-func (e sqliteErr) Error() string        { return "result code" }
-func (e sqliteErr) Code() int            { return int(e) }
-func (e sqlError) Error() string         { return "error of SQL Server" }
-func (e sqlError) SQLErrorNumber() int32 { return int32(e.number) }
-func (e sqlError) SQLErrorClass() uint8  { return uint8(e.class) }
-func (e mysqlErr) Error() string         { return string(e) }
-func (unsentErr) SafeToRetry() bool      { return true }
+func (e sqlState) Error() string             { return "SQLSTATE " + string(e) }
+func (e sqlState) SQLState() string          { return string(e) }
+func (e sqliteErr) Error() string            { return "result code" }
+func (e sqliteErr) Code() int                { return int(e) }
+func (e sqlServerErr) Error() string         { return "error of SQL Server" }
+func (e sqlServerErr) SQLErrorNumber() int32 { return int32(e.number) }
+func (e sqlServerErr) SQLErrorClass() uint8  { return uint8(e.class) }
+func (e mysqlErr) Error() string             { return string(e) }
+func (unsentErr) SafeToRetry() bool          { return true }
 
 var grantA = lease.Grant{Name: "job", Owner: "a", Token: 7}

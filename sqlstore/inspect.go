@@ -11,19 +11,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// dataRecord is a record with its data.
-type dataRecord struct {
-	record
+// leaseRowWithData is a leaseRow together with the lease's data.
+type leaseRowWithData struct {
+	leaseRow
 	dataToken int64
 	data      []byte
 }
 
-func (e *dataRecord) scanTargets() []any {
-	return append(e.record.scanTargets(), &e.dataToken, &e.data)
+func (e *leaseRowWithData) scanTargets() []any {
+	return append(e.leaseRow.scanTargets(), &e.dataToken, &e.data)
 }
 
 // toLeaseRecord converts e to the public type. ok is false if the lease is free and has no data.
-func (e *dataRecord) toLeaseRecord(name string) (r lease.Record, ok bool) {
+func (e *leaseRowWithData) toLeaseRecord(name string) (r lease.Record, ok bool) {
 	r.Name = name
 	if e.live() {
 		r.Owner, r.Token, r.Remaining = e.owner, uint64(e.token), e.remaining()
@@ -41,10 +41,10 @@ func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	var e dataRecord
+	var e leaseRowWithData
 	found := false
-	err := (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) (err error) {
-		found, err = s.lookupOne(ctx, s.text.get, name, e.scanTargets()...)
+	err := (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) (err error) {
+		found, err = s.lookupOne(ctx, s.statements.get, name, e.scanTargets()...)
 		return err
 	})
 	if err != nil {
@@ -63,13 +63,13 @@ func (s *Store) List(ctx context.Context, prefix string) ([]lease.Record, error)
 		return nil, err
 	}
 	list := []lease.Record{}
-	err := (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
+	err := (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
 		list = list[:0]
 		if strings.ContainsFunc(prefix, unicode.IsControl) {
 			return nil // no name contains a control character, and some databases reject them
 		}
-		var e dataRecord
-		return s.lookup(ctx, s.text.list, s.dialect.prefixArgs(prefix), e.scanTargets(), func(name string) {
+		var e leaseRowWithData
+		return s.lookup(ctx, s.statements.list, s.dialect.prefixArgs(prefix), e.scanTargets(), func(name string) {
 			if r, ok := e.toLeaseRecord(name); ok && strings.HasPrefix(name, prefix) {
 				list = append(list, r)
 			}

@@ -14,7 +14,7 @@ func (s *Store) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (le
 		return lease.Grant{}, err
 	}
 	var sendTime lease.Anchor
-	err := (&call{Store: s}).changeLive(ctx, g, &sendTime, s.text.renew, g.Name, g.Owner, int64(g.Token), ttl.Milliseconds(), storedDuration(ttl))
+	err := (&call{Store: s}).updateLiveGrant(ctx, g, &sendTime, s.statements.renew, g.Name, g.Owner, int64(g.Token), ttl.Milliseconds(), storedDurationMillis(ttl))
 	if err != nil {
 		return lease.Grant{}, wrapOperation("renew", g.Name, err)
 	}
@@ -27,7 +27,7 @@ func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 	if err := lease.CheckGrant(g); err != nil {
 		return err
 	}
-	_, err := (&call{Store: s}).change(ctx, nil, s.text.release, g.Name, g.Owner, int64(g.Token))
+	_, err := (&call{Store: s}).writeWithRetries(ctx, nil, s.statements.release, g.Name, g.Owner, int64(g.Token))
 	return wrapOperation("release", g.Name, err)
 }
 
@@ -42,23 +42,24 @@ func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 		data, dataToken = []byte{}, 0
 	}
 	return wrapOperation("put data of", g.Name,
-		(&call{Store: s}).changeLive(ctx, g, nil, s.text.put, g.Name, g.Owner, int64(g.Token), data, dataToken))
+		(&call{Store: s}).updateLiveGrant(ctx, g, nil, s.statements.put, g.Name, g.Owner, int64(g.Token), data, dataToken))
 }
 
-// changeLive executes a write that requires g to be the live grant, or returns why g is lost. A write can miss although
-// g is live: the clock was set back in between, or the row already had exactly these values.
-func (c *call) changeLive(ctx context.Context, g lease.Grant, sendTime *lease.Anchor, text string, args ...any) error {
+// updateLiveGrant executes a write that requires g to be the live grant. If g is not live, it returns a
+// *lease.LostError. It retries a write that changes no row although g is live. That happens if the clock was set back
+// in between, or if the row already had exactly these values.
+func (c *call) updateLiveGrant(ctx context.Context, g lease.Grant, sendTime *lease.Anchor, text string, args ...any) error {
 	var delay backoff
-	for range maxMisses {
-		changed, err := c.change(ctx, sendTime, text, args...)
+	for range maxIneffectiveWrites {
+		changed, err := c.writeWithRetries(ctx, sendTime, text, args...)
 		if err != nil || changed {
 			return err
 		}
-		r, _, err := c.read(ctx, g.Name)
+		r, _, err := c.readRow(ctx, g.Name)
 		if err != nil {
 			return err
 		}
-		if r == nil || !r.isGrant(g) {
+		if r == nil || !r.hasLiveGrant(g) {
 			return r.lostError(g)
 		}
 		delay.wait(ctx)
@@ -66,9 +67,10 @@ func (c *call) changeLive(ctx context.Context, g lease.Grant, sendTime *lease.An
 	return c.finalError(ctx, errWriteIgnored)
 }
 
-// change executes a write with retries. Unless sendTime is nil, it sets it before each attempt.
-func (c *call) change(ctx context.Context, sendTime *lease.Anchor, text string, args ...any) (changed bool, err error) {
-	err = c.retry(ctx, writes, func(ctx context.Context) (err error) {
+// writeWithRetries executes a write and reports whether it changed a row. If sendTime is not nil, *sendTime is set to
+// the current time before each attempt.
+func (c *call) writeWithRetries(ctx context.Context, sendTime *lease.Anchor, text string, args ...any) (changed bool, err error) {
+	err = c.retry(ctx, effectWrite, func(ctx context.Context) (err error) {
 		if sendTime != nil {
 			*sendTime = lease.AnchorOn(c.config.Holder)
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// script returns a fakeDB that expects exactly one statement for each response.
-func script(t testing.TB, responses ...func(text string, args []driver.NamedValue) response) *fakeDB {
+// scriptedDB returns a fakeDB that answers statements with the given responses, in order. The test fails unless exactly
+// one statement is sent for each response.
+func scriptedDB(t testing.TB, responses ...func(text string, args []driver.NamedValue) response) *fakeDB {
 	t.Cleanup(func() {
 		if len(responses) != 0 {
 			t.Errorf("%d statements were not sent", len(responses))
@@ -33,8 +34,8 @@ func respond(a response) func(string, []driver.NamedValue) response {
 	return func(string, []driver.NamedValue) response { return a }
 }
 
-// Rule 6, case 3, G4: the deadline counts from before the successful attempt was sent, however late its response is and
-// however many attempts preceded it.
+// Rule 6, case 3, G4: the holder's deadline counts from just before the successful attempt was sent. Neither a late
+// response nor earlier failed attempts change that.
 func TestStore_EachAttemptHasItsOwnSendTime(t *testing.T) {
 	const ttl, slow, late = time.Minute, time.Hour, 13 * time.Second
 	clock := new(manualClock)
@@ -60,19 +61,19 @@ func TestStore_EachAttemptHasItsOwnSendTime(t *testing.T) {
 		}
 	}
 	t.Run("acquire", func(t *testing.T) {
-		s := script(t, look, refused, refused, granted).newStore(t, Postgres, Config{Holder: clock})
+		s := scriptedDB(t, look, refused, refused, granted).newStore(t, Postgres, Config{Holder: clock})
 		g, err := s.Acquire(bg, "job", "a", ttl)
 		check(t, g, err)
 	})
 	t.Run("renew", func(t *testing.T) {
-		s := script(t, refused, refused, granted).newStore(t, Postgres, Config{Holder: clock})
+		s := scriptedDB(t, refused, refused, granted).newStore(t, Postgres, Config{Holder: clock})
 		g, err := s.Renew(bg, grantA, ttl)
 		check(t, g, err)
 	})
 }
 
-// An acquire passes the token that it saw last, so that a late execution changes nothing. It reads the row again if the
-// row has changed.
+// An acquire is conditional on the token that it last read, so that a late execution of its statement changes nothing.
+// If the row has changed, the acquire reads it again.
 func TestStore_AcquireNamesTheTokenItSaw(t *testing.T) {
 	var seen []int64
 	acquire := func(a response) func(string, []driver.NamedValue) response {
@@ -81,7 +82,7 @@ func TestStore_AcquireNamesTheTokenItSaw(t *testing.T) {
 			return a
 		}
 	}
-	s := script(t, respond(freeRow(6)), acquire(noRows), respond(freeRow(8)), acquire(oneRowOf(int64(9)))).newStore(t, Postgres, Config{})
+	s := scriptedDB(t, respond(freeRow(6)), acquire(noRows), respond(freeRow(8)), acquire(oneRowOf(int64(9)))).newStore(t, Postgres, Config{})
 	g, err := s.Acquire(bg, "job", "a", time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +94,7 @@ func TestStore_AcquireNamesTheTokenItSaw(t *testing.T) {
 
 // A refusal costs one statement and locks nothing.
 func TestStore_RefusalOnlyReads(t *testing.T) {
-	f := script(t, func(text string, _ []driver.NamedValue) response {
+	f := scriptedDB(t, func(text string, _ []driver.NamedValue) response {
 		if text != statementsOf(t, Postgres, Config{}).read {
 			t.Errorf("the statement is %s", text)
 		}
@@ -112,13 +113,14 @@ func TestStore_RefusalOnlyReads(t *testing.T) {
 // The database's clock is set back between two statements. The grant that could not be renewed is live again, so the
 // renewal is retried.
 func TestStore_ClockSetBackDuringRenew(t *testing.T) {
-	s := script(t, respond(noRows), respond(heldRow("a", 7)), respond(oneRowOf(int64(7)))).newStore(t, Postgres, Config{})
+	s := scriptedDB(t, respond(noRows), respond(heldRow("a", 7)), respond(oneRowOf(int64(7)))).newStore(t, Postgres, Config{})
 	if _, err := s.Renew(bg, grantA, time.Minute); err != nil {
 		t.Error(err)
 	}
 }
 
-// A first acquire is one write. It keeps its precondition while a coarse clock stands still.
+// The first acquire of a name is a single INSERT. While a coarse clock stands still, it retries with the same
+// precondition.
 func TestStore_FirstAcquireWaitsForTheClock(t *testing.T) {
 	insert := func(a response) func(string, []driver.NamedValue) response {
 		return func(text string, args []driver.NamedValue) response {
@@ -128,7 +130,7 @@ func TestStore_FirstAcquireWaitsForTheClock(t *testing.T) {
 			return a
 		}
 	}
-	s := script(t, respond(missingRow(5000)), insert(noRows), respond(missingRow(20625)), insert(oneRowOf(int64(20625)))).newStore(t, Postgres, Config{})
+	s := scriptedDB(t, respond(missingRow(5000)), insert(noRows), respond(missingRow(20625)), insert(oneRowOf(int64(20625)))).newStore(t, Postgres, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 20625 || err != nil {
 		t.Errorf("token %d, error %v", g.Token, err)
 	}
@@ -138,7 +140,7 @@ func TestStore_FirstAcquireWaitsForTheClock(t *testing.T) {
 // by a whole step and was rounded down by nearly a millisecond.
 func TestStoredDuration(t *testing.T) {
 	for _, ttl := range []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second, 1001 * time.Millisecond, time.Minute, 24 * time.Hour} {
-		got := time.Duration(storedDuration(ttl)) * time.Millisecond
+		got := time.Duration(storedDurationMillis(ttl)) * time.Millisecond
 		if least := got - time.Millisecond - MaxClockStep; least < ttl {
 			t.Errorf("%v is kept for as little as %v", ttl, least)
 		}

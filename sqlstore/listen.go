@@ -53,12 +53,12 @@ type releaseListener struct {
 	listen  Listener
 	channel string
 
-	mu        sync.Mutex
-	waiting   map[string][]chan struct{} // by name, in arrival order; each has capacity 1
-	listening bool
-	closed    bool
-	cancel    context.CancelFunc // of the listener; nil when there is none
-	ended     chan struct{}      // closed when the last listener has returned; nil before the first
+	mu            sync.Mutex
+	waitersByName map[string][]chan struct{} // one channel of capacity 1 per waiter, by lease name, in arrival order
+	listening     bool
+	closed        bool
+	cancel        context.CancelFunc // stops the listening goroutine; nil when there is none
+	listenDone    chan struct{}      // closed when the latest listening goroutine has returned; nil before the first starts
 }
 
 // add registers a waiter. If the connection is already listening, the waiter is woken at once, because the name may
@@ -67,18 +67,18 @@ func (l *releaseListener) add(name string) (hint <-chan struct{}, stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w := make(chan struct{}, 1)
-	l.waiting[name] = append(l.waiting[name], w)
+	l.waitersByName[name] = append(l.waitersByName[name], w)
 	if l.listening || l.closed {
 		w <- struct{}{}
 	}
 	if l.cancel == nil && !l.closed {
 		ctx, cancel := context.WithCancel(context.Background())
-		last, ended := l.ended, make(chan struct{})
-		l.cancel, l.ended = cancel, ended
+		last, ended := l.listenDone, make(chan struct{})
+		l.cancel, l.listenDone = cancel, ended
 		go func() {
 			defer close(ended)
 			if last != nil {
-				<-last // it may still be closing its connection
+				<-last // the previous goroutine may still be closing its connection
 			}
 			l.run(ctx)
 		}()
@@ -90,14 +90,14 @@ func (l *releaseListener) add(name string) (hint <-chan struct{}, stop func()) {
 func (l *releaseListener) remove(name string, w chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	left := slices.DeleteFunc(l.waiting[name], func(o chan struct{}) bool { return o == w })
-	l.waiting[name] = left
+	left := slices.DeleteFunc(l.waitersByName[name], func(o chan struct{}) bool { return o == w })
+	l.waitersByName[name] = left
 	if len(left) == 0 {
-		delete(l.waiting, name)
+		delete(l.waitersByName, name)
 	} else if len(w) > 0 {
-		wake(left[0]) // pass on the hint that w did not use
+		wake(left[0]) // pass on the wake-up that w did not use
 	}
-	if len(l.waiting) == 0 && l.cancel != nil {
+	if len(l.waitersByName) == 0 && l.cancel != nil {
 		l.cancel()
 		l.cancel, l.listening = nil, false
 	}
@@ -111,7 +111,7 @@ func (l *releaseListener) close() {
 		l.cancel()
 	}
 	l.wakeAll()
-	ended := l.ended
+	ended := l.listenDone
 	l.mu.Unlock()
 	if ended != nil {
 		<-ended
@@ -123,7 +123,7 @@ func (l *releaseListener) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		_ = l.listen(ctx, l.channel, func(payload string) { l.handleNotification(ctx, payload) })
 		l.mu.Lock()
-		if ctx.Err() == nil { // otherwise a newer listener may be active
+		if ctx.Err() == nil { // after ctx has ended, l.listening may belong to a newer goroutine
 			l.listening = false
 		}
 		l.mu.Unlock()
@@ -134,16 +134,16 @@ func (l *releaseListener) run(ctx context.Context) {
 // handleNotification wakes the first local waiter for name, or all waiters if name is "".
 //
 // Only one waiter can get the lease, so waking the others would be useless. A release thus causes one lock-free read
-// per waiting process. Processes that still find the name free then contend for its row, and all but one change
-// nothing. Random delays between the processes would avoid some of that, but would cost a lone waiter, the usual case,
-// more time than the release takes.
+// per waiting process. The processes that still find the name free then contend for its row, and only one of them
+// changes it. Random delays between the processes would reduce that contention. But the usual case is a single waiter,
+// and the delay would cost it more time than the release takes.
 func (l *releaseListener) handleNotification(ctx context.Context, name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case ctx.Err() != nil: // a newer listener may be active
+	case ctx.Err() != nil: // this goroutine was stopped, and a newer one may be listening
 	case name != "":
-		if ws := l.waiting[name]; len(ws) > 0 {
+		if ws := l.waitersByName[name]; len(ws) > 0 {
 			wake(ws[0])
 		}
 	default:
@@ -154,7 +154,7 @@ func (l *releaseListener) handleNotification(ctx context.Context, name string) {
 
 // wakeAll wakes every waiter. The caller holds l.mu.
 func (l *releaseListener) wakeAll() {
-	for _, ws := range l.waiting {
+	for _, ws := range l.waitersByName {
 		for _, w := range ws {
 			wake(w)
 		}
@@ -164,6 +164,6 @@ func (l *releaseListener) wakeAll() {
 func wake(w chan struct{}) {
 	select {
 	case w <- struct{}{}:
-	default: // a hint is already pending
+	default: // a wake-up is already pending
 	}
 }

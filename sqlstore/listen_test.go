@@ -15,25 +15,25 @@ import (
 
 // fakeListener is a Listener whose connections and notifications the test controls.
 type fakeListener struct {
-	mu      sync.Mutex
-	calls   []time.Time
-	channel string
-	notify  func(string) // nil while no connection is listening
-	refuse  error        // returned instead of connecting
-	broken  chan error
-	closing time.Duration // how long closing a connection takes
-	open    int
-	maxOpen int // peak number of open connections
+	mu                 sync.Mutex
+	callTimes          []time.Time
+	channel            string
+	notify             func(string) // nil while no connection is listening
+	connectErr         error        // if set, listen returns this error instead of connecting
+	breakConnection    chan error
+	closeDelay         time.Duration // how long closing a connection takes
+	openConnections    int
+	maxOpenConnections int // peak number of open connections
 }
 
 func (r *fakeListener) listen(ctx context.Context, channel string, notify func(string)) error {
 	r.mu.Lock()
-	r.calls, r.channel = append(r.calls, time.Now()), channel
-	refuse, broken := r.refuse, make(chan error, 1)
+	r.callTimes, r.channel = append(r.callTimes, time.Now()), channel
+	refuse, broken := r.connectErr, make(chan error, 1)
 	if refuse == nil {
-		r.notify, r.broken = notify, broken
-		r.open++
-		r.maxOpen = max(r.maxOpen, r.open)
+		r.notify, r.breakConnection = notify, broken
+		r.openConnections++
+		r.maxOpenConnections = max(r.maxOpenConnections, r.openConnections)
 	}
 	r.mu.Unlock()
 	if refuse != nil {
@@ -41,11 +41,11 @@ func (r *fakeListener) listen(ctx context.Context, channel string, notify func(s
 	}
 	notify("")
 	defer func() {
-		time.Sleep(r.closing)
+		time.Sleep(r.closeDelay)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.notify = nil
-		r.open--
+		r.openConnections--
 	}()
 	select {
 	case err := <-broken:
@@ -69,7 +69,7 @@ func (r *fakeListener) announce(name string) bool {
 func (r *fakeListener) callCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.calls)
+	return len(r.callTimes)
 }
 
 func newListeningStore(t *testing.T) (*fakeListener, *Store) {
@@ -78,7 +78,8 @@ func newListeningStore(t *testing.T) (*fakeListener, *Store) {
 	return r, new(fakeDB).newStore(t, Postgres, Config{Listen: r.listen})
 }
 
-// addWaiter waits for name. hinted reports whether the waiter was woken since the last call.
+// addWaiter registers a waiter for name. The returned function hinted reports whether the waiter was woken since the
+// previous call of hinted.
 func addWaiter(s *Store, name string) (hinted func() bool, stop func()) {
 	hint, stop := s.Released(name)
 	return func() bool {
@@ -126,7 +127,7 @@ func TestListen_ConnectsOnlyWithWaiters(t *testing.T) {
 func TestListen_OneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := newListeningStore(t)
-		r.closing = time.Second
+		r.closeDelay = time.Second
 		for range 3 {
 			_, stop := addWaiter(s, "a")
 			time.Sleep(2 * time.Second)
@@ -143,13 +144,14 @@ func TestListen_OneConnection(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if r.maxOpen != 1 || r.open != 0 {
-			t.Errorf("%d connections at once and %d in the end, want 1 and none", r.maxOpen, r.open)
+		if r.maxOpenConnections != 1 || r.openConnections != 0 {
+			t.Errorf("%d connections at once and %d in the end, want 1 and none", r.maxOpenConnections, r.openConnections)
 		}
 	})
 }
 
-// A release wakes one waiter of this process. If that waiter does not use the hint, the next one gets it.
+// A release wakes one waiter of this process. If that waiter leaves without using the wake-up, the next waiter is
+// woken.
 func TestListen_WakesOneWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := newListeningStore(t)
@@ -190,9 +192,9 @@ func TestListen_Reconnects(t *testing.T) {
 		defer stop()
 		hinted()
 		r.mu.Lock()
-		r.refuse = errors.New("connection refused")
+		r.connectErr = errors.New("connection refused")
 		r.mu.Unlock()
-		r.broken <- errors.New("connection reset")
+		r.breakConnection <- errors.New("connection reset")
 		time.Sleep(time.Hour)
 		if hinted() {
 			t.Error("the waiter was woken without a connection")
@@ -202,7 +204,7 @@ func TestListen_Reconnects(t *testing.T) {
 			t.Errorf("%d tries in an hour, want one in 2 to 4 s", calls)
 		}
 		r.mu.Lock()
-		r.refuse = nil
+		r.connectErr = nil
 		r.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		if !hinted() {
@@ -227,8 +229,8 @@ func TestListen_Config(t *testing.T) {
 		stop()
 	}
 	_, with := newListeningStore(t)
-	if strings.Contains(without.text.release, "pg_notify") || !strings.Contains(with.text.release, "pg_notify('raftlease', $1::text)") {
-		t.Errorf("want a notification exactly when Listen is set:\n%s\n%s", without.text.release, with.text.release)
+	if strings.Contains(without.statements.release, "pg_notify") || !strings.Contains(with.statements.release, "pg_notify('raftlease', $1::text)") {
+		t.Errorf("want a notification exactly when Listen is set:\n%s\n%s", without.statements.release, with.statements.release)
 	}
 	long := strings.Repeat("s", 48) + "." + strings.Repeat("t", 48)
 	if c := channelName(long); len(c) > maxChannelLen || c == channelName(long[1:]) {

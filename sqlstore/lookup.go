@@ -12,22 +12,22 @@ import (
 // read. The store has already retried on new connections.
 var ErrReadOnly = errors.New("the database server is read-only")
 
-// A lookup is lookupSelect, its columns, lookupWhere and a condition. The outer join yields a row
-// even if nothing matches, so that an empty result also says which kind of server it came from.
+// A lookup is a query that consists of lookupSelect, a list of columns, lookupWhere and a condition. The outer join
+// yields a row even if nothing matches, so that even an empty result shows whether the server is read-only.
 const (
 	lookupSelect = `SELECT {readOnly}, name, `
 	lookupWhere  = `
-FROM ` + oneRow + ` LEFT JOIN {leases} ON `
+FROM ` + singleRowTable + ` LEFT JOIN {leases} ON `
 )
 
-// lookup runs a lookup in a session of its own. For each row that matches, it scans the columns
-// into to and calls each. On a read-only server it returns ErrReadOnly instead. The statement that
-// reads also checks the server, because behind a pooler the next one may run elsewhere.
+// lookup runs a lookup query in its own session. For each matching row, it scans the columns into to and calls each. On
+// a read-only server it returns ErrReadOnly instead. One statement both reads the rows and checks the server, because
+// behind a pooler a second statement might run on another server.
 func (s *Store) lookup(ctx context.Context, text string, args, to []any, each func(name string)) error {
 	var readOnly bool
 	var name sql.NullString
 	head := []any{&readOnly, &name}
-	ignored := slices.Repeat([]any{new(any)}, len(to)) // NULLs if nothing matches
+	ignored := slices.Repeat([]any{new(any)}, len(to)) // discards the other columns, which are NULL if nothing matches
 	headOnly, all := slices.Concat(head, ignored), slices.Concat(head, to)
 	return s.queryRows(ctx, text, args, func(scan func(to ...any) error) error {
 		if err := scan(headOnly...); err != nil {
@@ -47,7 +47,7 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 	})
 }
 
-// lookupOne is lookup for the row of one name.
+// lookupOne runs a lookup query for one name, scans the row into to, and reports whether the row exists.
 func (s *Store) lookupOne(ctx context.Context, text, name string, to ...any) (found bool, err error) {
 	rows := 0
 	err = s.lookup(ctx, text, []any{name}, to, func(string) { rows++ })

@@ -15,34 +15,34 @@ var MySQL = Dialect{
 	name:  "mysql",
 	quote: func(s string) string { return "`" + s + "`" },
 	fragments: fragments{
-		// Bytes have no collation: neither case nor trailing spaces are ignored.
-		text: "varbinary(255)", integer: "bigint", bytes: "mediumblob", long: "mediumblob",
+		// Binary columns have no collation, so comparisons ignore neither case nor trailing spaces.
+		nameType: "varbinary(255)", integerType: "bigint", bytesType: "mediumblob", longTextType: "mediumblob",
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " ENGINE=InnoDB",
-		clock: mysqlClock, now: mysqlClock, micro: mysqlMicro,
-		// A literal empty string may be NULL (sql_mode).
-		empty: "LEFT('-', 0)", hasPrefix: "name LIKE ?1 ESCAPE '!'",
+		clockMillis: mysqlClock, now: mysqlClock, clockMicros: mysqlClockMicros,
+		// Under some values of sql_mode, a literal empty string is NULL.
+		emptyString: "LEFT('-', 0)", hasPrefix: "name LIKE ?1 ESCAPE '!'",
 		// The variables have other names in MariaDB, and only MariaDB executes the /*M! comments.
-		server: `SELECT VERSION(), /*M! @@tx_isolation */ /*!80000 @@transaction_isolation */,
+		serverInfoQuery: `SELECT VERSION(), /*M! @@tx_isolation */ /*!80000 @@transaction_isolation */,
   CONCAT(@@read_only) NOT IN ('0', 'OFF') OR /*M! @@tx_read_only */ /*!80000 @@transaction_read_only */`,
 		readOnly: mysqlReadOnly,
 		check:    "SELECT " + recordColumns + " FROM {leases} WHERE name = {name} FOR UPDATE",
 	},
-	parameter:     numberedParameter("?"),
+	placeholder:   numberedPlaceholder("?"),
 	classify:      classifyMySQL,
 	prefixArgs:    mysqlLikePattern,
 	mysqlProtocol: true,
-	triggers: func(schema, table, _ string) string {
+	triggersQuery: func(schema, table, _ string) string {
 		return "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = " + mysqlSchema(schema) + " AND EVENT_OBJECT_TABLE = '" + table + "'"
 	},
-	keys: func(schema, table, _ string) string {
+	keysQuery: func(schema, table, _ string) string {
 		where := " WHERE TABLE_SCHEMA = " + mysqlSchema(schema) + " AND TABLE_NAME = '" + table + "'"
 		unique := "SELECT 1 FROM information_schema.STATISTICS" + where + " AND NON_UNIQUE = 0"
 		return "SELECT EXISTS (" + unique + " GROUP BY INDEX_NAME HAVING COUNT(*) = 1 AND LOWER(MAX(COLUMN_NAME)) = 'name'),\n" +
 			"EXISTS (" + unique + " AND INDEX_NAME = 'PRIMARY'), ENGINE NOT IN ('MyISAM', 'Aria', 'MEMORY')\n" +
 			"FROM information_schema.TABLES" + where + " AND ENGINE IS NOT NULL"
 	},
-	isNoTable: func(err error) bool {
-		number, _ := mysqlError(err)
+	isMissingTable: func(err error) bool {
+		number, _ := parseMySQLError(err)
 		return number == 1146
 	},
 }
@@ -55,12 +55,12 @@ func mysqlSchema(schema string) string {
 	return "'" + schema + "'"
 }
 
-// read_only is a number or a word, depending on the version. A reader of Amazon Aurora sets only
-// innodb_read_only.
+// mysqlReadOnly is an SQL condition that is true on a read-only server. @@read_only is a number or a word, depending on
+// the version. An Amazon Aurora reader instance sets only innodb_read_only.
 const mysqlReadOnly = `(CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
   OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */)`
 
-// mysqlMicro is the database's time in microseconds, read after the row is locked.
+// mysqlClockMicros is the database's time in microseconds, read after the row is locked.
 //
 // UTC_TIMESTAMP and NOW return the start of the statement, before it waited for a lock. SYSDATE returns the time of its
 // evaluation, after the wait, but in the session's time zone, whose offset changes with daylight saving time. The
@@ -70,12 +70,12 @@ const mysqlReadOnly = `(CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read
 //
 // A statement reads this clock several times. A clock step in between makes a grant longer or shorter, but never lets
 // an owner keep another's token.
-const mysqlMicro = `(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+const mysqlClockMicros = `(TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
     + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000)`
 
-const mysqlClock = `(` + mysqlMicro + ` DIV 1000)`
+const mysqlClock = `(` + mysqlClockMicros + ` DIV 1000)`
 
-// mysqlLikePattern is Dialect.prefixArgs as a LIKE pattern, which is never the empty string.
+// mysqlLikePattern implements Dialect.prefixArgs with a LIKE pattern. The pattern is never the empty string.
 func mysqlLikePattern(prefix string) []any {
 	return []any{strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`).Replace(prefix) + "%"}
 }
@@ -92,14 +92,13 @@ func expandPlaceholders(text string, args []any) (string, []any) {
 	return strings.Join(parts, "?"), used
 }
 
-// classifyMySQL classifies an error by its number and SQLSTATE. go-sql-driver keeps them in fields
-// that only an import could read, so they are parsed from the message.
+// classifyMySQL classifies an error by its number and SQLSTATE. Both are parsed from the message, because reading the
+// fields of go-sql-driver's error would require importing the driver.
 //
-// An error counts as "not executed" only if it is known to mean that. Proxies report a server
-// that died during a commit with numbers of their own, such as 2006 and 2013, and the general
-// state HY000.
+// An error counts as "not executed" only if it is known to mean that. When a server dies during a commit, proxies
+// report it with their own error numbers, such as 2006 and 2013, and the generic SQLSTATE HY000.
 func classifyMySQL(err error) errorClass {
-	number, state := mysqlError(err)
+	number, state := parseMySQLError(err)
 	switch number {
 	case 1205, 1213, 1020, 3101: // lock wait timeout, deadlock, changed since read, Group Replication conflict
 		return classRetryable
@@ -121,13 +120,13 @@ func classifyMySQL(err error) errorClass {
 	return classUnknown
 }
 
-// mysqlError returns the number and the SQLSTATE of the server error that err is or wraps, or 0 if there is none. Its
-// text is "Error 1213 (40001): …", or "Error 1040: …" without a state.
-func mysqlError(err error) (number int, state string) {
+// parseMySQLError returns the number and the SQLSTATE of the server error that err is or wraps, or 0 if there is none.
+// The error's text is "Error 1213 (40001): …", or "Error 1040: …" without a state.
+func parseMySQLError(err error) (number int, state string) {
 	var joined interface{ Unwrap() []error }
 	if errors.As(err, &joined) {
 		for _, e := range joined.Unwrap() {
-			number, state = mysqlError(e)
+			number, state = parseMySQLError(e)
 			if number != 0 {
 				return number, state
 			}

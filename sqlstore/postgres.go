@@ -16,40 +16,40 @@ var Postgres = Dialect{
 	name:  "postgres",
 	quote: func(s string) string { return `"` + s + `"` },
 	fragments: fragments{
-		text: `text COLLATE "C"`, integer: "bigint", bytes: "bytea", long: "text",
-		// The free half of every page lets a row be updated in place (HOT): no index
-		// covers a column that changes.
+		nameType: `text COLLATE "C"`, integerType: "bigint", bytesType: "bytea", longTextType: "text",
+		// Leaving half of every page free lets PostgreSQL update a row in place (a HOT update). That works because no
+		// index covers a column that changes.
 		create: "CREATE TABLE IF NOT EXISTS {leases}", options: " WITH (fillfactor = 50)",
-		clock: postgresClock, lock: postgresLock, now: `"the time".now`, from: "FROM \"the time\"\n", end: "\nRETURNING {result}",
-		micro: "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
-		empty: "''", onConflict: " ON CONFLICT (name) DO NOTHING",
-		hasPrefix: "name >= $1::text AND name < $2::text",
-		server:    "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
-		readOnly:  postgresReadOnly,
-		// Closing a connection of stdlib.OpenDBFromPool only returns it to pgxpool. That pool closes
-		// a connection that is in a transaction, and PgBouncer does the same with its own.
-		abandon: "BEGIN",
+		clockMillis: postgresClock, lock: postgresLock, now: `"the time".now`, from: "FROM \"the time\"\n", end: "\nRETURNING {result}",
+		clockMicros: "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
+		emptyString: "''", onConflict: " ON CONFLICT (name) DO NOTHING",
+		hasPrefix:       "name >= $1::text AND name < $2::text",
+		serverInfoQuery: "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
+		readOnly:        postgresReadOnly,
+		// Closing a connection of stdlib.OpenDBFromPool only returns it to pgxpool. But pgxpool and PgBouncer both
+		// close a connection that is left in a transaction, so begin one.
+		forceDisconnect: "BEGIN",
 		check: `SELECT ` + recordColumns + ` FROM (
   SELECT owner, token, ttl, expires FROM {leases} WHERE name = {name} FOR KEY SHARE
 ) AS l`,
 	},
-	parameter:        func(position int, kind string) string { return fmt.Sprintf("$%d::%s", position, kind) },
+	placeholder:      func(position int, kind string) string { return fmt.Sprintf("$%d::%s", position, kind) },
 	classify:         classifyPostgres,
 	prefixArgs:       prefixRange,
 	notifyingRelease: postgresNotifyingRelease,
-	triggers: func(_, _, quoted string) string {
+	triggersQuery: func(_, _, quoted string) string {
 		return "SELECT tgname::text FROM pg_trigger WHERE tgrelid = to_regclass('" + quoted + "') AND NOT tgisinternal AND tgenabled <> 'D'"
 	},
-	keys: func(_, _, quoted string) string {
+	keysQuery: func(_, _, quoted string) string {
 		return `SELECT EXISTS (
   SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
   WHERE indrelid = c.oid AND indisunique AND indisvalid AND indnkeyatts = 1 AND indpred IS NULL AND attname = 'name'
 ), EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary), true
 FROM pg_class AS c WHERE c.oid = to_regclass('` + quoted + `') AND relkind IN ('r', 'p')`
 	},
-	// The server skips a schema without USAGE as if it were not in the path, and so does
-	// current_schemas. Only the setting itself names it.
-	otherSchemas: func(table, quoted string) string {
+	// The server and current_schemas both skip a schema for which the user lacks USAGE, as if it were not in the search
+	// path. The query therefore parses the search_path setting itself.
+	otherSchemasQuery: func(table, quoted string) string {
 		return `SELECT nspname::text FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
 WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
   AND (NOT has_schema_privilege(n.oid, 'USAGE') OR c.oid <> to_regclass('` + quoted + `'))
@@ -57,36 +57,37 @@ WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
     SELECT replace(CASE WHEN p LIKE '%"%' THEN btrim(btrim(p), '"') ELSE lower(btrim(p)) END, '$user', current_user::text)
     FROM unnest(string_to_array(current_setting('search_path'), ',')) AS p)`
 	},
-	isNoTable: func(err error) bool {
+	isMissingTable: func(err error) bool {
 		var state interface{ SQLState() string }
 		return errors.As(err, &state) && state.SQLState() == "42P01"
 	},
 }
 
-// A demoted server is a standby, or has default_transaction_read_only set for the server or the
-// database. A session that is read-only by its role or its own choice, as for monitoring, still sees
-// current data on the primary. The subquery runs only in a read-only session. It uses the function
-// behind pg_settings, because a role may be denied the catalog.
+// postgresReadOnly is an SQL condition that is true on a demoted server: a standby, or one that has
+// default_transaction_read_only set for the whole server or database. It is false for a session on the primary that is
+// read-only only through its role or its own setting, as for monitoring, because that session sees current data. The
+// subquery runs only in a read-only session. It calls the function behind pg_settings, because a role may be denied
+// access to the catalog.
 const postgresReadOnly = `(current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
   SELECT FROM pg_show_all_settings() AS s
   WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session'))))`
 
-// The notification is sent when the statement commits, and only if it has
-// released something.
+// postgresNotifyingRelease sends its notification when the statement commits, and only if the statement has released a
+// lease.
 const postgresNotifyingRelease = `
 WITH r AS (
 {release}
 ), n AS MATERIALIZED (SELECT pg_notify('{channel}', $1::text) FROM r)
 SELECT r.token FROM r, n`
 
-// clock_timestamp() returns the time of its own evaluation. now() would return the start of the transaction, and
-// statement_timestamp() a time before the row was locked.
+// postgresClock is the database's time in milliseconds. clock_timestamp() returns the time of its own evaluation. now()
+// would return the start of the transaction, and statement_timestamp() a time before the row was locked.
 const postgresClock = `floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
 
-// If an update waits for a row that was locked but not changed, it uses the values computed before the wait. So each
-// statement locks the row in one step and reads the clock in the next. FOR UPDATE waits for the FOR KEY SHARE lock of
-// Store.Check, and FOR NO KEY UPDATE does not. The steps' names contain a space, so they cannot collide with a lease
-// table.
+// postgresLock locks the row in one WITH clause and reads the clock in a second. A plain update is not enough: after
+// waiting for a row that was locked but not changed, it uses the clock value from before the wait. FOR UPDATE waits for
+// the FOR KEY SHARE lock of Store.Check, and FOR NO KEY UPDATE does not. The names of the clauses contain a space, so
+// they cannot collide with the name of a lease table.
 const postgresLock = `WITH "the row" AS MATERIALIZED (
   SELECT name FROM {leases} WHERE name = {name} FOR {strength}
 ), "the time" AS MATERIALIZED (
@@ -107,16 +108,16 @@ func classifyPostgres(err error) errorClass {
 		return classReadOnly
 	case code == "23505", code == "42P07", code == "42710": // unique violation, duplicate table or object
 		return classDuplicate
-	case code == "40003", strings.HasPrefix(code, "08"), strings.HasPrefix(code, "57P"), // connection, shutdown
-		strings.HasPrefix(code, "58"), strings.HasPrefix(code, "XX"), code == "": // system, internal
+	case code == "40003", strings.HasPrefix(code, "08"), strings.HasPrefix(code, "57P"), // connection failure, shutdown
+		strings.HasPrefix(code, "58"), strings.HasPrefix(code, "XX"), code == "": // system error, internal error
 		return classUnknown
 	}
 	return classNotExecuted
 }
 
-// explainPooler adds the remedy to the errors that named prepared statements get behind a
-// transaction pooler, where each transaction may run on another server connection.
-func explainPooler(err error) error {
+// withPoolerAdvice adds the remedy to err if it is an error about a named prepared statement. Such errors occur behind
+// a transaction pooler, where each transaction may run on a different server connection.
+func withPoolerAdvice(err error) error {
 	var state interface{ SQLState() string }
 	if errors.As(err, &state) && (state.SQLState() == "42P05" || state.SQLState() == "26000") {
 		return fmt.Errorf("%w; behind a transaction pooler, add default_query_exec_mode=exec (pgx) or binary_parameters=yes (lib/pq) to the DSN", err)

@@ -11,12 +11,13 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Each replica writes its address into its row every few seconds. A recent write proves that the replica is alive. The
-// lack of one proves nothing, so only an operator can mark a data directory as lost.
+// Each replica writes its address into its row every few seconds. A recent write proves that the replica is alive. A
+// missing write does not prove that it is gone, so only an operator can mark a data directory as lost.
 const (
 	// lostMarker replaces the address in the row of a lost data directory.
 	lostMarker = "lost"
-	// movedSuffix is appended to a replica's row name for the row that holds its new address right after a move.
+	// movedSuffix is appended to the name of a replica's row to name a second row. The second row holds the replica's
+	// new address right after its address has changed.
 	movedSuffix = "/moved"
 	// activeWindow is how long after its last write a replica counts as running, and cannot be declared lost.
 	activeWindow = 10 * time.Second
@@ -29,13 +30,13 @@ const (
 // replicaRow returns the name of the row of the replica with this server ID.
 func (r *registry) replicaRow(server string) string { return r.name + "/" + server }
 
-// Find implements cluster.Registry. If the row of this server ID recently had another address, that replica may still
-// be running, and self has a copy of its data directory. The old address therefore stays in the row, so that self finds
-// it even after repeated restarts on the copy (G1). Usually the replica has just moved, often with all the others, so
-// the new address is published at once in a second row.
+// Find implements cluster.Registry. If the row of this server ID recently had another address, the replica at that
+// address may still be running, and self may be using a copy of its data directory. The old address therefore stays in
+// the row, so that self finds the original even after repeated restarts on the copy (G1). More often the replica has
+// just moved, perhaps together with all other replicas, so the new address is published at once in a second row.
 func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []string, err error) {
 	row := r.replicaRow(self.Server)
-	address, seen, age, err := r.read(ctx, row)
+	address, seen, age, err := r.readRow(ctx, row)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 	addresses = slices.Compact(addresses)
 	if elsewhere := seen != 0 && address != self.Address && address != lostMarker; elsewhere && time.Duration(age)*time.Millisecond < activeWindow {
 		row += movedSuffix
-		_, seen, _, err = r.read(ctx, row)
+		_, seen, _, err = r.readRow(ctx, row)
 	}
 	if err == nil {
 		err = r.publishAddress(ctx, row, self.Address, seen)
@@ -63,10 +64,10 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 
 // knownAddresses returns the addresses of the replicas that have written within discoveryWindow.
 func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err error) {
-	err = (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
+	err = (&call{Store: r.store}).retry(ctx, effectNone, func(ctx context.Context) error {
 		addresses = nil
 		var address string
-		return r.store.lookup(ctx, r.text.find, r.store.dialect.prefixArgs(r.replicaRow("")), []any{&address}, func(string) {
+		return r.store.lookup(ctx, r.statements.find, r.store.dialect.prefixArgs(r.replicaRow("")), []any{&address}, func(string) {
 			if address != lostMarker {
 				addresses = append(addresses, address)
 			}
@@ -76,10 +77,10 @@ func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err 
 }
 
 // publishAddress writes a replica's row. It ignores a conflict with a concurrent write.
-func (r *registry) publishAddress(ctx context.Context, row, address string, seen version) error {
-	if seen == 0 { // new replicas are rare, so this is the time to delete old rows
-		err := (&call{Store: r.store}).retry(ctx, reads, func(ctx context.Context) error {
-			return r.store.exec(ctx, r.text.forget, r.store.dialect.prefixArgs(r.replicaRow(""))...)
+func (r *registry) publishAddress(ctx context.Context, row, address string, seen rowVersion) error {
+	if seen == 0 { // a new replica is rare, so this is a cheap moment to delete old rows
+		err := (&call{Store: r.store}).retry(ctx, effectNone, func(ctx context.Context) error {
+			return r.store.exec(ctx, r.statements.forget, r.store.dialect.prefixArgs(r.replicaRow(""))...)
 		})
 		if err != nil {
 			return err
@@ -102,7 +103,7 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	address, _, _, err := r.read(ctx, row)
+	address, _, _, err := r.readRow(ctx, row)
 	return err == nil && address == lostMarker, err
 }
 
@@ -148,13 +149,13 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 }
 
 // readActivity reads a replica's row and returns the time since its last write. That time is unknown if the database's
-// clock has been set back since. readActivity then watches for another write, which a running replica makes every few
-// seconds, and returns a negative age if there is none.
-func (r *registry) readActivity(ctx context.Context, row string) (address string, seen version, age time.Duration, err error) {
+// clock has been set back since the write. readActivity then waits for another write, which a running replica makes
+// every few seconds. If none comes, it returns a negative age.
+func (r *registry) readActivity(ctx context.Context, row string) (address string, seen rowVersion, age time.Duration, err error) {
 	for began := time.Now(); ; sleep(ctx, time.Second) {
 		last := seen
 		var ms int64
-		address, seen, ms, err = r.read(ctx, row)
+		address, seen, ms, err = r.readRow(ctx, row)
 		if last != 0 && seen != last {
 			return address, seen, 0, err
 		}
@@ -165,7 +166,8 @@ func (r *registry) readActivity(ctx context.Context, row string) (address string
 	}
 }
 
-// Leaving implements cluster.Registry. A database cannot know, so it reports false.
+// Leaving implements cluster.Registry. It always reports false, because a database cannot know whether a replica will
+// restart.
 func (r *registry) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
 	return false, ctx.Err()
 }

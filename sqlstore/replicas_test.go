@@ -21,12 +21,12 @@ func TestCluster_DetectsActivityAfterClockSetBack(t *testing.T) {
 				}
 				written := began.Add(time.Hour).UnixMilli()
 				if runs {
-					written += int64(time.Since(began) / (5 * time.Second)) // each write adds one
+					written += int64(time.Since(began) / (5 * time.Second)) // each write of the replica adds one to the version
 				}
 				return oneRowOf(false, "orders/1", "a:7400", written, time.Now().UnixMilli())
 			}}
 			r := &registry{name: "orders", store: f.newStore(t, SQLite, Config{}), table: SQLite.newTable("raftlease_cluster")}
-			r.text = SQLite.clusterStatements("raftlease_cluster")
+			r.statements = SQLite.clusterStatements("raftlease_cluster")
 			_, _, age, err := r.readActivity(t.Context(), "orders/1")
 			if heard := age >= 0 && age < activeWindow; heard != runs || err != nil {
 				t.Errorf("replica running: %t; last write %v ago, error %v", runs, age, err)

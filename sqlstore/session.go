@@ -26,12 +26,12 @@ func (s *Store) withConnection(ctx context.Context, do func(c *sql.Conn) error) 
 	defer c.Close()
 	err = do(c)
 	class := s.classify(err)
-	stale := class == classReadOnly || s.isMissingTable(err) // a demoted server lacks a table that was created since
-	if stale && s.dialect.fragments.abandon != "" {
-		_, _ = c.ExecContext(ctx, s.dialect.fragments.abandon) // if this fails, the next call tries again
+	stale := class == classReadOnly || s.isMissingTable(err) // a demoted server lacks tables that were created after its demotion
+	if stale && s.dialect.fragments.forceDisconnect != "" {
+		_, _ = c.ExecContext(ctx, s.dialect.fragments.forceDisconnect) // if this fails, the next call tries again
 	}
 	if (stale || class == classUnknown) && !s.dialect.embedded {
-		discard(c)
+		discardConnection(c)
 	}
 	if class == classReadOnly && !errors.Is(err, ErrReadOnly) {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
@@ -39,23 +39,23 @@ func (s *Store) withConnection(ctx context.Context, do func(c *sql.Conn) error) 
 	return err
 }
 
-// discard makes database/sql close c instead of reusing it.
-func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
+// discardConnection makes database/sql close c instead of reusing it.
+func discardConnection(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
 
-// access is what a session is used for.
-type access int
+// accessMode says what a session is used for.
+type accessMode int
 
 const (
-	readAccess        access = iota // statements that only read
-	writeAccess                     // writes, each of which may be committed on its own
-	transactionAccess               // writes that are committed together
+	readAccess        accessMode = iota // statements that only read
+	writeAccess                         // writes, each of which may be committed on its own
+	transactionAccess                   // writes that are committed together
 )
 
 // withSession calls do with a session. The statements are committed if withSession returns nil.
-func (s *Store) withSession(ctx context.Context, a access, do func(in session) error) error {
+func (s *Store) withSession(ctx context.Context, a accessMode, do func(in session) error) error {
 	return s.withConnection(ctx, func(c *sql.Conn) error {
 		if s.dialect.mysqlProtocol {
-			return mysqlSession(ctx, c, a, do)
+			return withMySQLSession(ctx, c, a, do)
 		}
 		if a != transactionAccess {
 			return do(c)
@@ -75,8 +75,8 @@ func (s *Store) withSession(ctx context.Context, a access, do func(in session) e
 // markNotSent marks the error of a preparatory step, after which the actual statement was not sent.
 func markNotSent(err error) error { return notSentError{err, errors.Is(err, driver.ErrBadConn)} }
 
-// queryRow runs a query in a session of its own and scans its one row, if there is one. The result may come from a
-// read-only server; see lookup.
+// queryRow runs a query in its own session, and scans the result row if there is one. Unlike lookup, it does not detect
+// a read-only server.
 func (s *Store) queryRow(ctx context.Context, text string, args []any, to ...any) (found bool, err error) {
 	err = s.queryRows(ctx, text, args, func(scan func(to ...any) error) error {
 		found = true
@@ -85,14 +85,14 @@ func (s *Store) queryRow(ctx context.Context, text string, args []any, to ...any
 	return found && err == nil, err
 }
 
-// queryRows runs a query in a session of its own and calls each for its rows.
+// queryRows runs a query in its own session, and calls the function each once per row.
 func (s *Store) queryRows(ctx context.Context, text string, args []any, each func(scan func(to ...any) error) error) error {
 	return s.withSession(ctx, readAccess, func(in session) error { return s.query(ctx, in, text, args, each) })
 }
 
-// query calls each for the rows of a statement. It reads the whole response, because the
-// error of a commit comes last. In a batch that names resultColumn, it skips the other result
-// sets, which come from triggers.
+// query runs a statement and calls the function each once per row. It reads the whole response, because the error of a
+// commit comes last. If the statement selects resultColumn, query skips the result sets without that column, which come
+// from triggers.
 func (s *Store) query(ctx context.Context, in session, text string, args []any, each func(scan func(to ...any) error) error) error {
 	if s.dialect.mysqlProtocol {
 		text, args = expandPlaceholders(text, args)
@@ -135,7 +135,7 @@ func (s *Store) exec(ctx context.Context, text string, args ...any) error {
 	})
 }
 
-// write is writeIn in a session of its own.
+// write calls writeIn in a new session, and reports whether a row was changed.
 func (s *Store) write(ctx context.Context, text string, args ...any) (changed bool, err error) {
 	err = s.withSession(ctx, writeAccess, func(in session) (err error) {
 		_, changed, err = s.writeIn(ctx, in, text, args)
@@ -147,9 +147,10 @@ func (s *Store) write(ctx context.Context, text string, args ...any) (changed bo
 // writeIn runs a statement that changes at most one row and reports whether it did. The statement returns a column of
 // that row, except on MySQL, where result is 0.
 //
-// Only on MySQL does the result depend on a row count. That count leaves out the rows that triggers change, and
-// clientFoundRows only decides whether a write of identical values counts. Callers read the row and retry after a miss,
-// so either setting is safe. The insert ID is of no use, because any trigger resets it.
+// Only on MySQL does changed come from a row count. That count excludes the rows that triggers change. The
+// clientFoundRows setting only decides whether a write of identical values is counted. Either value is safe, because
+// callers read the row and retry when nothing changed. The insert ID cannot return the result, because any trigger
+// resets it.
 func (s *Store) writeIn(ctx context.Context, in session, text string, args []any) (result int64, changed bool, err error) {
 	if !s.dialect.mysqlProtocol {
 		err = s.query(ctx, in, text, args, func(scan func(to ...any) error) error {

@@ -23,9 +23,9 @@ func TestStore_DiscardsConnections(t *testing.T) {
 		{MySQL, mysqlErr("Error 1836 (HY000): read-only mode"), lease.ErrUnavailable},
 		{MySQL, mysqlErr("Error 2013 (HY000): Lost connection"), lease.ErrUnknownOutcome},
 		{MySQL, driver.ErrBadConn, lease.ErrUnknownOutcome},
-		{SQLServer, sqlError{3906, 16}, lease.ErrUnavailable},
-		{SQLServer, sqlError{976, 14}, lease.ErrUnavailable},
-		{SQLServer, sqlError{40197, 17}, lease.ErrUnknownOutcome},
+		{SQLServer, sqlServerErr{3906, 16}, lease.ErrUnavailable},
+		{SQLServer, sqlServerErr{976, 14}, lease.ErrUnavailable},
+		{SQLServer, sqlServerErr{40197, 17}, lease.ErrUnknownOutcome},
 	} {
 		calls := 0
 		f := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
@@ -36,8 +36,8 @@ func TestStore_DiscardsConnections(t *testing.T) {
 		if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, c.want) || !errors.Is(err, c.err) {
 			t.Errorf("%s %v: error %v, want %v", c.dialect, c.err, err, c.want)
 		}
-		if open := s.db.Stats().OpenConnections; f.conns != calls || open != 0 {
-			t.Errorf("%s %v: %d attempts on %d connections, %d left open", c.dialect, c.err, calls, f.conns, open)
+		if open := s.db.Stats().OpenConnections; f.openedConnections != calls || open != 0 {
+			t.Errorf("%s %v: %d attempts on %d connections, %d left open", c.dialect, c.err, calls, f.openedConnections, open)
 		}
 	}
 }
@@ -46,11 +46,11 @@ func TestStore_DiscardsConnections(t *testing.T) {
 func TestMySQL_ReadsTheTokenBack(t *testing.T) {
 	wrote := respond(oneRowOf(int64(1)))
 	short := oneRowOf("a", int64(8), int64(1000), int64(6000), int64(5_000_000), false)
-	s := script(t, respond(freeRow(6)), wrote, respond(short), respond(short), wrote, respond(heldRow("a", 8))).newStore(t, MySQL, Config{})
+	s := scriptedDB(t, respond(freeRow(6)), wrote, respond(short), respond(short), wrote, respond(heldRow("a", 8))).newStore(t, MySQL, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 8 || err != nil {
 		t.Errorf("after a shorter grant to the same owner: token %d, error %v, want 8 from a second write", g.Token, err)
 	}
-	s = script(t, respond(freeRow(6)), wrote, respond(response{err: mysqlErr("Error 1142 (42000): denied")})).newStore(t, MySQL, Config{})
+	s = scriptedDB(t, respond(freeRow(6)), wrote, respond(response{err: mysqlErr("Error 1142 (42000): denied")})).newStore(t, MySQL, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("the read after the write fails: error %v, want lease.ErrUnknownOutcome", err)
 	}

@@ -20,27 +20,27 @@ var SQLite = Dialect{
 	name:  "sqlite",
 	quote: func(s string) string { return `"` + s + `"` },
 	fragments: fragments{
-		text: "TEXT COLLATE BINARY", integer: "INTEGER", bytes: "BLOB", long: "TEXT", create: "CREATE TABLE IF NOT EXISTS {leases}",
-		clock: sqliteClock, now: sqliteClock, micro: "{clock} * 1000", end: "\nRETURNING {result}",
-		empty: "''", onConflict: " ON CONFLICT (name) DO NOTHING", hasPrefix: "name >= ?1 AND name < ?2",
-		server:   "SELECT 'SQLite ' || sqlite_version(), 'serializable', query_only FROM pragma_query_only",
-		readOnly: "0", // a read-only connection reads the same file
-		// Parsing is a large part of a call, so these two are short. The caller reads the same clock more precisely,
-		// and passes a first token that is safe; see call.readPrecondition.
+		nameType: "TEXT COLLATE BINARY", integerType: "INTEGER", bytesType: "BLOB", longTextType: "TEXT", create: "CREATE TABLE IF NOT EXISTS {leases}",
+		clockMillis: sqliteClock, now: sqliteClock, clockMicros: "{clock} * 1000", end: "\nRETURNING {result}",
+		emptyString: "''", onConflict: " ON CONFLICT (name) DO NOTHING", hasPrefix: "name >= ?1 AND name < ?2",
+		serverInfoQuery: "SELECT 'SQLite ' || sqlite_version(), 'serializable', query_only FROM pragma_query_only",
+		readOnly:        "0", // never stale: a read-only connection reads the same file as a writer
+		// Parsing SQL is a large part of a call's cost, so read and firstGrant are shorter than the defaults. The
+		// caller reads the same clock more precisely, and passes a first token that is safe; see call.readPrecondition.
 		read: "SELECT owner, token, ttl, expires, {micro}, 0 FROM {leases} WHERE name = {name}",
-		first: `INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, updated)
+		firstGrant: `INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, updated)
 VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {clock}){onConflict}{end}`,
-		// A read would take no lock that excludes writers.
+		// This is an UPDATE because a SELECT would take no lock that excludes writers.
 		check: "UPDATE {leases} SET updated = updated WHERE name = {name} RETURNING " + recordColumns,
 	},
-	parameter:  numberedParameter("?"),
-	classify:   classifySQLite,
-	prefixArgs: prefixRange,
-	embedded:   true,
-	triggers: func(schema, table, _ string) string {
+	placeholder: numberedPlaceholder("?"),
+	classify:    classifySQLite,
+	prefixArgs:  prefixRange,
+	embedded:    true,
+	triggersQuery: func(schema, table, _ string) string {
 		return `SELECT name FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'trigger' AND tbl_name = '` + table + `' COLLATE NOCASE`
 	},
-	keys: func(schema, table, _ string) string {
+	keysQuery: func(schema, table, _ string) string {
 		in := ""
 		if schema != "" {
 			in = ", '" + schema + "'"
@@ -49,14 +49,14 @@ VALUES ({name}, {owner}, max({token}, {micro}), {ttl}, {clock} + {length}, 0, {c
   AND (SELECT group_concat(lower(coalesce(c.name, '?'))) FROM pragma_index_info(i.name` + in + `) AS c) = 'name'), 0, 1
 FROM "` + cmp.Or(schema, "main") + `".sqlite_master WHERE type = 'table' AND name = '` + table + `' COLLATE NOCASE`
 	},
-	isNoTable: func(err error) bool { return strings.Contains(err.Error(), "no such table") }, // its result code is the generic one
+	isMissingTable: func(err error) bool { return strings.Contains(err.Error(), "no such table") }, // SQLite has no specific result code for this error
 }
 
-// 'now' is constant within a statement, and is first read after the write lock is acquired. 2440587.5 is the Julian day
-// of the Unix epoch.
+// sqliteClock is the database's time in milliseconds. 'now' is constant within a statement, and is first read after the
+// write lock is acquired. 2440587.5 is the Julian day of the Unix epoch.
 const sqliteClock = `CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER)`
 
-// Result codes of SQLite, without the extension in the upper bytes.
+// SQLite's primary result codes, which are the low byte of an extended result code.
 const (
 	sqliteBusy       = 5
 	sqliteLocked     = 6
@@ -66,8 +66,8 @@ const (
 	sqliteConstraint = 19
 )
 
-// classifySQLite classifies an error by its result code. go-sqlite3 keeps the code in a field that only an import could
-// read, so its errors are classified by their text.
+// classifySQLite classifies an error by its result code. Errors of go-sqlite3 are classified by their text, because
+// reading their code would require importing that driver.
 func classifySQLite(err error) errorClass {
 	var result interface{ Code() int }
 	if errors.As(err, &result) {

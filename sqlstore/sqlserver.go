@@ -18,13 +18,13 @@ var SQLServer = Dialect{
 	fragments: fragments{
 		// 255 bytes of UTF-8 are at most 255 UTF-16 code units, which the collation compares. Comparisons ignore
 		// trailing spaces, but names and owners have none.
-		text: "nvarchar(255) COLLATE Latin1_General_100_BIN2", integer: "bigint", bytes: "varbinary(max)", long: "nvarchar(max)",
-		create: "IF OBJECT_ID(N'{leases}', N'U') IS NULL\nCREATE TABLE {leases}",
-		clock:  sqlserverClock, lock: sqlserverLock, now: "@now",
-		micro: "DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME())",
-		begin: sqlserverBegin, output: "OUTPUT inserted.{result} INTO @changed\n", end: sqlserverEnd,
-		empty: "''", hasPrefix: `name LIKE @p1 ESCAPE N'\'`,
-		server: `SELECT @@VERSION, CASE transaction_isolation_level
+		nameType: "nvarchar(255) COLLATE Latin1_General_100_BIN2", integerType: "bigint", bytesType: "varbinary(max)", longTextType: "nvarchar(max)",
+		create:      "IF OBJECT_ID(N'{leases}', N'U') IS NULL\nCREATE TABLE {leases}",
+		clockMillis: sqlserverClock, lock: sqlserverLock, now: "@now",
+		clockMicros: "DATEDIFF_BIG(microsecond, '1970-01-01T00:00:00', SYSUTCDATETIME())",
+		begin:       sqlserverBegin, output: "OUTPUT inserted.{result} INTO @changed\n", end: sqlserverEnd,
+		emptyString: "''", hasPrefix: `name LIKE @p1 ESCAPE N'\'`,
+		serverInfoQuery: `SELECT @@VERSION, CASE transaction_isolation_level
   WHEN 1 THEN 'read uncommitted' WHEN 2 THEN 'read committed' WHEN 3 THEN 'repeatable read'
   WHEN 4 THEN 'serializable' WHEN 5 THEN 'snapshot' ELSE 'unspecified' END,
   ` + sqlserverReadOnly + `
@@ -34,13 +34,13 @@ FROM sys.dm_exec_sessions WHERE session_id = @@SPID`,
 UPDATE {leases} SET updated = updated + 1 WHERE name = {name};
 SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases} WHERE name = {name}`,
 	},
-	parameter:  numberedParameter("@p"),
-	classify:   classifySQLServer,
-	prefixArgs: sqlserverLikePattern,
-	triggers: func(_, _, quoted string) string {
+	placeholder: numberedPlaceholder("@p"),
+	classify:    classifySQLServer,
+	prefixArgs:  sqlserverLikePattern,
+	triggersQuery: func(_, _, quoted string) string {
 		return "SELECT name FROM sys.triggers WHERE parent_id = OBJECT_ID(N'" + quoted + "') AND is_disabled = 0"
 	},
-	keys: func(_, _, quoted string) string {
+	keysQuery: func(_, _, quoted string) string {
 		return `SELECT CASE WHEN EXISTS (
   SELECT 1 FROM sys.indexes AS i JOIN sys.index_columns AS c ON c.object_id = i.object_id AND c.index_id = i.index_id
   WHERE i.object_id = t.object_id AND i.is_unique = 1 AND i.is_disabled = 0 AND i.has_filter = 0 AND c.key_ordinal > 0
@@ -51,10 +51,10 @@ SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases}
 FROM sys.tables AS t WHERE t.object_id = OBJECT_ID(N'` + quoted + `')`
 	},
 	// An unqualified name is looked up in the user's default schema, and then in dbo.
-	otherSchemas: func(_, quoted string) string {
+	otherSchemasQuery: func(_, quoted string) string {
 		return "SELECT N'dbo' WHERE OBJECT_ID(N'[dbo]." + quoted + "') <> OBJECT_ID(N'" + quoted + "')"
 	},
-	isNoTable: func(err error) bool {
+	isMissingTable: func(err error) bool {
 		var e interface{ SQLErrorNumber() int32 }
 		return errors.As(err, &e) && e.SQLErrorNumber() == 208
 	},
@@ -62,20 +62,21 @@ FROM sys.tables AS t WHERE t.object_id = OBJECT_ID(N'` + quoted + `')`
 
 const sqlserverReadOnly = `CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END`
 
-// Within one statement this is a constant that is read before the statement
-// waits for locks.
+// sqlserverClock is the database's time in milliseconds. Its value is constant within one statement, and is read before
+// the statement waits for locks.
 const sqlserverClock = `DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME())`
 
-// resultColumn is the first column of a batch's own result set. A trigger can add others.
+// resultColumn names the first column of a batch's own result set, to distinguish it from result sets that triggers
+// add.
 const resultColumn = "raftlease_result"
 
-// Every write is a batch that selects the rows it changed. Row counts are of no use: NOCOUNT
-// suppresses them, and the driver adds those of triggers. OUTPUT needs INTO, because it is
-// refused otherwise on a table with a trigger (error 334). With implicit transactions on, COMMIT
-// would leave an outer one open.
+// Every write is a batch between sqlserverBegin and sqlserverEnd that selects the rows it changed. Row counts are of no
+// use: NOCOUNT suppresses them, and the driver adds the counts of triggers. OUTPUT needs INTO, because it is refused
+// otherwise on a table with a trigger (error 334). Implicit transactions are turned off, because COMMIT would otherwise
+// leave an outer transaction open.
 //
-// Any error rolls the whole batch back. XACT_ABORT does not apply to a trigger's RAISERROR, after
-// which the batch would go on to commit. CATCH does, but it misses cancellations and unknown names.
+// Any error rolls the whole batch back, which takes both XACT_ABORT and CATCH. XACT_ABORT ignores a trigger's
+// RAISERROR, after which the batch would commit. CATCH handles RAISERROR, but misses cancellations and unknown names.
 const (
 	sqlserverBegin = `SET NOCOUNT ON;
 SET XACT_ABORT ON;
@@ -94,14 +95,15 @@ THROW;
 END CATCH`
 )
 
-// An update holds its lock until the transaction ends, at every isolation level and with or
-// without row versioning. The next statement reads the clock after the wait for that lock.
+// sqlserverLock locks the row with an update, and then reads the clock in a separate statement. An update holds its
+// lock until the transaction ends, at every isolation level and with or without row versioning.
 const sqlserverLock = `DECLARE @now bigint;
 UPDATE {leases} SET updated = updated + 1 WHERE name = {name};
 SET @now = {clock};
 `
 
-// sqlserverLikePattern is Dialect.prefixArgs as a LIKE pattern, because the collation does not sort by byte.
+// sqlserverLikePattern implements Dialect.prefixArgs with a LIKE pattern. A range would not work, because the collation
+// does not sort by byte.
 func sqlserverLikePattern(prefix string) []any {
 	return []any{strings.NewReplacer(`\`, `\\`, `%`, `\%`, `_`, `\_`, `[`, `\[`).Replace(prefix) + "%"}
 }

@@ -15,14 +15,15 @@ import (
 
 // These tests script what go-mssqldb returns, since no test runs on SQL Server.
 
-// afterTrigger is the response to a write batch on a table whose trigger returns a row.
-func afterTrigger(own response) response {
+// afterTriggerRow returns the response to a write batch on a table whose trigger returns a row: first the trigger's
+// result set, then own.
+func afterTriggerRow(own response) response {
 	a := oneRowOf(int64(1))
-	a.next = &own
+	a.nextResultSet = &own
 	return a
 }
 
-// OUTPUT without INTO is error 334 on a table with a trigger.
+// Every OUTPUT clause must have INTO. Otherwise it fails with error 334 on a table with a trigger.
 func TestSQLServer_OutputGoesIntoAVariable(t *testing.T) {
 	text := formatStatements(statementsOf(t, SQLServer, Config{})) + formatStatements(SQLServer.clusterStatements("t"))
 	outputs := regexp.MustCompile(`OUTPUT .*`).FindAllString(text, -1)
@@ -37,17 +38,17 @@ func TestSQLServer_OutputGoesIntoAVariable(t *testing.T) {
 }
 
 func TestSQLServer_IgnoresResultsOfTriggers(t *testing.T) {
-	s := script(t, respond(freeRow(6)), respond(afterTrigger(oneRowOf(int64(9))))).newStore(t, SQLServer, Config{})
+	s := scriptedDB(t, respond(freeRow(6)), respond(afterTriggerRow(oneRowOf(int64(9))))).newStore(t, SQLServer, Config{})
 	if g, err := s.Acquire(bg, "job", "a", time.Minute); g.Token != 9 || err != nil {
 		t.Errorf("acquire: token %d, error %v, want 9", g.Token, err)
 	}
-	s = script(t, respond(afterTrigger(noRows)), respond(heldRow("b", 8))).newStore(t, SQLServer, Config{})
+	s = scriptedDB(t, respond(afterTriggerRow(noRows)), respond(heldRow("b", 8))).newStore(t, SQLServer, Config{})
 	if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, lease.ErrLost) {
 		t.Errorf("a renewal that changed no row: error %v, want lease.ErrLost", err)
 	}
 	commit := oneRowOf(int64(7))
-	commit.trailingErr = sqlError{40197, 17}
-	s = script(t, respond(afterTrigger(commit))).newStore(t, SQLServer, Config{})
+	commit.trailingErr = sqlServerErr{40197, 17}
+	s = scriptedDB(t, respond(afterTriggerRow(commit))).newStore(t, SQLServer, Config{})
 	if _, err := s.Renew(bg, grantA, time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("a failover during the commit: error %v, want lease.ErrUnknownOutcome", err)
 	}
@@ -62,11 +63,11 @@ func TestSQLServer_ClusterIgnoresRowCounts(t *testing.T) {
 		want    error
 	}{
 		{"written under NOCOUNT", 0, oneRowOf(int64(2)), nil},
-		{"not written, but a trigger fired", 1, afterTrigger(noRows), cluster.ErrChanged},
+		{"not written, but a trigger fired", 1, afterTriggerRow(noRows), cluster.ErrChanged},
 	} {
-		for _, seen := range []version{0, 1} {
-			f := &fakeDB{count: &c.count, reply: func(context.Context, string, []driver.NamedValue) response { return c.changed }}
-			r := &registry{name: "orders", store: f.newStore(t, SQLServer, Config{}), text: SQLServer.clusterStatements("t"), table: SQLServer.newTable("t")}
+		for _, seen := range []rowVersion{0, 1} {
+			f := &fakeDB{rowsAffected: &c.count, reply: func(context.Context, string, []driver.NamedValue) response { return c.changed }}
+			r := &registry{name: "orders", store: f.newStore(t, SQLServer, Config{}), statements: SQLServer.clusterStatements("t"), table: SQLServer.newTable("t")}
 			if err := r.compareAndSwap(bg, "orders", "{}", seen); err != c.want {
 				t.Errorf("%s, version %d: error %v, want %v", c.name, seen, err, c.want)
 			}
@@ -75,7 +76,7 @@ func TestSQLServer_ClusterIgnoresRowCounts(t *testing.T) {
 }
 
 func TestSQLServer_FirstAcquireLosesTheRace(t *testing.T) {
-	s := script(t, respond(missingRow(5000)), respond(response{err: sqlError{2627, 14}}), respond(heldRow("b", 7))).newStore(t, SQLServer, Config{})
+	s := scriptedDB(t, respond(missingRow(5000)), respond(response{err: sqlServerErr{2627, 14}}), respond(heldRow("b", 7))).newStore(t, SQLServer, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrHeld) {
 		t.Errorf("error %v, want lease.ErrHeld", err)
 	}
@@ -90,28 +91,29 @@ func TestSQLServer_WritesRollBackOnAnyError(t *testing.T) {
 	}
 }
 
-// The trigger may have committed before it raised its error.
+// An error raised by a trigger is an unknown outcome, because the trigger may have committed before raising it.
 func TestSQLServer_TriggerErrorIsUnknownOutcome(t *testing.T) {
-	s := script(t, respond(freeRow(6)), respond(response{err: sqlError{50000, 16}})).newStore(t, SQLServer, Config{})
+	s := scriptedDB(t, respond(freeRow(6)), respond(response{err: sqlServerErr{50000, 16}})).newStore(t, SQLServer, Config{})
 	if _, err := s.Acquire(bg, "job", "a", time.Minute); !errors.Is(err, lease.ErrUnknownOutcome) {
 		t.Errorf("error %v, want lease.ErrUnknownOutcome", err)
 	}
 }
 
 func TestSQLServer_RefusesATableWithoutItsKey(t *testing.T) {
-	f := script(t, respond(oneRowOf(int64(0))), respond(missingRow(5000)))
+	f := scriptedDB(t, respond(oneRowOf(int64(0))), respond(missingRow(5000)))
 	s := f.newStore(t, SQLServer, Config{})
 	if err := s.Migrate(bg); err != nil {
 		t.Fatal(err)
 	}
-	f.keyless = true
+	f.noPrimaryKey = true
 	_, err := s.Acquire(bg, "job", "a", time.Minute)
 	if !errors.Is(err, ErrUnsafeTable) || !strings.HasSuffix(err.Error(), "ALTER TABLE [raftlease] ADD PRIMARY KEY (name)") {
 		t.Errorf("error %v, want ErrUnsafeTable with the repair", err)
 	}
 }
 
-// A user without a privilege on the table in dbo would create a second one in its default schema.
+// Migrate creates the table only after a "missing table" error, not after "permission denied". Otherwise a user without
+// access to the table in dbo would create a second table in the user's default schema.
 func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {
 	for number, want := range map[int]bool{208: true, 229: false} {
 		created := false
@@ -120,7 +122,7 @@ func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {
 			if created || strings.HasPrefix(text, "SELECT N'dbo'") {
 				return noRows
 			}
-			return response{err: sqlError{number, 14}}
+			return response{err: sqlServerErr{number, 14}}
 		}}
 		if err := f.newStore(t, SQLServer, Config{}).Migrate(bg); created != want || (err == nil) != want {
 			t.Errorf("after error %d: created %t, error %v", number, created, err)
@@ -130,8 +132,8 @@ func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {
 
 func TestSQLServer_LeavesAReadableSecondary(t *testing.T) {
 	stale := oneRowOf("b", int64(6), int64(60_000), int64(65_000), int64(5_000_000), int64(1))
-	f := script(t, respond(stale), respond(freeRow(6)), respond(oneRowOf(int64(9))))
-	if _, err := f.newStore(t, SQLServer, Config{}).Acquire(bg, "job", "a", time.Minute); err != nil || f.conns != 2 {
-		t.Errorf("error %v on %d connections, want a grant on the second", err, f.conns)
+	f := scriptedDB(t, respond(stale), respond(freeRow(6)), respond(oneRowOf(int64(9))))
+	if _, err := f.newStore(t, SQLServer, Config{}).Acquire(bg, "job", "a", time.Minute); err != nil || f.openedConnections != 2 {
+		t.Errorf("error %v on %d connections, want a grant on the second", err, f.openedConnections)
 	}
 }

@@ -96,13 +96,13 @@ func TestSQLServer_ReadsTheClockAfterTheLock(t *testing.T) {
 	}
 }
 
-// Case 23 on MySQL, whose usual clocks are read before the wait for a lock. In addition, no session setting may change
-// the meaning of a statement.
+// Case 23 on MySQL: statements must not use the usual time functions, which are evaluated before the wait for a lock.
+// They also must not use syntax whose meaning depends on a session setting.
 func TestMySQL_StatementsIgnoreSessionSettings(t *testing.T) {
 	text := formatStatements(statementsOf(t, MySQL, Config{}))
 	_, statements, _ := strings.Cut(text, "-- probe")
 	for _, clock := range []string{"UTC_TIMESTAMP", "NOW(", "UNIX_TIMESTAMP", "CURRENT_TIMESTAMP"} {
-		if strings.Contains(strings.ReplaceAll(statements, mysqlMicro, ""), clock) {
+		if strings.Contains(strings.ReplaceAll(statements, mysqlClockMicros, ""), clock) {
 			t.Errorf("%s is read outside of the clock that counts the wait", clock)
 		}
 	}

@@ -14,13 +14,13 @@ import (
 // concurrent use, and any number of Stores and processes may share a table. It runs no goroutine,
 // except for [Config.Listen] while a job is waiting.
 type Store struct {
-	db       *sql.DB
-	ownsDB   bool // Connect opened db
-	dialect  Dialect
-	text     statements
-	table    *table
-	config   Config          // with defaults
-	listener releaseListener // for Config.Listen
+	db         *sql.DB
+	ownsDB     bool // Connect opened db
+	dialect    Dialect
+	statements statements
+	table      *table
+	config     Config          // with defaults
+	listener   releaseListener // for Config.Listen
 
 	lifetime context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -41,19 +41,19 @@ func (s *Store) Dialect() Dialect { return s.dialect }
 
 // Schema returns the SQL that [Store.Migrate] runs to create the table, for use in a migration
 // tool.
-func (s *Store) Schema() string { return s.text.schema + ";\n" }
+func (s *Store) Schema() string { return s.statements.schema + ";\n" }
 
 // Migrate creates the store's table if the database reports that it does not exist. It never alters
 // an existing table, and then needs only permission to read it. Several processes may call it
 // concurrently. If a table of that name lacks required columns, the error lists them. If it lacks
 // its primary key, the error is [ErrUnsafeTable].
 func (s *Store) Migrate(ctx context.Context) error {
-	err := s.probe(ctx)
+	err := s.probeTable(ctx)
 	if s.isMissingTable(err) {
-		if err := s.createTable(ctx, s.table, s.text.probe, s.text.schema); err != nil {
+		if err := s.createTable(ctx, s.table, s.statements.probe, s.statements.schema); err != nil {
 			return fmt.Errorf("create the lease table: %w", err)
 		}
-		err = s.probe(ctx)
+		err = s.probeTable(ctx)
 	}
 	if err == nil {
 		return (&call{Store: s}).verifyTable(ctx, s.table)
@@ -65,9 +65,10 @@ func (s *Store) Migrate(ctx context.Context) error {
 	return fmt.Errorf("read table %q: %w", s.config.Table, err)
 }
 
-// describeMissingColumns returns a suffix for the error of a probe that lists the table's missing columns, or "".
+// describeMissingColumns returns a text that lists the table's missing columns, to be appended to the error of a failed
+// probe. It returns "" if missing columns are not the cause.
 func (s *Store) describeMissingColumns(ctx context.Context, probeErr error) string {
-	if !s.isRejected(probeErr) { // each column would wait for the same timeout
+	if !s.isRejected(probeErr) { // after a timeout, the query for each column would time out too
 		return ""
 	}
 	table := s.table.quoted
@@ -76,14 +77,14 @@ func (s *Store) describeMissingColumns(ctx context.Context, probeErr error) stri
 		// Qualified with the table's alias, the name can only mean a column.
 		return s.tryQuery(ctx, "SELECT count(x."+column+") FROM "+table+" AS x WHERE 1 = 0") == nil
 	})
-	if len(missing) == 0 || len(missing) == len(columns) { // if all are missing, so is the table
+	if len(missing) == 0 || len(missing) == len(columns) { // if every column seems missing, the table itself is missing
 		return ""
 	}
 	return fmt.Sprintf("; %s lacks %s", table, strings.Join(missing, ", "))
 }
 
-// probe selects every column that the store needs, and changes nothing.
-func (s *Store) probe(ctx context.Context) error { return s.tryQuery(ctx, s.text.probe) }
+// probeTable selects every column that the store needs, and changes nothing.
+func (s *Store) probeTable(ctx context.Context) error { return s.tryQuery(ctx, s.statements.probe) }
 
 // tryQuery runs a query that returns a number, and discards the result.
 func (s *Store) tryQuery(ctx context.Context, query string) error {

@@ -17,10 +17,10 @@ var errSeveralRows = fmt.Errorf("%w: several rows have the same name", ErrUnsafe
 
 // table is the lease table or the cluster table.
 type table struct {
-	schema, name string // schema is empty for an unqualified name
-	quoted       string
-	otherSchemas string      // the query of Dialect.otherSchemas; empty if no other table can be meant
-	verified     atomic.Bool // the last verify found no defect
+	schema, name      string // schema is empty for an unqualified name
+	quoted            string
+	otherSchemasQuery string      // the result of Dialect.otherSchemasQuery; empty if the name is qualified or there is no search path
+	verified          atomic.Bool // the last verifyTable found no defect
 }
 
 // newTable returns the table for "name" or "schema.name".
@@ -28,28 +28,28 @@ func (d Dialect) newTable(name string) *table {
 	t := &table{name: name, quoted: d.quoteTable(name)}
 	if schema, rest, qualified := strings.Cut(name, "."); qualified {
 		t.schema, t.name = schema, rest
-	} else if d.otherSchemas != nil {
-		t.otherSchemas = d.otherSchemas(t.name, t.quoted)
+	} else if d.otherSchemasQuery != nil {
+		t.otherSchemasQuery = d.otherSchemasQuery(t.name, t.quoted)
 	}
 	return t
 }
 
 // isMissingTable reports whether err says that a table does not exist.
-func (s *Store) isMissingTable(err error) bool { return err != nil && s.dialect.isNoTable(err) }
+func (s *Store) isMissingTable(err error) bool { return err != nil && s.dialect.isMissingTable(err) }
 
 // isRejected reports whether the database has rejected a statement, and would do so again.
 func (s *Store) isRejected(err error) bool {
 	return err != nil && s.classify(err) == classNotExecuted && !errors.As(err, new(notSentError)) && !errors.Is(err, errTimeout)
 }
 
-// createTable runs the schema of t if probe finds no such table.
+// createTable executes the statement schema if the query probe finds that table t does not exist.
 //
-// IF NOT EXISTS is not enough: it looks only at the schema in which the table would be created. A
-// new table there hides one that is later in the search path, and every lease is granted again. So
-// any other error of the probe ends the call. The probe runs on the connection that creates the
-// table, because a read-only server may only be lagging.
+// IF NOT EXISTS is not enough, because it looks only at the schema in which the table would be created. A new table
+// there would hide a table later in the search path, and every lease would be granted again. So the table is created
+// only if the probe reports a missing table; any other error is returned. The probe runs on the connection that creates
+// the table, because a read-only server might lack the table only because it lags.
 func (s *Store) createTable(ctx context.Context, t *table, probe, schema string) error {
-	return (&call{Store: s}).retry(ctx, reads, func(ctx context.Context) error {
+	return (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
 		err := s.withSession(ctx, writeAccess, func(in session) error {
 			err := s.query(ctx, in, probe, nil, func(func(...any) error) error { return nil })
 			if !s.isMissingTable(err) {
@@ -71,10 +71,10 @@ func (s *Store) createTable(ctx context.Context, t *table, probe, schema string)
 // checkInaccessible returns ErrUnsafeTable if t only seems to be missing, because the user has no
 // access to its schema.
 func (s *Store) checkInaccessible(ctx context.Context, in session, t *table) error {
-	if t.otherSchemas == "" {
+	if t.otherSchemasQuery == "" {
 		return nil
 	}
-	return s.query(ctx, in, t.otherSchemas, nil, func(scan func(to ...any) error) error {
+	return s.query(ctx, in, t.otherSchemasQuery, nil, func(scan func(to ...any) error) error {
 		var schema string
 		if err := scan(&schema); err != nil {
 			return err
@@ -84,36 +84,37 @@ func (s *Store) checkInaccessible(ctx context.Context, in session, t *table) err
 	})
 }
 
-// keyState is the result of Dialect.keys.
+// keyState is the result of the query from Dialect.keysQuery.
 type keyState struct {
-	unique       bool // a primary key or a unique index has name as its only column
-	primary      bool // the table has a primary key, on any columns
-	transactions bool // the storage engine supports transactions
+	nameIsUnique         bool // a primary key or a unique index has name as its only column
+	hasPrimaryKey        bool // the table has a primary key, on any columns
+	supportsTransactions bool // the storage engine supports transactions
 }
 
-// requireSafe precedes a write that grants a lease or changes the cluster table. inserts says that the write adds a
-// row.
+// requireSafeTable returns ErrUnsafeTable if t could give a lease two holders. It must be called before a write that
+// grants a lease or changes the cluster table. inserts reports whether that write adds a row.
 //
-// Only the primary key makes one of several concurrent inserts win, and the table can be replaced by a copy without it
-// at any time. An insert with ON CONFLICT fails without the key. Where there is no such clause, the store checks the
-// catalog before every insert.
-func (c *call) requireSafe(ctx context.Context, t *table, inserts bool) error {
+// Only the primary key ensures that just one of several concurrent inserts succeeds, and the table can be replaced at
+// any time by a copy without the key. An insert with ON CONFLICT fails if the key is missing. For dialects without ON
+// CONFLICT, the store checks the catalog before every insert.
+func (c *call) requireSafeTable(ctx context.Context, t *table, inserts bool) error {
 	if t.verified.Load() && (!inserts || c.dialect.fragments.onConflict != "") {
 		return nil
 	}
 	return c.verifyTable(ctx, t)
 }
 
-// verifyTable reads the catalog, and returns ErrUnsafeTable with the statement that repairs t.
+// verifyTable checks the key and the storage engine of t in the catalog. If either is unsafe, it returns ErrUnsafeTable
+// with the statement that repairs t.
 func (c *call) verifyTable(ctx context.Context, t *table) error {
 	var keys keyState
 	found := false
-	err := c.retry(ctx, reads, func(ctx context.Context) (err error) {
-		found, err = c.queryRow(ctx, c.dialect.keys(t.schema, t.name, t.quoted), nil, &keys.unique, &keys.primary, &keys.transactions)
+	err := c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
+		found, err = c.queryRow(ctx, c.dialect.keysQuery(t.schema, t.name, t.quoted), nil, &keys.nameIsUnique, &keys.hasPrimaryKey, &keys.supportsTransactions)
 		return err
 	})
 	if c.isRejected(err) && c.dialect.fragments.onConflict != "" {
-		err = nil // the user is denied the catalog, but inserts check the key themselves
+		err = nil // the user cannot read the catalog, but ON CONFLICT fails anyway if the key is missing
 	}
 	if err != nil {
 		return fmt.Errorf("check the primary key of %s: %w", t.quoted, err)
@@ -128,8 +129,9 @@ func (c *call) verifyTable(ctx context.Context, t *table) error {
 	return nil
 }
 
-// explain returns the defect of t if that may be why a statement was refused, and otherwise err.
-func (c *call) explain(ctx context.Context, t *table, err error) error {
+// explainRejection checks whether a defect of table t may have caused the database to reject a statement with err. If
+// so, it returns an ErrUnsafeTable that describes the defect. Otherwise it returns err.
+func (c *call) explainRejection(ctx context.Context, t *table, err error) error {
 	if !c.isRejected(err) || c.isMissingTable(err) {
 		return err
 	}
@@ -141,17 +143,17 @@ func (c *call) explain(ctx context.Context, t *table, err error) error {
 
 // tableDefect returns what is wrong with t, or nil.
 func (d Dialect) tableDefect(t *table, keys keyState) error {
-	if !keys.transactions {
+	if !keys.supportsTransactions {
 		return fmt.Errorf("%w: the storage engine of %s has no transactions; run: ALTER TABLE %[2]s ENGINE=InnoDB", ErrUnsafeTable, t.quoted)
 	}
-	if keys.unique {
+	if keys.nameIsUnique {
 		return nil
 	}
 	repair := "ALTER TABLE " + t.quoted + " ADD PRIMARY KEY (name)"
 	switch {
 	case d.embedded: // SQLite cannot add a constraint
 		repair = fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s (name)", d.quoteTable(strings.TrimPrefix(t.schema+"."+t.name+"_name", ".")), d.quote(t.name))
-	case keys.primary: // such as the invisible one that MySQL can generate
+	case keys.hasPrimaryKey: // the table has another primary key, such as the invisible one that MySQL can generate
 		repair = "ALTER TABLE " + t.quoted + " ADD UNIQUE (name)"
 	}
 	return fmt.Errorf("%w: %s has no primary key on name; if a name has several rows, keep the one that was updated last, and run: %s",

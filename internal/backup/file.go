@@ -14,24 +14,25 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// A file begins with the magic string, the format version, the length of the JSON header in 4 bytes, that header, and
-// the SHA-256 of all these. The rest is a state as state.Snapshot writes it, with its own checksum.
+// A backup file begins with the magic string, the format version, the length of the JSON header in 4 bytes, the JSON
+// header, and the SHA-256 of these four parts. The rest of the file is the output of state.Snapshot.Write, which has
+// its own checksum.
 const (
-	magic         = "RLBACKUP"
+	fileMagic     = "RLBACKUP"
 	formatVersion = 1
 	maxHeaderSize = 64 << 10
 )
 
-// Backup is a saved state together with its origin.
+// Backup is a saved state, with the time, the node and the cluster that it comes from.
 type Backup struct {
 	Saved time.Time // by the clock of the node that saved it
-	Node  string    // ID of that node
+	Node  string    // ID of the node that saved the state
 	membership.Ancestry
 	State *state.Snapshot
 }
 
-// header is the JSON header of a backup file.
-type header struct {
+// fileHeader is the JSON header of a backup file.
+type fileHeader struct {
 	Saved      time.Time `json:"Saved"`
 	Node       string    `json:"Node"`
 	Clusters   []string  `json:"Clusters"`
@@ -40,11 +41,11 @@ type header struct {
 
 // Write writes b to w, in chunks of at most 64 KiB.
 func (b Backup) Write(w io.Writer) error {
-	description, err := json.Marshal(header{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
+	description, err := json.Marshal(fileHeader{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
 	if err != nil {
 		return err
 	}
-	head := append([]byte(magic), formatVersion)
+	head := append([]byte(fileMagic), formatVersion)
 	head = binary.BigEndian.AppendUint32(head, uint32(len(description)))
 	head = append(head, description...)
 	sum := sha256.Sum256(head)
@@ -57,16 +58,16 @@ func (b Backup) Write(w io.Writer) error {
 // Read reads a backup from r up to EOF. It rejects a file that is truncated, damaged, not a backup, or of a later
 // format.
 func Read(r io.Reader) (b Backup, err error) {
-	head := make([]byte, len(magic)+5)
+	head := make([]byte, len(fileMagic)+5)
 	switch n, err := io.ReadFull(r, head); {
-	case !bytes.HasPrefix([]byte(magic), head[:min(n, len(magic))]) || n == 0:
+	case !bytes.HasPrefix([]byte(fileMagic), head[:min(n, len(fileMagic))]) || n == 0:
 		return b, errors.New("not a raftlease backup file")
 	case err != nil:
 		return b, wrapReadError(err)
-	case head[len(magic)] != formatVersion:
-		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(magic)], formatVersion)
+	case head[len(fileMagic)] != formatVersion:
+		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(fileMagic)], formatVersion)
 	}
-	n := binary.BigEndian.Uint32(head[len(magic)+1:])
+	n := binary.BigEndian.Uint32(head[len(fileMagic)+1:])
 	if n > maxHeaderSize {
 		return b, errDamaged
 	}
@@ -77,7 +78,7 @@ func Read(r io.Reader) (b Backup, err error) {
 	if sha256.Sum256(append(head, rest[:n]...)) != [sha256.Size]byte(rest[n:]) {
 		return b, errDamaged
 	}
-	var h header
+	var h fileHeader
 	if err := json.Unmarshal(rest[:n], &h); err != nil {
 		return b, fmt.Errorf("%w: %w", errDamaged, err)
 	}

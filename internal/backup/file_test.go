@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// A correct checksum does not make a header complete.
+// A header that names no cluster is rejected, even if its checksum is correct.
 func TestRead_RejectsAHeaderWithoutACluster(t *testing.T) {
 	var file bytes.Buffer
 	if err := (Backup{Node: "a", State: state.New("cluster").Snapshot()}).Write(&file); err != nil {

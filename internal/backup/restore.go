@@ -14,16 +14,16 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// indexGap is the distance between the index of a restored state and the first index of the new cluster. It exceeds
-// anything that the old cluster can have written since, so watchers and clients that remember an index notice that it
-// is outdated.
-const indexGap = 1 << 40
+// restoreIndexGap is added to the log index of a restored state to get the first index of the new cluster. The old
+// cluster cannot have written that many entries since the backup. Watchers and clients that remember an old index
+// therefore notice that it is outdated.
+const restoreIndexGap = 1 << 40
 
-// StartCluster resets disk so that its node starts a new cluster with the state of b. wait is how long after that start
-// a holder may still rely on a grant of the old cluster. All other content of the disk is discarded. After an error,
-// the disk is unchanged.
+// StartCluster resets disk so that its node starts a new cluster with the state of b. wait is the new cluster's grant
+// delay: how long after its start a holder may still rely on a grant of the old cluster. All other content of the disk
+// is discarded. After an error, the disk is unchanged.
 func (b Backup) StartCluster(disk *raftstore.Store, wait time.Duration) error {
-	index := b.State.Index() + indexGap
+	index := b.State.Index() + restoreIndexGap
 	id := membership.NewSuccessorIdentity(b.Ancestry, index, wait)
 	return disk.Reset(id, replica.Voters(id.ServerID), index, func(w io.Writer) error {
 		return b.State.Successor(id.Cluster, index).Write(w)
@@ -50,7 +50,7 @@ func FromStore(disk *raftstore.Store) (b Backup, err error) {
 		return b, err
 	}
 	next := uint64(1)
-	for _, s := range snapshots { // at most one
+	for _, s := range snapshots { // List returns at most one snapshot
 		_, r, err := disk.Snapshots.Open(s.ID)
 		if err != nil {
 			return b, err

@@ -20,7 +20,7 @@ type Lease struct {
 	Remaining      time.Duration
 }
 
-// CurrentState is the state of the leases right after the latest event of its Snapshot.
+// CurrentState describes all held leases as they were right after the latest event in the embedded Snapshot.
 type CurrentState struct {
 	Snapshot
 	Index  uint64

@@ -5,10 +5,10 @@ import "time"
 // Kind is the type of an event.
 type Kind string
 
-// The kinds of event, with the fields of Event that each sets in addition to Kind and At.
+// The kinds of event. The comment of each kind lists the Event fields that it sets in addition to Kind and At.
 const (
 	Granted    Kind = "granted"     // Index, Name, Owner, Token, TTL, Waited
-	Released   Kind = "released"    // as Granted, plus Held, for the grant that ended; so are the next three
+	Released   Kind = "released"    // like Granted, plus Held; the next three kinds set the same fields
 	HandedOver Kind = "handed over" // released in favor of a chosen waiter
 	Expired    Kind = "expired"
 	Broken     Kind = "broken"
@@ -17,7 +17,7 @@ const (
 	MemberLost    Kind = "lost"   // Node: the member does not respond
 	MemberBack    Kind = "back"   // Node: the member responds again
 
-	// Only the leader knows about these events. The node polls it while a status page is open.
+	// Only the leader observes the following events. A node polls the leader for them while a status page is open.
 	WaitersChanged  Kind = "waits"  // Name, Waiters
 	HandoverChanged Kind = "wanted" // Name, Owner (the handover target, or empty if there no longer is one)
 	HolderSilent    Kind = "silent" // Name, TTL (the remaining time): the holder has stopped renewing
@@ -30,8 +30,8 @@ type Event struct {
 	At     time.Time // by the leader's clock for a change of a lease, otherwise by this node's
 	Kind   Kind
 
-	Index   uint64 // of the log entry; several events may share one
-	Name    string // of the lease
+	Index   uint64 // index of the log entry; several events may share one
+	Name    string // name of the lease
 	Owner   string
 	Token   uint64
 	TTL     time.Duration
@@ -39,7 +39,7 @@ type Event struct {
 	Waited  time.Duration // time that Owner spent in the wait queue
 	Waiters []string      // waiting owners in queue order
 
-	Outcome string // of Released and HandedOver: succeeded, failed, interrupted or empty
+	Outcome string // for Released and HandedOver: succeeded, failed, interrupted or empty
 
 	Node           string
 	PreviousLeader string

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// MergeLive returns the grants that ended at or after the given time, together with the live grants of name in view, in
-// token order. An empty name selects all leases.
+// MergeLive returns, in token order, the grants in h that ended at or after the given time, and the grants that are
+// live in view. name limits the live grants to one lease; an empty name selects all leases.
 func (h Holdings) MergeLive(view *state.Snapshot, name string, after time.Time) (all []lease.Holding) {
 	for _, g := range h.Ended {
 		if !g.Until.Before(after) {
@@ -22,7 +22,7 @@ func (h Holdings) MergeLive(view *state.Snapshot, name string, after time.Time) 
 	}
 	for l := range view.All(name) {
 		if name != "" && l.Name != name {
-			break // the name itself sorts before all names that have it as a prefix
+			break // name sorts before all longer names with that prefix, so no later lease can match
 		}
 		if l.Token != 0 {
 			since, waited := h.Live.Lookup(l.Token)

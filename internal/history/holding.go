@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// Limits on the number of ended grants that are retained. Names and owners have at most 255 bytes each, so together
-// they take at most 2 MiB.
+// Limits on the number of ended grants that are retained. Names and owners have at most 255 bytes each, so the retained
+// names and owners take at most 2 MiB in total.
 const (
-	maxEnded        = 4096
-	maxEndedPerName = 64 // so that a lease that changes owner every second does not evict all others
+	maxEndedGrants        = 4096
+	maxEndedGrantsPerName = 64 // keeps a lease that changes owner every second from evicting all other history
 )
 
-// Holding is one grant that has ended. The times are those of the log entries that began and
-// ended it, by the clocks of the leaders that wrote them. Entries have an order and clocks may
-// differ, so Until can be before Since.
+// Holding is one grant that has ended. Since and Until are the times of the log entries that began and ended the grant.
+// Different leaders with different clocks may have written those entries, so Until can be before Since.
 type Holding struct {
 	Name   string
 	Owner  string
@@ -27,10 +26,10 @@ type Holding struct {
 	End    Kind // Released, HandedOver, Expired or Broken
 	Waited time.Duration
 
-	Outcome string // see Event; builds without this field skip it in a snapshot
+	Outcome string // see Event.Outcome; older builds ignore this field in a snapshot
 }
 
-// GrantStart records the start of a live grant. Its other fields are in the state.
+// GrantStart records when a live grant began. The grant's name, owner and TTL are in the replicated state.
 type GrantStart struct {
 	Token  uint64
 	At     int64 // microseconds since 1970; 0 if unknown
@@ -41,8 +40,8 @@ type GrantStart struct {
 // of a million grants needs no copy. Callers must not modify it.
 type GrantStarts []GrantStart
 
-// Lookup returns when the grant with this token began and how long its owner had waited, or zero values if it is
-// unknown.
+// Lookup returns when the grant with this token began and how long its owner had waited. It returns zero values if the
+// grant is unknown.
 func (s GrantStarts) Lookup(token uint64) (since time.Time, waited time.Duration) {
 	i, found := s.find(token)
 	if !found || s[i].At == 0 {
@@ -55,8 +54,8 @@ func (s GrantStarts) find(token uint64) (int, bool) {
 	return slices.BinarySearchFunc(s, token, func(one GrantStart, token uint64) int { return cmp.Compare(one.Token, token) })
 }
 
-// without returns a copy of s without the grants at the given positions.
-func (s GrantStarts) without(positions []int) GrantStarts {
+// withoutPositions returns a copy of s without the grants at the given positions.
+func (s GrantStarts) withoutPositions(positions []int) GrantStarts {
 	s = slices.Clone(s)
 	for _, i := range positions {
 		s[i].At = 0
@@ -64,11 +63,11 @@ func (s GrantStarts) without(positions []int) GrantStarts {
 	return slices.DeleteFunc(s, func(one GrantStart) bool { return one.At == 0 })
 }
 
-// grantLog holds the ended grants and the starts of the live ones.
+// grantLog holds the grants that have ended, and the start times of the live grants.
 type grantLog struct {
 	live           GrantStarts
-	endedPositions []int      // positions in live of grants that have ended
-	ended          *list.List // of Holding, in the order in which they ended
+	endedPositions []int      // indexes into live of the grants that have ended since it was last compacted
+	ended          *list.List // Holding values, in the order in which the grants ended
 	endedByName    map[string][]*list.Element
 }
 
@@ -80,8 +79,8 @@ func (h *grantLog) recordStart(e Event) {
 	h.live = append(h.live, GrantStart{e.Token, e.At.UnixMicro(), e.Waited.Microseconds()})
 }
 
-// recordEnd records the end of a grant and returns its duration, which is at least a millisecond, or 0 if its start is
-// unknown.
+// recordEnd records the end of a grant and returns how long the grant was held, which is at least a millisecond. It
+// returns 0 if the start of the grant is unknown.
 func (h *grantLog) recordEnd(e Event) (held time.Duration) {
 	since, waited := h.live.Lookup(e.Token)
 	if !since.IsZero() {
@@ -89,7 +88,7 @@ func (h *grantLog) recordEnd(e Event) (held time.Duration) {
 		i, _ := h.live.find(e.Token)
 		h.endedPositions = append(h.endedPositions, i)
 		if len(h.endedPositions) > len(h.live)/2 {
-			h.live, h.endedPositions = h.live.without(h.endedPositions), nil
+			h.live, h.endedPositions = h.live.withoutPositions(h.endedPositions), nil
 		}
 	}
 	h.addEnded(Holding{Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL, Since: since, Until: time.UnixMicro(e.At.UnixMicro()), End: e.Kind, Waited: waited, Outcome: e.Outcome})
@@ -98,10 +97,10 @@ func (h *grantLog) recordEnd(e Event) (held time.Duration) {
 
 func (h *grantLog) addEnded(one Holding) {
 	h.endedByName[one.Name] = append(h.endedByName[one.Name], h.ended.PushBack(one))
-	if len(h.endedByName[one.Name]) > maxEndedPerName {
+	if len(h.endedByName[one.Name]) > maxEndedGrantsPerName {
 		h.evictOldest(one.Name)
 	}
-	if h.ended.Len() > maxEnded {
+	if h.ended.Len() > maxEndedGrants {
 		h.evictOldest(h.ended.Front().Value.(Holding).Name)
 	}
 }
@@ -120,7 +119,7 @@ func (h *grantLog) evictOldest(name string) {
 type Holdings struct {
 	Ended          []Holding // in the order in which they ended
 	Live           GrantStarts
-	endedPositions []int // positions in Live of grants that have ended
+	endedPositions []int // indexes into Live of the grants that have ended
 }
 
 // Holdings returns the ended grants of the lease name, or of all leases if name is "", and the starts of all live

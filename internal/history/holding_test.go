@@ -15,14 +15,14 @@ func addGrant(l *Log, name string, token uint64, from, to int) {
 	l.Add(Event{Kind: Released, At: noon.Add(time.Duration(to) * time.Second), Name: name, Owner: "x", Token: token})
 }
 
-func tokens(all []Holding) (tokens []uint64) {
+func tokensOf(all []Holding) (tokens []uint64) {
 	for _, h := range all {
 		tokens = append(tokens, h.Token)
 	}
 	return tokens
 }
 
-// A log restored from a snapshot has all grants, and continues like the original.
+// A Log that is restored from a snapshot has the same grants as the original, and handles later events in the same way.
 func TestHoldings_SurviveSnapshot(t *testing.T) {
 	a, b := New(), New()
 	addGrant(a, "job", 1, 0, 5)
@@ -39,8 +39,8 @@ func TestHoldings_SurviveSnapshot(t *testing.T) {
 			t.Errorf("got %+v, want 55 s of y, for which it had waited 3 s", y)
 		}
 	}
-	if one, two := a.Holdings(""), b.Holdings(""); len(one.Ended) != 3 || !reflect.DeepEqual(tokens(one.Ended), tokens(two.Ended)) {
-		t.Errorf("after a snapshot, the tokens are %v, want %v", tokens(two.Ended), tokens(one.Ended))
+	if one, two := a.Holdings(""), b.Holdings(""); len(one.Ended) != 3 || !reflect.DeepEqual(tokensOf(one.Ended), tokensOf(two.Ended)) {
+		t.Errorf("after a snapshot, the tokens are %v, want %v", tokensOf(two.Ended), tokensOf(one.Ended))
 	}
 	b.Restore([]byte("of a later version"))
 	if all := b.Holdings(""); len(all.Ended)+len(all.Live) != 0 {
@@ -48,27 +48,28 @@ func TestHoldings_SurviveSnapshot(t *testing.T) {
 	}
 }
 
-// A lease that changes owner constantly does not evict the history of others. Many leases evict only the oldest grants.
+// A lease that changes owner constantly does not evict the history of other leases. When many leases reach the overall
+// limit, the oldest grants are evicted.
 func TestHoldings_AreBounded(t *testing.T) {
 	l := New()
 	addGrant(l, "quiet", 1, 0, 1)
 	token := uint64(1)
-	for range 2 * maxEnded {
+	for range 2 * maxEndedGrants {
 		token++
 		addGrant(l, "busy", token, 1, 2)
 	}
-	if quiet, busy := l.Holdings("quiet").Ended, l.Holdings("busy").Ended; len(quiet) != 1 || len(busy) != maxEndedPerName || busy[0].Token != token+1-maxEndedPerName {
-		t.Errorf("%d of the quiet lease and %d of the busy one are kept, want 1 and the latest %d", len(quiet), len(busy), maxEndedPerName)
+	if quiet, busy := l.Holdings("quiet").Ended, l.Holdings("busy").Ended; len(quiet) != 1 || len(busy) != maxEndedGrantsPerName || busy[0].Token != token+1-maxEndedGrantsPerName {
+		t.Errorf("%d of the quiet lease and %d of the busy one are kept, want 1 and the latest %d", len(quiet), len(busy), maxEndedGrantsPerName)
 	}
-	for i := range maxEnded {
+	for i := range maxEndedGrants {
 		token++
 		addGrant(l, fmt.Sprint(i), token, 2, 3)
 	}
-	if all := l.Holdings("").Ended; len(all) != maxEnded || all[0].Name != "0" {
-		t.Errorf("%d are kept from %q on, want the latest %d", len(all), all[0].Name, maxEnded)
+	if all := l.Holdings("").Ended; len(all) != maxEndedGrants || all[0].Name != "0" {
+		t.Errorf("%d are kept from %q on, want the latest %d", len(all), all[0].Name, maxEndedGrants)
 	}
-	if n := len(l.grants.endedByName); n != maxEnded {
-		t.Errorf("%d names are kept, want %d", n, maxEnded)
+	if n := len(l.grants.endedByName); n != maxEndedGrants {
+		t.Errorf("%d names are kept, want %d", n, maxEndedGrants)
 	}
 }
 

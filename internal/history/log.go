@@ -11,28 +11,28 @@ import (
 
 // Limits on the number of retained events.
 const (
-	maxRecentEvents = 4096 // events of all kinds
-	maxOlderEvents  = 1000 // notable events that precede the recent ones
+	maxRecentEvents = 4096 // the newest events, of all kinds
+	maxOlderEvents  = 1000 // notable events that are older than the recent events
 )
 
 // Log holds the events that a node has observed. It is safe for concurrent use.
 type Log struct {
-	started time.Time
+	createdAt time.Time
 
-	mu            sync.Mutex
-	lastNumber    uint64
-	completeAfter uint64 // all events after this number are in recent
-	completeSince time.Time
-	recent        Window[Event]
-	older         []Event
-	grants        grantLog
-	changed       chan struct{} // closed by the next event; nil while no caller waits
+	mu                  sync.Mutex
+	lastNumber          uint64
+	completeAfterNumber uint64 // recent holds every event with a higher number
+	completeSince       time.Time
+	recent              Window[Event]
+	olderNotable        []Event
+	grants              grantLog
+	changed             chan struct{} // closed by the next event; nil while no caller waits
 }
 
 // New returns an empty log that starts now.
 func New() *Log {
 	now := time.Now()
-	return &Log{started: now, completeSince: now, grants: newGrantLog()}
+	return &Log{createdAt: now, completeSince: now, grants: newGrantLog()}
 }
 
 // Add records events that happened together. An event without At gets the current time.
@@ -55,54 +55,54 @@ func (l *Log) Add(events ...Event) {
 		case Released, HandedOver, Expired, Broken:
 			e.Held = l.grants.recordEnd(e)
 		}
-		if e.At.After(now) { // the leader's clock is ahead of this one
+		if e.At.After(now) { // the leader's clock is ahead of this node's clock
 			e.At = now
 		}
 		l.recent.Add(e)
 	}
-	l.trim()
-	l.notify()
+	l.dropOldEvents()
+	l.wakeReaders()
 }
 
-// trim drops the oldest recent events. A notable event moves to l.older together with the other events of its log
-// entry, such as the grant to the next holder.
-func (l *Log) trim() {
+// dropOldEvents drops the oldest recent events. A notable event moves to l.olderNotable together with the other events
+// of its log entry, such as the grant to the next holder.
+func (l *Log) dropOldEvents() {
 	for recent := l.recent.All(); len(recent) > maxRecentEvents; recent = l.recent.All() {
 		n := 1
 		for first := recent[0]; first.Index > 0 && n < len(recent) && recent[n].Index == first.Index; {
 			n++
 		}
 		if entry := recent[:n]; slices.ContainsFunc(entry, Event.isNotable) {
-			l.older = append(l.older, entry...)
+			l.olderNotable = append(l.olderNotable, entry...)
 		}
-		l.completeAfter, l.completeSince = recent[n-1].Number, recent[n-1].At
+		l.completeAfterNumber, l.completeSince = recent[n-1].Number, recent[n-1].At
 		l.recent.Drop(n)
 	}
-	if n := len(l.older) - maxOlderEvents; n > 0 {
-		l.older = slices.Delete(l.older, 0, n)
+	if n := len(l.olderNotable) - maxOlderEvents; n > 0 {
+		l.olderNotable = slices.Delete(l.olderNotable, 0, n)
 	}
 }
 
-func (l *Log) notify() {
+func (l *Log) wakeReaders() {
 	if l.changed != nil {
 		close(l.changed)
 		l.changed = nil
 	}
 }
 
-// Restore records that the state was replaced by a snapshot, so lease events were missed. notes is the snapshot's
-// history, from Holdings.Encode.
+// Restore records that the state was replaced by a snapshot, which means that this node has missed lease events. notes
+// is the history stored in the snapshot, as encoded by Holdings.Encode.
 func (l *Log) Restore(notes []byte) {
 	before := decodeNotes(notes)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.grants = before
-	l.older = append(l.older, slices.DeleteFunc(l.recent.All(), func(e Event) bool { return !e.isNotable() })...)
+	l.olderNotable = append(l.olderNotable, slices.DeleteFunc(l.recent.All(), func(e Event) bool { return !e.isNotable() })...)
 	l.recent = Window[Event]{}
-	l.lastNumber++ // so that even an up-to-date reader reloads
-	l.completeAfter, l.completeSince = l.lastNumber, time.Now()
-	l.trim()
-	l.notify()
+	l.lastNumber++ // forces every reader to reload, even one that has seen all events
+	l.completeAfterNumber, l.completeSince = l.lastNumber, time.Now()
+	l.dropOldEvents()
+	l.wakeReaders()
 }
 
 // Since returns the events after the given number, and a channel that the next event closes. ok is false if some of
@@ -113,7 +113,7 @@ func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok b
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
-	if after < l.completeAfter || after > l.lastNumber {
+	if after < l.completeAfterNumber || after > l.lastNumber {
 		return nil, l.changed, false
 	}
 	i, _ := slices.BinarySearchFunc(l.recent.All(), after+1, func(e Event, n uint64) int { return int(int64(e.Number) - int64(n)) })
@@ -122,9 +122,9 @@ func (l *Log) Since(after uint64) (events []Event, changed <-chan struct{}, ok b
 
 // Snapshot is a copy of the events that a Log retains.
 type Snapshot struct {
-	Number        uint64    // of the latest event
+	Number        uint64    // number of the latest event
 	Started       time.Time // when the log was created
-	CompleteSince time.Time // from this time on, Events also has all routine events
+	CompleteSince time.Time // Events is complete from this time on; before it, routine events were dropped
 	Events        []Event
 	Live          GrantStarts
 }
@@ -133,5 +133,5 @@ type Snapshot struct {
 func (l *Log) Snapshot() Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Snapshot{Number: l.lastNumber, Started: l.started, CompleteSince: l.completeSince, Events: slices.Concat(l.older, l.recent.All()), Live: l.grants.live}
+	return Snapshot{Number: l.lastNumber, Started: l.createdAt, CompleteSince: l.completeSince, Events: slices.Concat(l.olderNotable, l.recent.All()), Live: l.grants.live}
 }

@@ -10,7 +10,7 @@ import (
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
-func numbers(events []Event) (all []uint64) {
+func eventNumbers(events []Event) (all []uint64) {
 	for _, e := range events {
 		all = append(all, e.Number)
 	}
@@ -21,7 +21,7 @@ func TestLog_SinceResumesAfterNumber(t *testing.T) {
 	l := New()
 	l.Add(Event{Kind: MemberLost, Node: "a"}, Event{Kind: MemberBack, Node: "a"})
 	events, changed, ok := l.Since(1)
-	if got := numbers(events); !ok || !reflect.DeepEqual(got, []uint64{2}) {
+	if got := eventNumbers(events); !ok || !reflect.DeepEqual(got, []uint64{2}) {
 		t.Errorf("after 1: %v, %v, want event 2", got, ok)
 	}
 	select {
@@ -57,7 +57,7 @@ func TestLog_ReportsGrantDuration(t *testing.T) {
 	})
 }
 
-// A notable event outlives routine events, and so does the grant in the same log entry.
+// A notable event is retained longer than routine events. A grant in the same log entry is retained with it.
 func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 	l := New()
 	l.Add(Event{Kind: Expired, Index: 1, Name: "x", Token: 1}, Event{Kind: Granted, Index: 1, Name: "x", Token: 2})
@@ -65,7 +65,7 @@ func TestLog_RetainsNotableEventsLonger(t *testing.T) {
 		l.Add(Event{Kind: Granted, Index: uint64(i + 2), Name: fmt.Sprint(i), Token: uint64(i + 3)})
 	}
 	p := l.Snapshot()
-	if got := numbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != maxRecentEvents+2 {
+	if got := eventNumbers(p.Events[:3]); !reflect.DeepEqual(got, []uint64{1, 2, 3}) || len(p.Events) != maxRecentEvents+2 {
 		t.Errorf("%d events from %v on, want the expiry and its grant before %d others", len(p.Events), got, maxRecentEvents)
 	}
 	if _, _, ok := l.Since(1); ok {

@@ -31,7 +31,7 @@ type (
 	}
 )
 
-// Encode returns h as the notes of a state snapshot.
+// Encode encodes h for state.Snapshot.Notes.
 func (h Holdings) Encode() []byte {
 	notes := storedNotes{Live: make([]storedBegun, len(h.Live))}
 	for _, one := range h.Ended {

@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/test/golden"
 )
 
-// gob's bytes depend on what the process has encoded before, so the test compares decoded values. It decodes the file
-// of a release, and the output of this build, which uses the same types in both directions.
+// gob's output depends on what the process has encoded before, so the test compares decoded values instead of bytes. It
+// decodes both a file that a release wrote and the output of this build.
 func TestGolden_Notes(t *testing.T) {
 	want := Holdings{Live: GrantStarts{{Token: 9, At: 10, Waited: 11}}}
 	for i, end := range []Kind{Released, HandedOver, Expired, Broken} {

@@ -9,25 +9,25 @@ var errMalformed = errors.New("not in the format of the first release")
 
 // decoder reads the fields of format 1. After the first error every field reads as zero.
 type decoder struct {
-	b   []byte
-	err error
+	unread []byte
+	err    error
 }
 
-func (d *decoder) fail() { d.b, d.err = nil, errMalformed }
+func (d *decoder) fail() { d.unread, d.err = nil, errMalformed }
 
-func (d *decoder) number() uint64 {
-	v, n := binary.Uvarint(d.b)
+func (d *decoder) readNumber() uint64 {
+	v, n := binary.Uvarint(d.unread)
 	if n <= 0 {
 		d.fail()
 		return 0
 	}
-	d.b = d.b[n:]
+	d.unread = d.unread[n:]
 	return v
 }
 
-// count reads the length of a list that has at most limit elements.
-func (d *decoder) count(limit int) int {
-	n := d.number()
+// readListLength reads the length of a list that has at most limit elements.
+func (d *decoder) readListLength(limit int) int {
+	n := d.readNumber()
 	if n > uint64(limit) {
 		d.fail()
 		return 0
@@ -35,25 +35,27 @@ func (d *decoder) count(limit int) int {
 	return int(n)
 }
 
-// bytes reads a length and that many bytes.
-func (d *decoder) bytes() []byte {
-	n := d.number()
-	if n > uint64(len(d.b)) {
+// readBytes reads a length and that many bytes.
+func (d *decoder) readBytes() []byte {
+	n := d.readNumber()
+	if n > uint64(len(d.unread)) {
 		d.fail()
 		return nil
 	}
-	b := d.b[:n:n]
-	d.b = d.b[n:]
+	b := d.unread[:n:n]
+	d.unread = d.unread[n:]
 	return b
 }
 
-func (d *decoder) string() string { return string(d.bytes()) }
+func (d *decoder) readString() string { return string(d.readBytes()) }
 
-func (d *decoder) session() session { return session{d.string(), d.string(), d.number()} }
+func (d *decoder) readSession() session {
+	return session{d.readString(), d.readString(), d.readNumber()}
+}
 
 // finish returns an error if a read failed or bytes are left over.
 func (d *decoder) finish() error {
-	if len(d.b) > 0 {
+	if len(d.unread) > 0 {
 		d.fail()
 	}
 	return d.err

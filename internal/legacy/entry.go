@@ -23,10 +23,12 @@ const (
 	kindEpoch
 )
 
-// maxListLen is the maximum number of commands in an entry, and of grants in an Expire, in both formats.
+// maxListLen limits the commands in an entry and the grants in an Expire command. It is the same in format 1 and in the
+// current format.
 const maxListLen = 1 << 14
 
-// session is the process that held a grant for its embedded service. The zero value is none.
+// session identifies the node process that held a grant on behalf of its embedding service. The zero value means that
+// the grant has no session.
 type session struct {
 	node, directory string
 	incarnation     uint64
@@ -36,12 +38,12 @@ func (s session) sameDirectory(t session) bool { return s.node == t.node && s.di
 
 // translateEntry returns a format 1 entry in the current format, and applies it to the state.
 func (m *migration) translateEntry(e *raft.Log) ([]byte, error) {
-	d := &decoder{b: e.Data}
-	if d.number() != 1 {
+	d := &decoder{unread: e.Data}
+	if d.readNumber() != 1 {
 		return nil, errMalformed
 	}
-	entry := state.Entry{Term: d.number()}
-	for range d.count(maxListLen) {
+	entry := state.Entry{Term: d.readNumber()}
+	for range d.readListLength(maxListLen) {
 		commands, holder := m.readCommand(d)
 		for _, c := range commands {
 			r := m.machine.ApplyEntry(e.Index, e.Term, state.Entry{Term: entry.Term, Commands: []state.Command{c}})[0]
@@ -55,31 +57,31 @@ func (m *migration) translateEntry(e *raft.Log) ([]byte, error) {
 	return state.EncodeEntry(entry), nil
 }
 
-// readCommand reads one format 1 command and returns the equivalent current commands. For an Acquire it also returns
-// the session.
+// readCommand reads one format 1 command and returns the equivalent commands in the current format. For an Acquire it
+// also returns the session of the holder.
 func (m *migration) readCommand(d *decoder) (_ []state.Command, holder session) {
 	var c state.Command
-	switch d.number() {
+	switch d.readNumber() {
 	case kindAcquire:
-		c = state.Command{Kind: state.KindAcquire, Name: d.string(), Owner: d.string(), TTL: time.Duration(d.number())}
-		holder = d.session()
+		c = state.Command{Kind: state.KindAcquire, Name: d.readString(), Owner: d.readString(), TTL: time.Duration(d.readNumber())}
+		holder = d.readSession()
 	case kindRenew:
-		c = state.Command{Kind: state.KindRenew, Name: d.string(), Owner: d.string(), Token: d.number(), TTL: time.Duration(d.number())}
+		c = state.Command{Kind: state.KindRenew, Name: d.readString(), Owner: d.readString(), Token: d.readNumber(), TTL: time.Duration(d.readNumber())}
 	case kindShorten:
-		c = state.Command{Kind: state.KindShorten, Name: d.string(), Token: d.number(), TTL: time.Duration(d.number())}
+		c = state.Command{Kind: state.KindShorten, Name: d.readString(), Token: d.readNumber(), TTL: time.Duration(d.readNumber())}
 	case kindRelease:
-		c = state.Command{Kind: state.KindRelease, Name: d.string(), Owner: d.string(), Token: d.number()}
+		c = state.Command{Kind: state.KindRelease, Name: d.readString(), Owner: d.readString(), Token: d.readNumber()}
 	case kindExpire:
 		c.Kind = state.KindExpire
-		for range d.count(maxListLen) {
-			c.ExpireTargets = append(c.ExpireTargets, state.ExpireTarget{Name: d.string(), Token: d.number(), Revision: d.number()})
+		for range d.readListLength(maxListLen) {
+			c.ExpireTargets = append(c.ExpireTargets, state.ExpireTarget{Name: d.readString(), Token: d.readNumber(), Revision: d.readNumber()})
 		}
 	case kindPut:
-		c = state.Command{Kind: state.KindPut, Name: d.string(), Token: d.number(), Data: d.bytes()}
+		c = state.Command{Kind: state.KindPut, Name: d.readString(), Token: d.readNumber(), Data: d.readBytes()}
 	case kindBreak:
-		c = state.Command{Kind: state.KindBreak, Name: d.string()}
+		c = state.Command{Kind: state.KindBreak, Name: d.readString()}
 	case kindReclaim:
-		return m.reclaim(d.session()), holder
+		return m.translateReclaim(d.readSession()), holder
 	case kindEpoch:
 		c.Kind = state.KindEpoch
 	default:
@@ -89,8 +91,9 @@ func (m *migration) readCommand(d *decoder) (_ []state.Command, holder session) 
 	return []state.Command{c}, holder
 }
 
-// reclaim returns the Expire commands that end the grants of earlier processes in the data directory of s.
-func (m *migration) reclaim(s session) (commands []state.Command) {
+// translateReclaim returns the Expire commands that replace a Reclaim command. They end the grants held by earlier
+// processes that used the same data directory as s.
+func (m *migration) translateReclaim(s session) (commands []state.Command) {
 	var ends []state.ExpireTarget
 	for _, name := range slices.Sorted(maps.Keys(m.sessions)) {
 		if holder := m.sessions[name]; holder.sameDirectory(s) && holder.incarnation < s.incarnation {
@@ -104,7 +107,7 @@ func (m *migration) reclaim(s session) (commands []state.Command) {
 	return commands
 }
 
-// trackSessions updates the sessions of the grants by the rules of the first release.
+// trackSessions updates m.sessions after command c had result r, following the rules of the first release.
 func (m *migration) trackSessions(c state.Command, r state.Result, holder session) {
 	for _, l := range r.Ended {
 		delete(m.sessions, l.Name)
@@ -113,7 +116,7 @@ func (m *migration) trackSessions(c state.Command, r state.Result, holder sessio
 		return
 	}
 	switch before := m.sessions[c.Name]; {
-	case holder == session{}, !r.New && !before.sameDirectory(holder): // no single process holds it
+	case holder == session{}, !r.New && !before.sameDirectory(holder): // the grant belongs to no single process
 		delete(m.sessions, c.Name)
 	case r.New, holder.incarnation > before.incarnation:
 		m.sessions[c.Name] = holder

@@ -33,8 +33,8 @@ import (
 // Migrate converts dir in place. After an error or a crash, dir is either unchanged or migrated.
 func Migrate(dir raftstore.Directory) error { return dir.Migrate(convert) }
 
-// identity is the stored identity of the first release.
-type identity struct {
+// legacyIdentity is the stored identity of the first release.
+type legacyIdentity struct {
 	Node        string            `json:"Node"`
 	Incarnation uint64            `json:"Incarnation"`
 	Cluster     string            `json:"Cluster"`
@@ -47,17 +47,17 @@ type identity struct {
 type migration struct {
 	raftstore.Migrated
 	machine  *state.Machine
-	sessions map[string]session // of live grants, by lease name
+	sessions map[string]session // the session of each live grant, by lease name
 }
 
 func convert(old raftstore.Legacy) (raftstore.Migrated, error) {
-	var id identity
+	var id legacyIdentity
 	if stored := old.Stable["raftlease/identity"]; stored != nil || len(old.Log) > 0 {
 		if err := json.Unmarshal(stored, &id); err != nil || id.Node == "" {
 			return raftstore.Migrated{}, errors.New("raft.db has no valid raftlease identity")
 		}
 	}
-	if id.Cluster == "" { // it has never voted or stored an entry
+	if id.Cluster == "" { // the server has never voted or stored an entry
 		return raftstore.Migrated{Identity: raftstore.NewIdentity(id.Node)}, nil
 	}
 	m := &migration{machine: state.New(id.Cluster), sessions: map[string]session{}}
@@ -69,7 +69,7 @@ func convert(old raftstore.Legacy) (raftstore.Migrated, error) {
 		m.Identity.Founders = append(m.Identity.Founders, m.addServer(node, id.Peers[node]))
 	}
 	slices.Sort(m.Identity.Founders)
-	for _, key := range []string{"CurrentTerm", "raftlease/vote", "raftlease/promised"} { // each begins with a term
+	for _, key := range []string{"CurrentTerm", "raftlease/vote", "raftlease/promised"} { // each value begins with a term
 		if b := old.Stable[key]; len(b) >= 8 {
 			m.Term = max(m.Term, binary.BigEndian.Uint64(b))
 		}
@@ -96,7 +96,8 @@ func (m *migration) addServer(node, address string) string {
 	return id
 }
 
-// translateConfiguration translates the members. Their addresses move from the log to the identity.
+// translateConfiguration converts a Raft configuration from node IDs to server IDs. The members' addresses move from
+// the configuration to m.Identity.
 func (m *migration) translateConfiguration(old raft.Configuration) (c raft.Configuration) {
 	for _, s := range old.Servers {
 		id := m.addServer(string(s.ID), string(s.Address))
@@ -105,12 +106,12 @@ func (m *migration) translateConfiguration(old raft.Configuration) (c raft.Confi
 	return c
 }
 
-// translateLog translates the entries after the snapshot. Earlier ones are dropped, because their
-// translation would need the state before them; a member that lacks them receives the snapshot.
+// translateLog translates the log entries that follow the snapshot. Earlier entries are dropped, because translating
+// them would need the state before them. A member that lacks those entries receives the snapshot instead.
 func (m *migration) translateLog(log []*raft.Log) error {
 	base := m.Snapshot
 	if base.Index > 0 {
-		m.Log = []*raft.Log{{Index: base.Index, Term: base.Term, Type: raft.LogNoop}} // as the store does after a snapshot
+		m.Log = []*raft.Log{{Index: base.Index, Term: base.Term, Type: raft.LogNoop}} // the placeholder that raftstore also keeps after a snapshot
 	}
 	for _, e := range log {
 		switch want := m.lastIndex() + 1; {
@@ -121,7 +122,7 @@ func (m *migration) translateLog(log []*raft.Log) error {
 		case e.Index != want:
 			return fmt.Errorf("log entry %d is in neither the log nor a snapshot", want)
 		}
-		if err := m.translate(e); err != nil {
+		if err := m.translateLogData(e); err != nil {
 			return fmt.Errorf("log entry %d: %w", e.Index, err)
 		}
 		m.Log = append(m.Log, e)
@@ -136,8 +137,8 @@ func (m *migration) lastIndex() uint64 {
 	return m.Log[len(m.Log)-1].Index
 }
 
-// translate replaces the data of e.
-func (m *migration) translate(e *raft.Log) (err error) {
+// translateLogData converts e.Data to the current format, in place.
+func (m *migration) translateLogData(e *raft.Log) (err error) {
 	switch e.Type {
 	case raft.LogCommand:
 		e.Data, err = m.translateEntry(e)
@@ -149,17 +150,18 @@ func (m *migration) translate(e *raft.Log) (err error) {
 		c = m.translateConfiguration(c)
 		e.Data = raft.EncodeConfiguration(c)
 		if e.Index == 1 {
-			// A leader that has applied nothing treats its cluster as new, and moves the token counter. A snapshot of
-			// the first entry, which is always committed, prevents that.
+			// A leader that has applied no entry treats its cluster as new, and advances the token counter. To prevent
+			// that, start from a snapshot of the first entry, which is always committed.
 			meta := raft.SnapshotMeta{Index: 1, Term: e.Term, Configuration: c, ConfigurationIndex: 1}
-			return m.startFrom(meta, state.Assemble(m.Identity.Cluster, 1, 1, nil))
+			return m.startFromSnapshot(meta, state.Assemble(m.Identity.Cluster, 1, 1, nil))
 		}
 	}
 	return err
 }
 
-// startFrom makes s the snapshot of the migrated directory, and the state to which the log applies.
-func (m *migration) startFrom(meta raft.SnapshotMeta, s *state.Snapshot) error {
+// startFromSnapshot makes s the snapshot of the migrated directory, and loads it into m.machine so that the following
+// log entries are applied to it.
+func (m *migration) startFromSnapshot(meta raft.SnapshotMeta, s *state.Snapshot) error {
 	var b bytes.Buffer
 	if err := s.Write(&b); err != nil {
 		return err

@@ -36,7 +36,7 @@ func (m *migration) loadSnapshot(dir string) error {
 		if !e.IsDir() || strings.HasSuffix(e.Name(), ".tmp") {
 			continue
 		}
-		// As in raft, a snapshot without valid metadata does not count. If the log needs it, translateLog reports the
+		// Like raft, ignore a snapshot without valid metadata. If the log needs that snapshot, translateLog reports the
 		// gap.
 		var meta raft.SnapshotMeta
 		if b, err := os.ReadFile(filepath.Join(dir, e.Name(), "meta.json")); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -55,7 +55,7 @@ func (m *migration) loadSnapshot(dir string) error {
 	s, err := m.decodeSnapshot(b)
 	if err == nil {
 		newest.Configuration, newest.Peers = m.translateConfiguration(newest.Configuration), nil
-		err = m.startFrom(newest, s)
+		err = m.startFromSnapshot(newest, s)
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot %s: %w", newest.ID, err)
@@ -73,23 +73,23 @@ func (m *migration) decodeSnapshot(b []byte) (*state.Snapshot, error) {
 	if sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) {
 		return nil, errors.New("checksum mismatch")
 	}
-	parts := &decoder{b: b[len(snapshotHeader):end]}
-	header := &decoder{b: parts.bytes()}
-	cluster, index, next := header.string(), header.number(), header.number()
+	parts := &decoder{unread: b[len(snapshotHeader):end]}
+	header := &decoder{unread: parts.readBytes()}
+	cluster, index, next := header.readString(), header.readNumber(), header.readNumber()
 	var records []state.Lease
-	for range header.count(end) {
-		d := &decoder{b: parts.bytes()}
-		l := state.Lease{Name: d.string()}
-		flags := d.number()
-		l.Revision = d.number()
+	for range header.readListLength(end) {
+		d := &decoder{unread: parts.readBytes()}
+		l := state.Lease{Name: d.readString()}
+		flags := d.readNumber()
+		l.Revision = d.readNumber()
 		if flags&flagHeld != 0 {
-			l.Owner, l.Token, l.TTL = d.string(), d.number(), time.Duration(d.number())*time.Millisecond
+			l.Owner, l.Token, l.TTL = d.readString(), d.readNumber(), time.Duration(d.readNumber())*time.Millisecond
 		}
 		if flags&flagSession != 0 {
-			m.sessions[l.Name] = d.session()
+			m.sessions[l.Name] = d.readSession()
 		}
 		if flags&flagData != 0 {
-			l.Data, l.DataToken = d.bytes(), d.number()
+			l.Data, l.DataToken = d.readBytes(), d.readNumber()
 		}
 		if err := d.finish(); err != nil {
 			return nil, err

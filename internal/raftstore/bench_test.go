@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkLog_Append measures what each commit waits for on every member: a durable append of n entries. It also
-// deletes old entries periodically, as after a snapshot.
+// BenchmarkLog_Append measures a durable append of n entries, which every member performs for each commit. It also
+// deletes old entries periodically, as raft does after a snapshot.
 func BenchmarkLog_Append(b *testing.B) {
 	for _, n := range []uint64{1, 16, 256} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -21,9 +21,9 @@ import (
 const (
 	boltFile = "raft-boltdb.db"
 
-	// boltKey is the key of a random ID that is stored in both the table and boltFile. The log and the vote are in
-	// boltFile exactly while the table has this record, so one atomic write of the table commits a conversion in either
-	// direction. Without the record the file is a leftover.
+	// boltKey is the key of a random ID that is stored in both the table and boltFile. If the table has this record,
+	// the log and the vote are in boltFile. If not, they are in the table, and any boltFile is a leftover. One atomic
+	// write of the table therefore commits a conversion in either direction.
 	boltKey = "boltdb"
 
 	// redoKey is the key of a table record with changes that may be only partly applied to boltFile.
@@ -33,40 +33,41 @@ const (
 // boltVolume writes log entries and the vote through raft-boltdb, and all other records to the table.
 type boltVolume struct {
 	*volume
-	path string
-	id   []byte  // see boltKey; nil while the table has the log
-	redo Records // see redoKey
+	path        string
+	fileID      []byte  // the ID stored under boltKey; nil while the log is in the table
+	redoChanges Records // the changes stored under redoKey
 
 	file  fs.FileInfo
-	store BoltStore // nil before attach, and after a fault that left it locked
+	store BoltStore // nil before openForWriting, and after a memory fault that left the file locked
 }
 
-// load completes the table's records with those in boltFile. It writes nothing.
-func (b *boltVolume) load(records Records) error {
-	b.id, b.redo = records[boltKey], Records{}
-	if b.id == nil {
+// loadRecords adds the log and the vote from boltFile to the table's records, if that file holds them. It writes
+// nothing.
+func (b *boltVolume) loadRecords(records Records) error {
+	b.fileID, b.redoChanges = records[boltKey], Records{}
+	if b.fileID == nil {
 		return nil
 	}
-	records[identityKey] = withFormat(records[identityKey], boltFormat, currentFormat)
+	records[identityKey] = replaceIdentityFormat(records[identityKey], boltFormat, currentFormat)
 	if _, err := decodeIdentity(records); err != nil {
 		return err
 	}
-	if err := decodeChanges(b.redo, records[redoKey]); err != nil {
+	if err := decodeChanges(b.redoChanges, records[redoKey]); err != nil {
 		return damagef("the redo record: %w", err)
 	}
 	delete(records, boltKey)
 	delete(records, redoKey)
-	if err := addBoltFile(records, b.path, b.id); err != nil {
+	if err := loadBoltFile(records, b.path, b.fileID); err != nil {
 		return err
 	}
-	maps.Copy(records, b.redo)
+	maps.Copy(records, b.redoChanges)
 	maps.DeleteFunc(records, func(_ string, value []byte) bool { return value == nil })
 	return nil
 }
 
 // convertToJournal moves the log and the vote to the table, if boltFile has them, and removes that file.
 func (b *boltVolume) convertToJournal(records Records) error {
-	if b.id != nil {
+	if b.fileID != nil {
 		moved, _ := splitRecords(records)
 		moved[identityKey], moved[boltKey], moved[redoKey] = records[identityKey], nil, nil
 		if err := b.volume.Write(moved); err != nil {
@@ -76,9 +77,10 @@ func (b *boltVolume) convertToJournal(records Records) error {
 	return removeIfPresent(b.path)
 }
 
-// attach opens boltFile for writing, and moves the log and the vote there if the table has them.
-func (b *boltVolume) attach(open func(path string) (BoltStore, error), records Records) (err error) {
-	if b.id == nil {
+// openForWriting opens boltFile for writing. If the log and the vote are still in the table, it moves them to that
+// file.
+func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), records Records) (err error) {
+	if b.fileID == nil {
 		if err := removeIfPresent(b.path); err != nil {
 			return err
 		}
@@ -91,17 +93,17 @@ func (b *boltVolume) attach(open func(path string) (BoltStore, error), records R
 	if err != nil {
 		return err
 	}
-	if b.id != nil {
-		return b.finishRedo(b.redo)
+	if b.fileID != nil {
+		return b.finishRedo(b.redoChanges)
 	}
-	b.id = []byte(randomID())
+	b.fileID = []byte(randomID())
 	moved, _ := splitRecords(records)
-	commit := Records{boltKey: b.id, identityKey: withFormat(withFormat(records[identityKey], oldestFormat, currentFormat), currentFormat, boltFormat)}
+	commit := Records{boltKey: b.fileID, identityKey: replaceIdentityFormat(replaceIdentityFormat(records[identityKey], oldestFormat, currentFormat), currentFormat, boltFormat)}
 	for key := range moved {
 		commit[key] = nil
 	}
-	moved[voteKey] = records[voteKey] // even an empty vote is stored, so that a missing one is damage
-	if err := errors.Join(b.apply(moved), b.store.Set([]byte(boltKey), b.id), fsync.Dir(filepath.Dir(b.path))); err != nil {
+	moved[voteKey] = records[voteKey] // an empty vote is stored too, so a missing vote always means damage
+	if err := errors.Join(b.applyToBoltFile(moved), b.store.Set([]byte(boltKey), b.fileID), fsync.Dir(filepath.Dir(b.path))); err != nil {
 		return err
 	}
 	return b.volume.Write(commit)
@@ -114,9 +116,9 @@ func removeIfPresent(path string) error {
 	return nil
 }
 
-// withFormat returns the stored identity with its format changed from one value to another. It returns an identity of
-// any other format unchanged.
-func withFormat(stored []byte, from, to int) []byte {
+// replaceIdentityFormat returns the encoded identity with its Format changed to to, if that Format is from. Otherwise
+// it returns stored unchanged.
+func replaceIdentityFormat(stored []byte, from, to int) []byte {
 	var id Identity
 	if json.Unmarshal(stored, &id) != nil || id.Format != from {
 		return stored
@@ -139,13 +141,13 @@ func splitRecords(all Records) (inBolt, inTable Records) {
 	return inBolt, inTable
 }
 
-// Write implements Volume. raft-boltdb has no transaction over several calls. A write that needs
-// more than one, such as a snapshot together with the log that continues it, is first stored in the
-// table as a whole, and repeated from there after a crash.
+// Write implements Volume. raft-boltdb has no transaction that spans several calls. Some writes need several, such as a
+// snapshot together with the log that continues it. Such a write is first stored in the table as a redo record, so that
+// it can be repeated after a crash.
 func (b *boltVolume) Write(changes Records) error {
 	inBolt, inTable := splitRecords(changes)
 	if id := inTable[identityKey]; id != nil {
-		inTable[identityKey] = withFormat(id, currentFormat, boltFormat)
+		inTable[identityKey] = replaceIdentityFormat(id, currentFormat, boltFormat)
 	}
 	calls, err := b.transactionsFor(inBolt)
 	switch {
@@ -168,13 +170,13 @@ func (b *boltVolume) finishRedo(redo Records) error {
 	if len(redo) == 0 {
 		return nil
 	}
-	if err := b.apply(redo); err != nil {
+	if err := b.applyToBoltFile(redo); err != nil {
 		return err
 	}
 	return b.volume.Write(Records{redoKey: nil})
 }
 
-func (b *boltVolume) apply(changes Records) error {
+func (b *boltVolume) applyToBoltFile(changes Records) error {
 	calls, err := b.transactionsFor(changes)
 	if err != nil {
 		return err
@@ -197,7 +199,7 @@ func (b *boltVolume) transactionsFor(changes Records) (calls []func() error, err
 		case err != nil:
 			return nil, damagef("invalid key %q", key)
 		case value != nil:
-			e, err := withChecksum(index, value)
+			e, err := toBoltEntry(index, value)
 			if err != nil {
 				return nil, err
 			}
@@ -219,8 +221,8 @@ func (b *boltVolume) transactionsFor(changes Records) (calls []func() error, err
 
 // runTransactions runs the calls in order. Like table.commit, it turns a fault in bbolt's memory map into an error.
 func (b *boltVolume) runTransactions(calls []func() error) (err error) {
-	b.growing.Lock()
-	defer b.growing.Unlock()
+	b.growthMu.Lock()
+	defer b.growthMu.Unlock()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {

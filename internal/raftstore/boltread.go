@@ -44,9 +44,9 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 	return conf, err
 }
 
-// withChecksum converts a stored entry to the form in which raft-boltdb keeps it. raft-boltdb has no checksums, so one
-// is prepended to the entry's extensions.
-func withChecksum(index uint64, stored []byte) (*raft.Log, error) {
+// toBoltEntry converts an encoded log entry to the raft.Log that is stored in raft-boltdb. raft-boltdb has no
+// checksums, so a checksum is prepended to the entry's extensions.
+func toBoltEntry(index uint64, stored []byte) (*raft.Log, error) {
 	e := &raft.Log{Index: index}
 	if err := decodeEntry(stored, e); err != nil {
 		return nil, damagef("log entry %d: %w", index, err)
@@ -55,9 +55,9 @@ func withChecksum(index uint64, stored []byte) (*raft.Log, error) {
 	return e, nil
 }
 
-// addBoltFile adds the log and the vote in the file at path to records, after it has verified their
-// checksums and that the file has this id.
-func addBoltFile(records Records, path string, id []byte) error {
+// loadBoltFile adds the log and the vote from the raft-boltdb file at path to records. It returns an error if a
+// checksum is wrong or the file's ID is not id.
+func loadBoltFile(records Records, path string, id []byte) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return damagef("the file is missing")

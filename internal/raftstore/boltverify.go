@@ -10,29 +10,29 @@ import (
 	"slices"
 )
 
-// boltFileVerifier reads and validates a bbolt file page by page. bbolt itself checks only the start of a file. On
-// damage further in, it returns wrong data, or panics or faults, sometimes on its own goroutines where the caller
-// cannot recover (in freepages). bbolt therefore gets a file only after all its pages have been verified. The layout is
-// that of bbolt's file version 2 (its package internal/common).
+// boltFileVerifier reads and validates a bbolt file page by page. bbolt itself checks only the start of a file. If a
+// later page is damaged, bbolt returns wrong data, panics or faults, sometimes on its own goroutines where the caller
+// cannot recover (in freepages). A file is therefore handed to bbolt only after all its pages have been verified. The
+// layout is bbolt's file version 2; see bbolt's package internal/common.
 type boltFileVerifier struct {
-	file      io.ReaderAt
-	pageSize  uint64
-	pageCount uint64          // the first page that was never used
-	seen      map[uint64]bool // pages that are already referenced
-	lastKey   []byte          // the key read last, for checking the order
-	leafFlags uint32          // expected flags of leaf elements: 1 for buckets, 0 for records
-	visitLeaf func(key, value []byte) error
+	file            io.ReaderAt
+	pageSize        uint64
+	pageCount       uint64          // number of pages ever used; all valid page IDs are lower
+	referencedPages map[uint64]bool // IDs of the pages that the tree or the free list has referenced so far
+	lastKey         []byte          // the key read last, for checking the order
+	leafFlags       uint32          // expected flags of leaf elements: 1 for buckets, 0 for records
+	visitLeaf       func(key, value []byte) error
 }
 
 const (
-	pageHeaderSize    = 16 // bytes: page ID 8, kind 2, count 2, overflow pages 4
-	bucketHeaderSize  = 16 // bytes: root page 8, sequence 8
+	pageHeaderSize    = 16 // sizes in bytes: page ID 8, kind 2, count 2, overflow pages 4
+	bucketHeaderSize  = 16 // sizes in bytes: root page 8, sequence 8
 	elementHeaderSize = 16 // leaf: flags 4, position 4, key size 4, value size 4; branch: position 4, key size 4, page 8
 
-	kindBranch, kindLeaf, kindMeta, kindFreelist = 1, 2, 4, 16
+	pageKindBranch, pageKindLeaf, pageKindMeta, pageKindFreelist = 1, 2, 4, 16
 
-	noFreelist = math.MaxUint64 // in a meta page, in place of the page number
-	longCount  = math.MaxUint16 // in a freelist page: the count is its first element
+	noFreelist              = math.MaxUint64 // the free list's page ID in a meta page if no free list is stored
+	overflowedFreelistCount = math.MaxUint16 // a free list with this count stores its real count in its first element
 
 	metaSize    = 64
 	metaMagic   = 0xED0CDAED
@@ -40,12 +40,12 @@ const (
 )
 
 // metaPage holds the fields of a meta page that the verifier uses.
-type metaPage struct{ pageSize, root, freelist, pageCount, tx uint64 }
+type metaPage struct{ pageSize, rootPage, freelistPage, pageCount, txID uint64 }
 
-var native = binary.NativeEndian
+var nativeEndian = binary.NativeEndian
 
-// readMeta reads one of the two meta pages, which bbolt writes alternately. Both must be valid, because bbolt would
-// silently fall back to the other one and could lose the last write.
+// readMeta reads one of the two meta pages, which bbolt writes alternately. Both must be valid: if one were damaged,
+// bbolt would silently use the other, and the last write could be lost.
 func (v *boltFileVerifier) readMeta(id uint64) (metaPage, error) {
 	b := make([]byte, pageHeaderSize+metaSize)
 	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
@@ -54,20 +54,20 @@ func (v *boltFileVerifier) readMeta(id uint64) (metaPage, error) {
 	head, b := b[:pageHeaderSize], b[pageHeaderSize:]
 	sum := fnv.New64a()
 	sum.Write(b[:metaSize-8])
-	if native.Uint64(head) != id || native.Uint16(head[8:]) != kindMeta || native.Uint32(b) != metaMagic ||
-		native.Uint32(b[4:]) != metaVersion || native.Uint64(b[metaSize-8:]) != sum.Sum64() {
+	if nativeEndian.Uint64(head) != id || nativeEndian.Uint16(head[8:]) != pageKindMeta || nativeEndian.Uint32(b) != metaMagic ||
+		nativeEndian.Uint32(b[4:]) != metaVersion || nativeEndian.Uint64(b[metaSize-8:]) != sum.Sum64() {
 		return metaPage{}, damagef("invalid page %d", id)
 	}
-	return metaPage{uint64(native.Uint32(b[8:])), native.Uint64(b[16:]), native.Uint64(b[32:]), native.Uint64(b[40:]), native.Uint64(b[48:])}, nil
+	return metaPage{uint64(nativeEndian.Uint32(b[8:])), nativeEndian.Uint64(b[16:]), nativeEndian.Uint64(b[32:]), nativeEndian.Uint64(b[40:]), nativeEndian.Uint64(b[48:])}, nil
 }
 
 // bucketReaders maps bucket names to the functions that receive their records.
 type bucketReaders map[string]func(key, value []byte) error
 
-// readBuckets reads a file that has exactly the wanted buckets, each in key order, and returns the ID of the last
-// transaction.
+// readBuckets passes the records of each bucket, in key order, to the bucket's function in want. It returns the ID of
+// the file's last transaction. The file must have exactly the buckets in want.
 func readBuckets(file io.ReaderAt, length int64, want bucketReaders) (tx uint64, err error) {
-	v := &boltFileVerifier{file: file, seen: map[uint64]bool{}}
+	v := &boltFileVerifier{file: file, referencedPages: map[uint64]bool{}}
 	first, err := v.readMeta(0)
 	if err != nil {
 		return 0, err
@@ -78,10 +78,10 @@ func readBuckets(file io.ReaderAt, length int64, want bucketReaders) (tx uint64,
 		return 0, err
 	}
 	newest, older := first, second
-	if second.tx > first.tx {
+	if second.txID > first.txID {
 		newest, older = second, first
 	}
-	if newest.tx != older.tx+1 || newest.pageSize != older.pageSize || newest.pageCount > uint64(length)/v.pageSize {
+	if newest.txID != older.txID+1 || newest.pageSize != older.pageSize || newest.pageCount > uint64(length)/v.pageSize {
 		return 0, damagef("the meta pages do not match each other or the file size of %d bytes", length)
 	}
 	v.pageCount, v.leafFlags = newest.pageCount, 1
@@ -90,7 +90,7 @@ func readBuckets(file io.ReaderAt, length int64, want bucketReaders) (tx uint64,
 		found[string(key)] = value
 		return nil
 	}
-	if _, err := v.readTree(newest.root); err != nil {
+	if _, err := v.readTree(newest.rootPage); err != nil {
 		return 0, err
 	}
 	if want[tableBucket] != nil && len(found) == 2 && found[confBucket] != nil && found[logsBucket] != nil {
@@ -106,42 +106,42 @@ func readBuckets(file io.ReaderAt, length int64, want bucketReaders) (tx uint64,
 		switch b := found[name]; {
 		case len(b) < bucketHeaderSize:
 			err = damagef("missing bucket %q", name)
-		case native.Uint64(b) != 0:
-			_, err = v.readTree(native.Uint64(b))
-		case len(b) != bucketHeaderSize+pageHeaderSize || native.Uint16(b[bucketHeaderSize+8:]) != kindLeaf || native.Uint16(b[bucketHeaderSize+10:]) != 0: // not empty
+		case nativeEndian.Uint64(b) != 0:
+			_, err = v.readTree(nativeEndian.Uint64(b))
+		case len(b) != bucketHeaderSize+pageHeaderSize || nativeEndian.Uint16(b[bucketHeaderSize+8:]) != pageKindLeaf || nativeEndian.Uint16(b[bucketHeaderSize+10:]) != 0: // the bucket is not empty
 			_, err = v.readElements(0, b[bucketHeaderSize:]) // a small bucket is stored inline
 		}
 		if err != nil {
 			return 0, err
 		}
 	}
-	if newest.freelist != noFreelist {
-		err = v.checkFreelist(newest.freelist)
+	if newest.freelistPage != noFreelist {
+		err = v.checkFreelist(newest.freelistPage)
 	}
-	return newest.tx, err
+	return newest.txID, err
 }
 
-// checkFreelist verifies that no free page is in use. A damaged page number can lead to an outdated page whose records
-// all have correct checksums; such a page is on the free list. bbolt would also overwrite a live page that a damaged
-// list names.
+// checkFreelist verifies that no page on the free list is in use. This detects two kinds of damage. A damaged page
+// number can point to an outdated, freed page whose records all have correct checksums. And a damaged free list can
+// name a live page, which bbolt would overwrite.
 func (v *boltFileVerifier) checkFreelist(id uint64) error {
 	b, err := v.readPage(id)
 	if err != nil {
 		return err
 	}
-	count, ids := uint64(native.Uint16(b[10:])), b[pageHeaderSize:]
-	if count == longCount {
-		count, ids = native.Uint64(ids), ids[8:]
+	count, ids := uint64(nativeEndian.Uint16(b[10:])), b[pageHeaderSize:]
+	if count == overflowedFreelistCount {
+		count, ids = nativeEndian.Uint64(ids), ids[8:]
 	}
-	if native.Uint16(b[8:]) != kindFreelist || count > uint64(len(ids)/8) {
+	if nativeEndian.Uint16(b[8:]) != pageKindFreelist || count > uint64(len(ids)/8) {
 		return damagef("invalid page %d", id)
 	}
 	for i := range count {
-		free := native.Uint64(ids[8*i:])
-		if free < 2 || free >= v.pageCount || v.seen[free] {
+		free := nativeEndian.Uint64(ids[8*i:])
+		if free < 2 || free >= v.pageCount || v.referencedPages[free] {
 			return damagef("free page %d is in use or does not exist", free)
 		}
-		v.seen[free] = true
+		v.referencedPages[free] = true
 	}
 	return nil
 }
@@ -164,15 +164,15 @@ func (v *boltFileVerifier) readPage(id uint64) ([]byte, error) {
 	if _, err := v.file.ReadAt(head, int64(id*v.pageSize)); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
-	overflow := uint64(native.Uint32(head[12:]))
-	if native.Uint64(head) != id || id+overflow >= v.pageCount {
+	overflow := uint64(nativeEndian.Uint32(head[12:]))
+	if nativeEndian.Uint64(head) != id || id+overflow >= v.pageCount {
 		return nil, damagef("invalid page %d", id)
 	}
 	for i := id; i <= id+overflow; i++ {
-		if v.seen[i] {
+		if v.referencedPages[i] {
 			return nil, damagef("page %d is referenced twice", i)
 		}
-		v.seen[i] = true
+		v.referencedPages[i] = true
 	}
 	b := make([]byte, (overflow+1)*v.pageSize)
 	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
@@ -186,18 +186,18 @@ func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err 
 	if len(b) < pageHeaderSize {
 		return nil, damagef("invalid page %d", id)
 	}
-	kind, count := native.Uint16(b[8:]), int(native.Uint16(b[10:]))
-	if kind != kindBranch && kind != kindLeaf || count == 0 || pageHeaderSize+count*elementHeaderSize > len(b) {
+	kind, count := nativeEndian.Uint16(b[8:]), int(nativeEndian.Uint16(b[10:]))
+	if kind != pageKindBranch && kind != pageKindLeaf || count == 0 || pageHeaderSize+count*elementHeaderSize > len(b) {
 		return nil, damagef("invalid page %d", id)
 	}
 	for i := range count {
 		e := b[pageHeaderSize+i*elementHeaderSize:]
-		at, keySize, valueSize := e, uint64(native.Uint32(e[4:])), uint64(0)
-		if kind == kindLeaf {
-			at, keySize, valueSize = e[4:], uint64(native.Uint32(e[8:])), uint64(native.Uint32(e[12:]))
+		at, keySize, valueSize := e, uint64(nativeEndian.Uint32(e[4:])), uint64(0)
+		if kind == pageKindLeaf {
+			at, keySize, valueSize = e[4:], uint64(nativeEndian.Uint32(e[8:])), uint64(nativeEndian.Uint32(e[12:]))
 		}
-		begin := uint64(native.Uint32(at))
-		// The first key follows the last element, which exposes a damaged count.
+		begin := uint64(nativeEndian.Uint32(at))
+		// The first key must start right after the last element header. Checking that detects a damaged element count.
 		if keySize == 0 || begin < elementHeaderSize || i == 0 && begin != uint64(count*elementHeaderSize) || begin+keySize+valueSize > uint64(len(e)) {
 			return nil, damagef("page %d, invalid element %d", id, i)
 		}
@@ -205,8 +205,8 @@ func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err 
 		if i == 0 {
 			first = key
 		}
-		if kind == kindBranch {
-			childKey, err := v.readTree(native.Uint64(e[8:]))
+		if kind == pageKindBranch {
+			childKey, err := v.readTree(nativeEndian.Uint64(e[8:]))
 			if err == nil && !slices.Equal(childKey, key) {
 				err = damagef("page %d, the key of element %d does not match its child page", id, i)
 			}
@@ -215,7 +215,7 @@ func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err 
 			}
 			continue
 		}
-		if native.Uint32(e) != v.leafFlags || bytes.Compare(key, v.lastKey) <= 0 {
+		if nativeEndian.Uint32(e) != v.leafFlags || bytes.Compare(key, v.lastKey) <= 0 {
 			return nil, damagef("page %d, invalid element %d", id, i)
 		}
 		v.lastKey = key

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	claimKey = "lock" // key of the record with the Volume.Lock of the process that uses the disk
+	claimKey = "lock" // key of the record that stores the Volume.Lock name of the process using the disk
 
-	// All versions must agree on claimDuration and claimWait.
-	claimDuration      = 9 * time.Second  // counted from the start of a successful write
-	claimWait          = 10 * time.Second // claimDuration plus a margin for clock drift
-	claimRenewAfter    = 2 * time.Second  // time without a write after which the store writes just to renew the claim
-	claimRenewTimeouts = 15               // timeout of that write, in multiples of the write timeout
+	// All versions must agree on claimDuration and claimTakeoverDelay.
+	claimDuration           = 9 * time.Second  // how long a claim lasts, counted from the start of a successful write
+	claimTakeoverDelay      = 10 * time.Second // how long a new process waits: claimDuration plus a margin for clock drift
+	claimRenewAfter         = 2 * time.Second  // after this much idle time, the store writes only to renew the claim
+	claimRenewTimeoutFactor = 15               // the timeout of a renewal, as a multiple of the write timeout
 )
 
 // claim is a process's lease on its disk (G3, rule 19).
@@ -24,17 +24,18 @@ const (
 // the old process learns of the move only by writing. That is enough for raft, but a quorum check writes nothing: the
 // old process could confirm a term that the new one has voted to end.
 //
-// A successful write began before the move. So the old process confirms terms only for claimDuration after the start of
-// such a write, on a clock that is never slow, and the new process waits longer than that before raft starts. It need
-// not wait if Close has removed the record, or if the record names the lock that the new process now holds. It replaces
-// the record only after the wait, so a restart cannot shorten the wait.
+// A write that succeeded must have begun before the move. So the old process confirms terms only for claimDuration
+// after the start of its last successful write, measured on a clock that is never slow. The new process waits longer
+// than that before it starts raft. It need not wait if Close has removed the claim record, or if that record names the
+// lock that the new process now holds. The new process replaces the record only after the wait, so a restart cannot
+// shorten the wait.
 type claim struct {
 	clock     clock.Holder
-	notBefore time.Time // when the claim of the previous process has expired; zero if there is none
+	notBefore time.Time // when the previous process's claim expires; zero if there is no such claim
 
-	mu           sync.Mutex
-	held         bool
-	began, ended clock.Reading // times of the last successful write
+	mu                             sync.Mutex
+	held                           bool
+	lastWriteBegan, lastWriteEnded clock.Reading // start and end of the last successful write
 }
 
 // extend runs write, and extends the claim if it succeeds. Calls must not overlap.
@@ -45,25 +46,26 @@ func (c *claim) extend(write func() error) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.began, c.ended = began, c.clock.Now()
+	c.lastWriteBegan, c.lastWriteEnded = began, c.clock.Now()
 	return nil
 }
 
-// needsRenewal reports whether the claim needs a write. The interval is shorter after a write that took long because
-// the disk was slow or the process was paused, since little of the claim is left then. That limit is rounded to the
+// needsRenewal reports whether a write is needed to renew the claim. Normally that is claimRenewAfter after the last
+// write ended. If the last write took long, because the disk was slow or the process was paused, little of the claim is
+// left, so the renewal is also due 2*claimRenewAfter after that write began. This second limit is rounded to the
 // nearest tick, so that the next write can take all of defaultWriteTimeout and still end half a second before the claim
 // expires.
 func (c *claim) needsRenewal() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.clock.Now()
-	return c.held && (now.Since(c.ended) >= claimRenewAfter || now.Since(c.began) >= 2*claimRenewAfter-checkInterval/2)
+	return c.held && (now.Since(c.lastWriteEnded) >= claimRenewAfter || now.Since(c.lastWriteBegan) >= 2*claimRenewAfter-checkInterval/2)
 }
 
 func (c *claim) valid() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.held && c.clock.Now().Since(c.began) < claimDuration
+	return c.held && c.clock.Now().Since(c.lastWriteBegan) < claimDuration
 }
 
 func (c *claim) setHeld(held bool) (was bool) {
@@ -84,12 +86,12 @@ func (v claimedVolume) Write(r Records) error {
 	return v.claim.extend(func() error { return v.Volume.Write(r) })
 }
 
-// CheckClaimable returns an error while a process on another host may still hold a claim on the disk, which is for at
+// CheckClaimable returns an error while a process on another host may still hold a claim on the disk. That lasts at
 // most ten seconds after Open.
 func (s *Store) CheckClaimable() error {
 	if time.Now().Before(s.claim.notBefore) {
 		return fmt.Errorf("the data directory was not closed by its last process, which may still be running on another host: "+
-			"the node continues %v after its start", claimWait)
+			"the node continues %v after its start", claimTakeoverDelay)
 	}
 	return nil
 }
@@ -114,15 +116,15 @@ func (s *Store) HoldsClaim() bool { return s.watchdog.failure() == nil && s.clai
 func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte(s.vol.Lock())}) }
 
 // renewClaim extends the claim while nothing else is written. No caller waits for this write, so it has a longer
-// timeout than others: a short stall of storage that all nodes share must not stop them.
+// timeout than other writes. Otherwise a short stall of storage that all nodes share would stop them all.
 func (s *Store) renewClaim() {
 	const what = "renew the claim on the data directory"
 	if !s.claim.needsRenewal() {
 		return
 	}
-	_ = s.watchdog.tryFor(claimRenewTimeouts, what, func() error {
+	_ = s.watchdog.runWithLongTimeout(claimRenewTimeoutFactor, what, func() error {
 		if err := s.writeClaim(); err != nil {
-			return s.watchdog.fail(fmt.Errorf("%s: %w", what, err)) // before the next write can start
+			return s.watchdog.fail(fmt.Errorf("%s: %w", what, err)) // fail here, before the next write can start
 		}
 		return nil
 	})

@@ -12,14 +12,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// movedTo returns a copy of the disk as seen by a process that holds the given lock.
-func (m *memoryDisk) movedTo(lock string) *memoryDisk {
+// copyWithLock returns a copy of the disk as seen by a process that holds the given lock.
+func (m *memoryDisk) copyWithLock(lock string) *memoryDisk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &memoryDisk{records: maps.Clone(m.records), files: maps.Clone(m.files), lock: lock}
 }
 
-// G3: two processes never hold a claim at the same time, however late the first one learns of the move.
+// G3: two processes never hold a claim at the same time, however late the old process learns that its disk has moved.
 func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &memoryDisk{lock: "a"}
@@ -38,7 +38,7 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 		unblock := make(chan struct{})
 		defer close(unblock)
 		synctest.Wait()
-		must(t, old.watchdog.try("", func() error {
+		must(t, old.watchdog.runWithTimeout("", func() error {
 			disk.beforeWrite = func(string) error {
 				<-unblock
 				return nil
@@ -46,7 +46,7 @@ func TestClaim_EndsBeforeTheNextBegins(t *testing.T) {
 			return nil
 		}))
 		go old.SetIdentity(old.Identity())
-		next := mustOpen(t, disk.movedTo("b"), Options{})
+		next := mustOpen(t, disk.copyWithLock("b"), Options{})
 		time.Sleep(5 * time.Second)
 		unblock <- struct{}{}
 		for next.Claim() != nil {
@@ -70,15 +70,15 @@ func TestClaim_WaitsOnlyAfterUncleanMove(t *testing.T) {
 		disk := &memoryDisk{lock: "a"}
 		s := mustOpen(t, disk, Options{})
 		must(t, s.Claim())
-		check("on the same host after a crash", disk.movedTo("a"), false)
-		moved := disk.movedTo("b")
+		check("on the same host after a crash", disk.copyWithLock("a"), false)
+		moved := disk.copyWithLock("b")
 		check("on another host", moved, true)
 		check("on the other host again", moved, true)
 		recovered := mustOpen(t, moved, Options{})
 		must(t, recovered.Reset(NewIdentity("n1"), raft.Configuration{}, 1, func(io.Writer) error { return nil }), recovered.Close())
 		check("on the other host after Reset", moved, true)
 		mustClose(t, s)
-		check("on another host after Close", disk.movedTo("b"), false)
+		check("on another host after Close", disk.copyWithLock("b"), false)
 	})
 }
 
@@ -112,8 +112,8 @@ func TestDirectory_Lock(t *testing.T) {
 	}
 }
 
-// openSlowClaimed returns a claimed store whose writes take almost the whole timeout.
-func openSlowClaimed(t *testing.T) *Store {
+// openClaimedSlowStore returns a claimed store whose writes take almost the whole timeout.
+func openClaimedSlowStore(t *testing.T) *Store {
 	s := mustOpen(t, &memoryDisk{lock: "a", beforeWrite: func(string) error {
 		time.Sleep(defaultWriteTimeout - 90*time.Millisecond)
 		return nil
@@ -122,10 +122,11 @@ func openSlowClaimed(t *testing.T) *Store {
 	return s
 }
 
-// Close waits for the write in flight and then for its own, and neither counts as hung.
+// Close waits for the write in flight, and then for its own write that releases the claim. Neither write may count as
+// hung.
 func TestClaim_CloseOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openSlowClaimed(t)
+		s := openClaimedSlowStore(t)
 		time.Sleep(claimRenewAfter + checkInterval)
 		mustClose(t, s)
 	})
@@ -133,7 +134,7 @@ func TestClaim_CloseOnASlowDisk(t *testing.T) {
 
 func TestClaim_StaysValidOnSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := openSlowClaimed(t)
+		s := openClaimedSlowStore(t)
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(50 * time.Millisecond) {
 			if !s.HoldsClaim() {
 				t.Fatalf("no claim after %v", time.Since(began))
@@ -142,7 +143,7 @@ func TestClaim_StaysValidOnSlowDisk(t *testing.T) {
 	})
 }
 
-// The store's ticks may have any phase relative to raft's last write.
+// The claim is renewed in time, whatever the offset between the store's periodic check and raft's last write.
 func TestClaim_IsRenewedWithTimeToSpare(t *testing.T) {
 	for phase := time.Duration(0); phase < checkInterval; phase += 100 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {

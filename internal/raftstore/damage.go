@@ -12,7 +12,7 @@ import (
 // damagedDir is the subdirectory into which SetAside moves a node's files.
 const damagedDir = "damaged"
 
-// ErrDamaged means that stored data is missing or corrupt. Open reports it as an ErrDisk too.
+// ErrDamaged means that stored data is missing or corrupt. When Open returns it, the error also matches ErrDisk.
 var ErrDamaged = errors.New("corruption detected")
 
 // damagef returns an ErrDamaged with the formatted details.
@@ -27,11 +27,11 @@ func withDamageAdvice(err error) error {
 		"otherwise restore a backup, or wait for the longest TTL in use before you start over without the data", err)))
 }
 
-// checkUnused returns an error if dir has no table but shows that it once had one. The table is
-// created first, so no crash leaves any of the other files without it.
-func checkUnused(dir string) error {
+// checkTableNotLost returns an error if dir has no table file but has other files of a node. The table is created
+// first, so a crash cannot explain that.
+func checkTableNotLost(dir string) error {
 	for _, name := range []string{journalFile, boltFile, snapshotDir} {
-		// In this order, because another process may be creating the directory.
+		// Check the table last, because another process may be creating the files right now.
 		if exists(filepath.Join(dir, name)) && !exists(filepath.Join(dir, dbFile)) {
 			return damagef("the file is missing, but %s exists", name)
 		}
@@ -39,11 +39,12 @@ func checkUnused(dir string) error {
 	return nil
 }
 
-// SetAside moves the files of a damaged directory into a subdirectory, whose path it returns. They
-// replace those of an earlier call. The next Open creates a new server ID, so the server that may have
-// lost a vote or a log entry never takes part again.
+// SetAside moves the files of a damaged directory into a subdirectory, and returns its path. The files replace any that
+// an earlier call moved there. The next Open creates a new server ID, so the server that may have lost a vote or a log
+// entry never takes part again.
 //
-// The table has the old ID, and moves first. After a crash the directory is therefore still damaged, or empty.
+// The table holds the old server ID and is moved first. A crash during the call therefore leaves the directory either
+// still damaged or empty.
 func (d Directory) SetAside() (string, error) {
 	aside := filepath.Join(string(d), damagedDir)
 	err := makeDir(aside, nil)
@@ -58,7 +59,7 @@ func (d Directory) SetAside() (string, error) {
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("move the damaged files of %s: %w", d, withAdvice(err))
+		return "", fmt.Errorf("move the damaged files of %s: %w", d, withOperatorAdvice(err))
 	}
 	return aside, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var flips = flag.Int("flips", 100, "how many single bits of a data directory are damaged in turn")
+var flipCount = flag.Int("flips", 100, "how many single bits of a data directory are damaged in turn")
 
 // populatedDir creates a directory with a log, a vote and two snapshots, and returns the paths of its files. Its table
 // has pages of all kinds, and its journal has frames.
@@ -76,9 +76,9 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 		total += len(b)
 	}
 	harmless := 0
-	for range *flips {
+	for range *flipCount {
 		bit := r.IntN(total * 8)
-		if r.IntN(2) == 0 { // the start of a page leads to all other bytes
+		if r.IntN(2) == 0 { // half of the flips hit the start of a page, which has the header and the offsets
 			bit = bit/(4096*8)*(4096*8) + r.IntN(100*8)
 		}
 		where := ""
@@ -102,12 +102,12 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 		harmless++
 		checkPopulated(t, s)
 		must(t, s.Logs.StoreLogs(entries(600, 700)), s.Logs.DeleteRange(600, 700), s.Close())
-		s = mustOpen(t, Directory(dir), Options{}) // it is still writable
+		s = mustOpen(t, Directory(dir), Options{}) // the directory can be reopened after those writes
 		checkPopulated(t, s)
 		mustClose(t, s)
 		if t.Failed() {
 			return
 		}
 	}
-	t.Logf("%d of %d were harmless", harmless, *flips)
+	t.Logf("%d of %d were harmless", harmless, *flipCount)
 }

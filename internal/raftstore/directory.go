@@ -31,68 +31,68 @@ func (d Directory) String() string { return "data directory " + string(d) }
 // Missing reports whether no node has ever used d.
 func (d Directory) Missing() bool {
 	_, err := os.Stat(filepath.Join(string(d), dbFile))
-	return errors.Is(err, fs.ErrNotExist) && checkUnused(string(d)) == nil
+	return errors.Is(err, fs.ErrNotExist) && checkTableNotLost(string(d)) == nil
 }
 
 var errInUse = Mark(ErrDirectory, errors.New("in use by another process, or by another node in this process: "+
 	"stop it, or give this node its own directory"))
 
-// Open implements Disk, for offline operations. It reads a directory of either log store, and writes
-// through the journal. If root calls it, the files that it creates belong to the directory's owner.
+// Open implements Disk, for offline operations. It reads a directory of either log store, and writes through the
+// journal. If the process runs as root, new files are given to the user who owns the directory.
 func (d Directory) Open(fresh Records) (Volume, Records, error) {
-	return d.open(fresh, ownerFor, func(b *boltVolume, records Records) (Volume, error) {
-		if b.id == nil {
+	return d.open(fresh, fileOwnerFor, func(b *boltVolume, records Records) (Volume, error) {
+		if b.fileID == nil {
 			return b.volume, nil
 		}
 		return &lazyConversionVolume{b.volume, func() error { return b.convertToJournal(records) }}, nil
 	})
 }
 
-// open locks the directory and reads all its records. If this build supports their format, choose returns the volume
-// that receives the writes. ownerOf returns the owner for new files.
-func (d Directory) open(fresh Records, ownerOf func(dir string) *owner, choose func(*boltVolume, Records) (Volume, error)) (Volume, Records, error) {
+// open locks the directory and reads all its records. If this build supports their format, open calls choose to select
+// the Volume that it returns. ownerOf returns the user and group that new files should belong to.
+func (d Directory) open(fresh Records, ownerOf func(dir string) *fileOwner, choose func(*boltVolume, Records) (Volume, error)) (Volume, Records, error) {
 	dir, err := filepath.Abs(string(d)) // the working directory may change later
 	if err != nil {
-		return nil, nil, withAdvice(err)
+		return nil, nil, withOperatorAdvice(err)
 	}
 	owner := ownerOf(dir)
 	err = makeDir(dir, owner)
 	if err == nil {
-		err = keepPrivate(dir)
+		err = restrictPermissions(dir)
 	}
 	if err != nil {
-		return nil, nil, withAdvice(err)
+		return nil, nil, withOperatorAdvice(err)
 	}
 	t, records, err := openTable(filepath.Join(dir, dbFile), fresh)
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, nil, errInUse
 	case err != nil:
-		return nil, nil, withAdvice(fmt.Errorf("file %s: %w", dbFile, err))
+		return nil, nil, withOperatorAdvice(fmt.Errorf("file %s: %w", dbFile, err))
 	}
 	t.journal, err = openJournal(filepath.Join(dir, journalFile), records)
 	if err != nil {
-		return nil, nil, errors.Join(withAdvice(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
+		return nil, nil, errors.Join(withOperatorAdvice(fmt.Errorf("file %s: %w", journalFile, err)), t.db.Close())
 	}
-	b := &boltVolume{volume: &volume{table: t, snapshotPath: filepath.Join(dir, snapshotDir), lock: lockName(t.file), owner: owner}, path: filepath.Join(dir, boltFile)}
+	b := &boltVolume{volume: &volume{table: t, snapshotPath: filepath.Join(dir, snapshotDir), lockName: lockName(t.file), fileOwner: owner}, path: filepath.Join(dir, boltFile)}
 	var v Volume = b.volume
-	err = errors.Join(owner.chown(t.path), owner.chown(t.journal.file.Name()), makeDir(b.snapshotPath, owner)) // after the table: see checkUnused
+	err = errors.Join(owner.chown(t.path), owner.chown(t.journal.file.Name()), makeDir(b.snapshotPath, owner)) // must follow openTable; see checkTableNotLost
 	if err != nil {
-		return nil, nil, errors.Join(withAdvice(err), b.Close())
+		return nil, nil, errors.Join(withOperatorAdvice(err), b.Close())
 	}
-	if err = b.load(records); err == nil {
-		if _, unsupported := decodeIdentity(records); unsupported == nil { // otherwise the Store rejects the format
+	if err = b.loadRecords(records); err == nil {
+		if _, unsupported := decodeIdentity(records); unsupported == nil { // the Store reports an unsupported format later
 			v, err = choose(b, records)
 		}
 	}
 	if err != nil {
-		return nil, nil, errors.Join(withAdvice(fmt.Errorf("file %s: %w", boltFile, err)), b.Close())
+		return nil, nil, errors.Join(withOperatorAdvice(fmt.Errorf("file %s: %w", boltFile, err)), b.Close())
 	}
 	return v, records, nil
 }
 
 // makeDir durably creates a directory and its parents.
-func makeDir(path string, o *owner) error {
+func makeDir(path string, o *fileOwner) error {
 	if s, err := os.Stat(path); err == nil && s.IsDir() {
 		return nil
 	}
@@ -114,14 +114,15 @@ func makeDir(path string, o *owner) error {
 	return fsync.Dir(filepath.Dir(path))
 }
 
-// withAdvice classifies an error from opening a directory, and adds the operator's next step.
-func withAdvice(err error) error {
+// withOperatorAdvice marks an error from opening a directory with its kind, such as ErrDisk, and adds the next step for
+// the operator.
+func withOperatorAdvice(err error) error {
 	var advice string
 	switch {
 	case errors.Is(err, ErrVersion), errors.Is(err, ErrDirectory):
 		return err
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		advice = cmp.Or(ownerAdvice(err), "make it writable for this process, or choose another directory")
+		advice = cmp.Or(chownAdvice(err), "make it writable for this process, or choose another directory")
 	case errors.Is(err, syscall.ENOTDIR):
 		advice = "choose a path that is a directory or can be created as one"
 	case errors.Is(err, syscall.ENOSPC):

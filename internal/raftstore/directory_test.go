@@ -33,7 +33,7 @@ func TestDirectory_Advice(t *testing.T) {
 		syscall.ENOSPC: "free up space",
 	} {
 		err := fmt.Errorf("file %s: %w", dbFile, &fs.PathError{Op: "open", Path: dbFile, Err: errno})
-		if got := withAdvice(err).Error(); !strings.Contains(got, want) {
+		if got := withOperatorAdvice(err).Error(); !strings.Contains(got, want) {
 			t.Errorf("advice for %v: got %q, want %q in it", err, got, want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestDirectory_ConcurrentCreation(t *testing.T) {
 	all.Wait()
 }
 
-// A lost vote must not be mistaken for a vote that was never cast.
+// A damaged directory is refused. Otherwise a lost vote could be mistaken for a vote that was never cast.
 func TestDirectory_DamageIsRefused(t *testing.T) {
 	cut := func(size int64) func(string) error {
 		return func(dir string) error { return os.Truncate(filepath.Join(dir, dbFile), size) }
@@ -189,7 +189,7 @@ func TestDirectory_TableTruncatedWhileOpen(t *testing.T) {
 	mustClose(t, s)
 }
 
-// The process may change its working directory later.
+// A volume that was opened by a relative path keeps working after the process changes its working directory.
 func TestDirectory_RelativePathSurvivesChdir(t *testing.T) {
 	t.Chdir(t.TempDir())
 	v, _, err := Directory("data").Open(Records{"identity": []byte("x")})

@@ -15,7 +15,7 @@ type Disk interface {
 }
 
 // Volume is an open Disk: a table of records, and files for snapshots. Write and Append are durable when they return.
-// The Store calls them one at a time, and never again after one of them has hung or Write has failed.
+// The Store calls these two methods one at a time. It stops calling them after either has hung or Write has failed.
 type Volume interface {
 	// Write changes the table atomically: a crash leaves all of the changes or none.
 	Write(Records) error
@@ -29,8 +29,8 @@ type Volume interface {
 	// Check returns an error if the disk has disappeared or has been replaced.
 	Check() error
 
-	// Lock returns a non-empty name for the lock that Open acquired. If two processes get the same name, the first had
-	// exited or closed the disk before the second opened it.
+	// Lock returns a non-empty name for the lock that Open acquired. If two processes get the same name, the first
+	// process is guaranteed to have exited or closed the disk before the second opened it.
 	Lock() string
 
 	// Close unlocks the disk. It waits for a hung write, so that the write cannot affect the disk's next user.

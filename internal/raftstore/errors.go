@@ -2,7 +2,7 @@ package raftstore
 
 import "errors"
 
-// The kinds of data directory error that a restart does not fix.
+// These errors classify the problems with a data directory that a restart does not fix.
 var (
 	// ErrDisk reports that the disk has hung or failed, or is full or damaged. Every later write returns it.
 	ErrDisk = errors.New("disk failed")

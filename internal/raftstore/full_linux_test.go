@@ -38,8 +38,8 @@ func TestDirectory_FirstStartOnFullDisk(t *testing.T) {
 	must(t, s.Logs.StoreLog(entry(1)), s.Close())
 }
 
-// A snapshot that does not fit fills the disk repeatedly. The log must remain writable meanwhile, or all nodes with
-// disks of the same size would stop.
+// A snapshot that does not fit on the disk is retried, and fills the disk each time. The log must remain writable
+// meanwhile. Otherwise all nodes with disks of the same size would stop.
 func TestSnapshots_OversizedSnapshotLeavesSpaceForLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -47,7 +47,7 @@ func TestSnapshots_OversizedSnapshotLeavesSpaceForLog(t *testing.T) {
 	s := mustOpen(t, Directory(filepath.Join(mountTmpfs(t, "12m"), "data")), Options{})
 	var snapshots sync.WaitGroup
 	defer snapshots.Wait()
-	// Each chunk of a snapshot leaves space for another, which the log must not outgrow before the next chunk.
+	// Each snapshot chunk leaves free space of its own size. The entries appended between two chunks must fit in it.
 	const entriesPerStep = 6
 	turns := make(chan struct{}, entriesPerStep)
 	snapshots.Go(func() {
@@ -81,7 +81,7 @@ func TestSnapshots_OversizedSnapshotLeavesSpaceForLog(t *testing.T) {
 	}
 }
 
-// A file that takes all available space still leaves enough for a record and the rewrite of its page.
+// Even when a snapshot file grows until Append fails, enough space is left to write a record and rewrite its page.
 func TestDirectory_AppendLeavesSpaceForRecords(t *testing.T) {
 	v, _, err := Directory(filepath.Join(mountTmpfs(t, "32m"), "data")).Open(Records{identityKey: nil})
 	must(t, err)

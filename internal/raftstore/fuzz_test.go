@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reading any file yields records or an error. The meta pages get valid checksums again, so that the fuzzer reaches the
-// damage beyond them.
+// For any file, readBuckets returns records or an error. The test repairs the checksums of the meta pages after each
+// change, so that the fuzzer gets past them to the other pages.
 func FuzzPages(f *testing.F) {
 	dir := f.TempDir()
 	s := mustOpen(f, Directory(dir), Options{})
@@ -31,7 +31,7 @@ func FuzzPages(f *testing.F) {
 			m := b[page+pageHeaderSize : page+pageHeaderSize+metaSize]
 			sum := fnv.New64a()
 			sum.Write(m[:metaSize-8])
-			native.PutUint64(m[metaSize-8:], sum.Sum64())
+			nativeEndian.PutUint64(m[metaSize-8:], sum.Sum64())
 		}
 		n := 0
 		_, err := readBuckets(bytes.NewReader(b), int64(len(b)), bucketReaders{tableBucket: func(_, _ []byte) error {

@@ -19,10 +19,10 @@ var errIO = errors.New("input/output error")
 
 // memoryDisk is a Disk in memory, whose writes can fail or hang.
 type memoryDisk struct {
-	mu      sync.Mutex
-	records Records
-	files   map[string][]byte
-	wrote   []string // the written keys, and "n bytes" for each append to a file
+	mu       sync.Mutex
+	records  Records
+	files    map[string][]byte
+	writeLog []string // one element per write: the record's key, or "N bytes" for an append to a file
 
 	lock        string
 	beforeWrite func(what string) error
@@ -37,7 +37,7 @@ func (m *memoryDisk) Open(fresh Records) (Volume, Records, error) {
 	return m, maps.Clone(m.records), nil
 }
 
-func (m *memoryDisk) write(what string) error {
+func (m *memoryDisk) recordWrite(what string) error {
 	if m.beforeWrite != nil {
 		if err := m.beforeWrite(what); err != nil {
 			return err
@@ -45,13 +45,13 @@ func (m *memoryDisk) write(what string) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wrote = append(m.wrote, what)
+	m.writeLog = append(m.writeLog, what)
 	return nil
 }
 
 func (m *memoryDisk) Write(r Records) error {
 	for _, key := range slices.Sorted(maps.Keys(r)) {
-		if err := m.write(key); err != nil {
+		if err := m.recordWrite(key); err != nil {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (m *memoryDisk) Write(r Records) error {
 }
 
 func (m *memoryDisk) Append(file string, data []byte) error {
-	if err := m.write(fmt.Sprintf("%d bytes", len(data))); err != nil {
+	if err := m.recordWrite(fmt.Sprintf("%d bytes", len(data))); err != nil {
 		return err
 	}
 	m.mu.Lock()

@@ -14,10 +14,10 @@ const (
 	// currentFormat is the version of the directory's records, log entries and snapshots. The identity itself is
 	// readable in every version.
 	currentFormat = 4
-	oldestFormat  = 3 // the oldest that this version reads; format 3 has no journal
+	oldestFormat  = 3 // the oldest format that this version reads; format 3 has no journal
 
-	// boltFormat is stored in place of currentFormat while raft-boltdb has the log. A build that does not know that
-	// file must refuse the directory: it would run without its log and vote (G5).
+	// boltFormat is stored instead of currentFormat while the log is in boltFile. It makes a build that does not know
+	// boltFile refuse the directory. Such a build would otherwise run without its log and vote (G5).
 	boltFormat = 5
 )
 
@@ -44,8 +44,8 @@ type Identity struct {
 	GrantDelay time.Duration `json:"Wait,omitempty"`
 	// MinToken is the lowest token that the first leader may start with, from the cluster record.
 	MinToken uint64 `json:"Token,omitempty"`
-	// RetiredTTL is the TTL that must be restored in the cluster record before this server takes part, or 0 if none
-	// must.
+	// RetiredTTL is the TTL that must be restored in the cluster record before this server takes part in the cluster.
+	// It is 0 if nothing needs restoring.
 	RetiredTTL time.Duration `json:"Retired,omitempty"`
 	// Predecessors lists the clusters from which this one inherited its state, oldest first.
 	Predecessors []string `json:"Follows,omitempty"`
@@ -53,8 +53,8 @@ type Identity struct {
 	StartIndex uint64 `json:"Begin,omitempty"`
 	// Restored reports that the cluster has a restored state and has not started yet.
 	Restored bool `json:"Restored,omitempty"`
-	// Place identifies the directory's volume; see cluster.Registry. It is stored for starts at which the registry is
-	// unreachable.
+	// Place identifies the directory's volume; see cluster.Registry. It is stored so that the node can start while the
+	// registry is unreachable.
 	Place string `json:"Place,omitempty"`
 	// Servers holds the known servers by server ID.
 	Servers map[string]Server `json:"Servers,omitempty"`
@@ -69,16 +69,16 @@ type Server struct {
 	ID              string        `json:"Disk"`
 	Node            string        `json:"Node"` // the node's configured ID
 	Address         string        `json:"Address"`
-	Incarnation     uint64        `json:"Incarnation"`       // of the process that had this address
+	Incarnation     uint64        `json:"Incarnation"`       // incarnation of the process that had this address
 	Committed       uint64        `json:"Committed"`         // a log index that the process knew to be committed
 	Place           string        `json:"Place,omitempty"`   // cluster.Registry.Place; empty without a registry
 	MaxFormatLevel  FormatLevel   `json:"Reads,omitempty"`   // the newest level that the process reads
-	Machine         string        `json:"Machine,omitempty"` // cluster.Location
+	Machine         string        `json:"Machine,omitempty"` // Machine and Zone come from cluster.Location
 	Zone            string        `json:"Zone,omitempty"`
-	Problem         string        `json:"-"` // why it cannot serve its own jobs
-	SchedulingDelay time.Duration `json:"-"` // its scheduling delay
-	Leaving         bool          `json:"-"` // it has asked to give up its vote
-	LastTerm        uint64        `json:"-"` // of the last entry in its log
+	Problem         string        `json:"-"` // why the server cannot serve its own jobs
+	SchedulingDelay time.Duration `json:"-"` // the scheduling delay of the server's process
+	Leaving         bool          `json:"-"` // the server has asked to give up its vote
+	LastTerm        uint64        `json:"-"` // term of the last entry in the server's log
 	LastIndex       uint64        `json:"-"`
 }
 

@@ -20,35 +20,37 @@ import (
 const (
 	journalFile = "journal"
 
-	// journalKey is the key of a table record with the journal's ID and the number of the first frame that is not yet
-	// in the table.
+	// journalKey is the key of a table record that holds the journal's ID and the number of the first frame whose
+	// changes are not yet in the table.
 	journalKey = "journal"
 
-	journalSize     = 512 << 10 // size of each copy
+	journalSize     = 512 << 10 // size in bytes of each of the two copies in the file
 	frameHeaderSize = 16        // 8 bytes of frame number, 4 of length and 4 of checksum
 )
 
-// journal is a write-ahead file in front of the table. It needs one flush per write, whereas bbolt needs two
-// consecutive ones. When the journal is full, all its changes move to the table in one transaction, and it starts over.
+// journal is a write-ahead file in front of the table. Each write is one numbered frame and needs one flush, whereas
+// bbolt needs two consecutive flushes. When the journal is full, all its changes move to the table in one transaction,
+// and the journal starts over.
 //
-// Each frame has two copies, which one flush makes durable, so one of them may be damaged. A frame without an intact
-// copy was torn by a crash and never acknowledged, unless the watermark (watermark.go) shows that it was flushed.
+// Each frame is written twice, and one flush makes both copies durable, so the loss of one copy is harmless. A frame
+// without an intact copy is assumed to have been torn by a crash and never acknowledged, unless the watermark
+// (watermark.go) shows that it was flushed.
 type journal struct {
-	file      *os.File
-	id        [8]byte // random; starts each copy, so that another directory's journal is rejected
-	nextFrame uint64  // number of the next frame
-	offset    int     // offset of the next frame in each copy
-	changes   Records // merged changes of all frames that are not yet in the table
-	frame     []byte  // reused buffer
+	file           *os.File
+	id             [8]byte // random ID at the start of each copy, so that another directory's journal is rejected
+	nextFrame      uint64  // number of the next frame
+	offset         int     // offset of the next frame in each copy
+	pendingChanges Records // merged changes of all frames that are not yet in the table
+	frameBuffer    []byte  // buffer for encoding a frame, reused between writes
 
-	watermark        uint64 // as last written; 0 if the file has none
+	watermark        uint64 // the watermark that was last written; 0 if the file has none
 	flushedWatermark uint64 // the watermark that is known to be durable
 }
 
 // openJournal opens the file at path, and applies its changes to the table's records. It creates the file if the table
 // refers to no journal. The first write after opening goes to the table.
 func openJournal(path string, records Records) (*journal, error) {
-	j := &journal{nextFrame: 1, offset: journalSize, changes: Records{}}
+	j := &journal{nextFrame: 1, offset: journalSize, pendingChanges: Records{}}
 	position, watermark := records[journalKey], records[watermarkKey]
 	delete(records, journalKey)
 	delete(records, watermarkKey)
@@ -83,7 +85,7 @@ func openJournal(path string, records Records) (*journal, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	for key, value := range j.changes {
+	for key, value := range j.pendingChanges {
 		records[key] = value
 		if value == nil {
 			delete(records, key)
@@ -92,8 +94,8 @@ func openJournal(path string, records Records) (*journal, error) {
 	return j, nil
 }
 
-// hasFrames reports whether the file at path is a journal with a frame. The table refers to a journal
-// before its first frame is written, so an interrupted first start leaves none.
+// hasFrames reports whether the file at path is a journal with at least one frame. An interrupted first start leaves no
+// frame, because the first frame is written only after the table refers to the journal.
 func hasFrames(path string) bool {
 	var j journal
 	b, _ := os.ReadFile(path) // journal.create reports a file that cannot be opened
@@ -112,7 +114,7 @@ func (j *journal) create(path string) error {
 	copy(b[journalSize:], j.id[:])
 	j.watermark, j.flushedWatermark = j.nextFrame, j.nextFrame
 	copy(b[watermarkOffset:], j.encodeWatermark(j.watermark))
-	for page := range slices.Chunk(b, os.Getpagesize()) { // see avoidLargeFolios
+	for page := range slices.Chunk(b, os.Getpagesize()) { // write page by page, for the reason given at avoidLargeFolios
 		if _, err = f.Write(page); err != nil {
 			break
 		}
@@ -124,7 +126,8 @@ func (j *journal) create(path string) error {
 	return nil
 }
 
-// replay reads the frames from number j.nextFrame on. For minWatermark, see checkComplete.
+// replay reads the frames from number j.nextFrame on, and collects their changes in j.pendingChanges. minWatermark is
+// passed to checkComplete.
 func (j *journal) replay(minWatermark uint64) error {
 	b, err := io.ReadAll(io.LimitReader(j.file, 2*journalSize+1))
 	if err != nil {
@@ -148,7 +151,7 @@ func (j *journal) replay(minWatermark uint64) error {
 		if payload == nil {
 			return j.checkComplete(b, j.nextFrame-1, minWatermark)
 		}
-		if err := decodeChanges(j.changes, payload); err != nil {
+		if err := decodeChanges(j.pendingChanges, payload); err != nil {
 			return damagef("frame %d: %w", j.nextFrame-1, err)
 		}
 	}
@@ -182,11 +185,11 @@ func (j *journal) checksum(head, payload []byte) uint32 {
 	return crc32.Update(crc32.Update(crc32.Checksum(j.id[:], castagnoli), castagnoli, head), castagnoli, payload)
 }
 
-// write appends changes durably. It returns false if they do not fit. The caller then commits them to the table
-// together with j.changes, and calls reset.
+// write appends changes durably. It returns false if they do not fit. The caller must then commit them to the table
+// together with j.pendingChanges, and call reset.
 func (j *journal) write(changes Records) (bool, error) {
-	b := appendChanges(append(j.frame[:0], make([]byte, frameHeaderSize)...), changes)
-	j.frame = b
+	b := appendChanges(append(j.frameBuffer[:0], make([]byte, frameHeaderSize)...), changes)
+	j.frameBuffer = b
 	if j.offset+len(b) > watermarkOffset {
 		return false, nil
 	}
@@ -203,7 +206,7 @@ func (j *journal) write(changes Records) (bool, error) {
 	}
 	j.offset += len(b)
 	j.nextFrame++
-	maps.Copy(j.changes, changes)
+	maps.Copy(j.pendingChanges, changes)
 	return true, j.setWatermark(j.nextFrame)
 }
 
@@ -215,8 +218,8 @@ func (j *journal) flush() error {
 	return nil
 }
 
-// changeHeaderSize is the size of the two lengths that precede a key and its value. The value's length is stored plus
-// one, so that 0 can mean a deletion.
+// changeHeaderSize is the size of the two lengths that precede a key and its value. The second field holds the value's
+// length plus one, so that 0 can mean a deletion.
 const changeHeaderSize = 8
 
 func appendChanges(b []byte, changes Records) []byte {
@@ -256,5 +259,5 @@ func decodeChanges(changes Records, b []byte) error {
 // reset empties the journal after the table has received all its changes.
 func (j *journal) reset() {
 	j.offset = len(j.id)
-	clear(j.changes)
+	clear(j.pendingChanges)
 }

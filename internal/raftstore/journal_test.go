@@ -31,7 +31,7 @@ func TestJournal_TornWriteIsAtomic(t *testing.T) {
 				copy(after[at:at+sector], before[at:at+sector])
 			}
 		}
-		copy(after[watermarkOffset:journalSize], before[watermarkOffset:]) // it is written after the flush
+		copy(after[watermarkOffset:journalSize], before[watermarkOffset:]) // the watermark is written only after the flush
 		must(t, os.WriteFile(path, after, 0o600))
 		s = mustOpen(t, Directory(dir), Options{})
 		end, err := s.Logs.LastIndex()

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/internal/fsync"
 )
 
-// ErrLegacy is the error of Open for a directory of the first release, in which raft.db is a
-// raft-boltdb file. Directory.Migrate converts it. It is an ErrVersion.
+// ErrLegacy is returned by Open for a directory of the first release, in which raft.db is a raft-boltdb file.
+// Directory.Migrate converts such a directory. The error also matches ErrVersion.
 var ErrLegacy = Mark(ErrVersion, errors.New("the directory has the format of the first release: start a node on it once to migrate it"))
 
 // Legacy is the content of a directory of the first release.
@@ -26,14 +26,14 @@ type Legacy struct {
 	Snapshots string      // the path of raft.FileSnapshotStore's directory
 }
 
-// Migrated is the content that replaces a Legacy.
+// Migrated is the content of a directory after its migration from the first release.
 type Migrated struct {
 	Identity Identity
 
 	// Term is the highest term that the server has seen. The server is treated as having voted in that term.
 	Term uint64
 
-	Snapshot raft.SnapshotMeta // Index is 0 for none
+	Snapshot raft.SnapshotMeta // Index is 0 if there is no snapshot
 	State    []byte            // the content of the snapshot
 	Log      []*raft.Log
 }
@@ -46,7 +46,7 @@ func (d Directory) Migrate(convert func(Legacy) (Migrated, error)) error {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return fmt.Errorf("migrate %s: %w", d, errInUse)
 	case err != nil:
-		return fmt.Errorf("migrate %s: %w", d, withAdvice(err))
+		return fmt.Errorf("migrate %s: %w", d, withOperatorAdvice(err))
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 	dir := string(d)
 	old := &table{path: filepath.Join(dir, dbFile)}
 	legacy := Legacy{Snapshots: filepath.Join(dir, snapshotDir)}
-	// The read-only pass verifies the pages before bbolt walks them. The second one holds the exclusive lock.
+	// The first, read-only pass verifies the pages before bbolt walks them. The second pass holds the exclusive lock.
 	for _, readOnly := range []bool{true, false} {
 		if err := old.open(readOnly); err != nil {
 			return err
@@ -85,11 +85,11 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 	if err != nil {
 		return err
 	}
-	records, err := m.store(legacy.Snapshots)
+	records, err := m.writeSnapshotAndEncode(legacy.Snapshots)
 	if err != nil {
 		return err
 	}
-	next, err := writeTable(dir, records)
+	next, err := writeTempTable(dir, records)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 	return fsync.Dir(dir)
 }
 
-// store writes the snapshot file durably, and returns the records of the table.
-func (m Migrated) store(snapshots string) (Records, error) {
+// writeSnapshotAndEncode writes the snapshot file durably, and returns the records for the new table.
+func (m Migrated) writeSnapshotAndEncode(snapshots string) (Records, error) {
 	m.Identity.Format = currentFormat
 	records, err := m.Identity.encode()
 	if err != nil {
@@ -114,7 +114,7 @@ func (m Migrated) store(snapshots string) (Records, error) {
 		records[entryKey(e.Index)] = encodeEntry(e)
 	}
 	if m.Term > 0 {
-		// No candidate has this name, so the server gives no second vote in Term.
+		// No real candidate is named "migrated", so the server refuses to vote again in this term.
 		vote := voteState{Term: m.Term, VoteTerm: m.Term, Candidate: []byte("migrated"), Promised: m.Term}
 		records[voteKey], err = json.Marshal(vote)
 		if err != nil {

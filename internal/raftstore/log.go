@@ -27,38 +27,38 @@ const (
 	snapshotCheckBytes = 1 << 20 // log growth after which the store checks whether a snapshot is due
 )
 
-// raftLog implements raft.LogStore. The whole log is also kept in memory, since its size is bounded
-// (Options.TakeSnapshot). Nothing is read from disk after startup, because an entry may have become damaged or
-// unreadable there. raft would replicate a damaged entry, and panics on one that it cannot read (processLogs).
+// raftLog implements raft.LogStore. It keeps the whole log in memory too, which is affordable because snapshots bound
+// its size (Options.TakeSnapshot). Nothing is read from disk after startup, because an entry may have become damaged or
+// unreadable there. raft would replicate a damaged entry, and panics on an entry that it cannot read (processLogs).
 type raftLog struct {
-	vol      Volume
-	watchdog *writeWatchdog
-	grown    chan struct{} // signaled when the log has grown by snapshotCheckBytes
+	vol          Volume
+	watchdog     *writeWatchdog
+	growthSignal chan struct{} // signaled when the log has grown by snapshotCheckBytes
 
 	mu            sync.RWMutex
-	first         uint64 // index of entries[0]
+	firstIndex    uint64 // index of entries[0]
 	entries       []raft.Log
-	appendedBytes int // bytes appended since grown was last signaled
+	appendedBytes int // bytes appended since growthSignal was last signaled
 }
 
 // newRaftLog decodes the log from records.
 func newRaftLog(vol Volume, watchdog *writeWatchdog, records Records) (*raftLog, error) {
-	l := &raftLog{vol: vol, watchdog: watchdog, grown: make(chan struct{}, 1)}
+	l := &raftLog{vol: vol, watchdog: watchdog, growthSignal: make(chan struct{}, 1)}
 	n := uint64(0)
 	for key := range records {
 		if strings.HasPrefix(key, entryKeyPrefix) {
 			n++
-			if l.first == 0 || key < entryKey(l.first) {
-				if _, err := fmt.Sscanf(key, entryKeyPrefix+"%d", &l.first); err != nil {
+			if l.firstIndex == 0 || key < entryKey(l.firstIndex) {
+				if _, err := fmt.Sscanf(key, entryKeyPrefix+"%d", &l.firstIndex); err != nil {
 					return nil, fmt.Errorf("record %q: %w", key, err)
 				}
 			}
 		}
 	}
 	for i := range n {
-		e := raft.Log{Index: l.first + i}
+		e := raft.Log{Index: l.firstIndex + i}
 		if err := decodeEntry(records[entryKey(e.Index)], &e); err != nil {
-			return nil, fmt.Errorf("log entry %d of %d to %d: %w", e.Index, l.first, l.first+n-1, err)
+			return nil, fmt.Errorf("log entry %d of %d to %d: %w", e.Index, l.firstIndex, l.firstIndex+n-1, err)
 		}
 		l.entries = append(l.entries, e)
 	}
@@ -92,7 +92,7 @@ func decodeEntry(b []byte, e *raft.Log) error {
 }
 
 // nextIndex returns the index after the last entry. The caller holds l.mu.
-func (l *raftLog) nextIndex() uint64 { return l.first + uint64(len(l.entries)) }
+func (l *raftLog) nextIndex() uint64 { return l.firstIndex + uint64(len(l.entries)) }
 
 // FirstIndex implements raft.LogStore.
 func (l *raftLog) FirstIndex() (uint64, error) {
@@ -101,7 +101,7 @@ func (l *raftLog) FirstIndex() (uint64, error) {
 	if len(l.entries) == 0 {
 		return 0, nil
 	}
-	return l.first, nil
+	return l.firstIndex, nil
 }
 
 // LastIndex implements raft.LogStore.
@@ -118,18 +118,19 @@ func (l *raftLog) LastIndex() (uint64, error) {
 func (l *raftLog) GetLog(index uint64, e *raft.Log) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if index < l.first || index >= l.nextIndex() {
+	if index < l.firstIndex || index >= l.nextIndex() {
 		return raft.ErrLogNotFound
 	}
-	*e = l.entries[index-l.first]
+	*e = l.entries[index-l.firstIndex]
 	return nil
 }
 
 // StoreLog implements raft.LogStore.
 func (l *raftLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs implements raft.LogStore. The same write deletes any existing entries that the new ones do not continue, in
-// particular those that precede an installed snapshot.
+// StoreLogs implements raft.LogStore. In the same write, it deletes the existing entries that the new entries
+// overwrite. If the new entries do not connect to the log, as after an installed snapshot, it deletes all existing
+// entries.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
@@ -138,7 +139,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		changes := Records{}
 		next := entries[0].Index
 		l.mu.RLock()
-		first, end := l.first, l.nextIndex()
+		first, end := l.firstIndex, l.nextIndex()
 		l.mu.RUnlock()
 		keep := uint64(0)
 		if next >= first && next <= end {
@@ -158,7 +159,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.first, l.entries = next-keep, l.entries[:keep]
+		l.firstIndex, l.entries = next-keep, l.entries[:keep]
 		for _, e := range entries {
 			l.entries = append(l.entries, *e)
 			l.appendedBytes += len(e.Data) + entryOverhead
@@ -166,7 +167,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		if l.appendedBytes >= snapshotCheckBytes {
 			l.appendedBytes = 0
 			select {
-			case l.grown <- struct{}{}:
+			case l.growthSignal <- struct{}{}:
 			default:
 			}
 		}
@@ -174,11 +175,11 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	})
 }
 
-// DeleteRange implements raft.LogStore. raft removes entries at either end.
+// DeleteRange implements raft.LogStore. The range must be at the start or the end of the log; raft deletes no others.
 func (l *raftLog) DeleteRange(from, to uint64) error {
 	return l.watchdog.write("truncate the log", func() error {
 		l.mu.RLock()
-		first, end := l.first, l.nextIndex()
+		first, end := l.firstIndex, l.nextIndex()
 		l.mu.RUnlock()
 		from, to := max(from, first), min(to+1, end)
 		switch {
@@ -201,30 +202,30 @@ func (l *raftLog) DeleteRange(from, to uint64) error {
 			l.entries = l.entries[:from-first]
 			return nil
 		}
-		clear(l.entries[:to-first]) // frees their data; the next reallocation frees the array
-		l.first, l.entries = to, l.entries[to-first:]
+		clear(l.entries[:to-first]) // frees the entries' data now; the array is freed when append next reallocates
+		l.firstIndex, l.entries = to, l.entries[to-first:]
 		return nil
 	})
 }
 
-// reaches reports whether the log contains the last entry of snapshot s.
-func (l *raftLog) reaches(s snapshot) bool {
+// containsLastEntryOf reports whether the log contains the last entry of snapshot s.
+func (l *raftLog) containsLastEntryOf(s snapshot) bool {
 	var e raft.Log
 	return l.GetLog(s.Index, &e) == nil && e.Term == s.Term
 }
 
-// alignWith returns the changes that make the log continue from snapshot s, and a function that applies them in memory.
-// Both are empty if the log reaches s or starts after it.
+// alignWithSnapshot returns the record changes that make the log continue from snapshot s, and a function that makes
+// the same changes in memory. Nothing changes if the log contains the last entry of s or starts after it.
 //
-// Any other log may have entries that the cluster never committed. raft leaves them in place, and then rejects
-// everything that follows the snapshot (upstream issue 697). They are therefore replaced by one placeholder for the
-// snapshot's last entry. Entries after that one stay only in memory, where raft looks for them until the leader's
-// entries replace them.
-func (l *raftLog) alignWith(s snapshot) (Records, func()) {
-	has := l.reaches(s)
+// Any other log may have entries that the cluster never committed. raft leaves such entries in place, and then rejects
+// everything that follows the snapshot (upstream issue 697). So all entries on disk are replaced by one placeholder for
+// the snapshot's last entry. The entries after the placeholder stay in memory, because raft still looks them up until
+// the leader's entries replace them.
+func (l *raftLog) alignWithSnapshot(s snapshot) (Records, func()) {
+	has := l.containsLastEntryOf(s)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if has || len(l.entries) > 0 && s.Index < l.first {
+	if has || len(l.entries) > 0 && s.Index < l.firstIndex {
 		return nil, func() {}
 	}
 	changes, entries := Records{}, []raft.Log{{Index: s.Index, Term: s.Term, Type: raft.LogNoop}}
@@ -239,7 +240,7 @@ func (l *raftLog) alignWith(s snapshot) (Records, func()) {
 	return changes, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.first, l.entries = s.Index, entries
+		l.firstIndex, l.entries = s.Index, entries
 	}
 }
 

@@ -79,7 +79,7 @@ func TestLog_DeleteRange(t *testing.T) {
 	}
 }
 
-var rounds = flag.Int("rounds", 15, "how often a random table is closed and read again")
+var reopenRounds = flag.Int("rounds", 15, "how often a random table is closed and read again")
 
 // After writes of any order and size, the file reads back correctly and is never reported as damaged.
 func TestTable_AgreesWithAModel(t *testing.T) {
@@ -90,7 +90,7 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 	vol, want, err := dir.Open(Records{"identity": []byte("me")})
 	must(t, err)
 	next, first := uint64(1), uint64(1)
-	for range *rounds {
+	for range *reopenRounds {
 		for range 10 {
 			changes := Records{"raft": make([]byte, r.IntN(300))}
 			switch n := r.IntN(10); {
@@ -98,7 +98,7 @@ func TestTable_AgreesWithAModel(t *testing.T) {
 				for to := first + r.Uint64N(next-first+1); first < to; first++ {
 					changes[entryKey(first)] = nil
 				}
-			case n == 1 && next > first: // a conflict
+			case n == 1 && next > first: // a new leader's conflicting entries truncate the log
 				for to := next - r.Uint64N(min(20, next-first)+1); next > to; next-- {
 					changes[entryKey(next-1)] = nil
 				}

@@ -36,25 +36,25 @@ func (l LogStore) In(dir Directory) Disk { return convertingDisk{dir, l} }
 
 type convertingDisk struct {
 	Directory
-	to LogStore
+	targetLogStore LogStore
 }
 
 // Open implements Disk.
 func (c convertingDisk) Open(fresh Records) (Volume, Records, error) {
-	keepOwner := func(string) *owner { return nil } // a node owns what it creates
+	keepOwner := func(string) *fileOwner { return nil } // a running node does not change the ownership of its files
 	return c.open(fresh, keepOwner, func(b *boltVolume, records Records) (Volume, error) {
-		if c.to.open != nil {
-			return b, b.attach(c.to.open, records)
+		if c.targetLogStore.open != nil {
+			return b, b.openForWriting(c.targetLogStore.open, records)
 		}
 		return b.volume, b.convertToJournal(records)
 	})
 }
 
-// lazyConversionVolume is a directory that uses raft-boltdb, opened by a tool that has no log store setting. It is
-// unchanged until the first write, which converts it to the journal.
+// lazyConversionVolume is a directory that uses raft-boltdb and was opened by an offline tool, which has no log store
+// setting. The directory stays unchanged until the first write, which converts it to the journal.
 type lazyConversionVolume struct {
 	*volume
-	convert func() error // nil once it has succeeded
+	convert func() error // nil once the conversion has succeeded
 }
 
 // Write implements Volume.

@@ -8,12 +8,13 @@ import (
 
 const (
 	checkInterval      = time.Second
-	snapshotRetryDelay = 5 * time.Second // after a failed snapshot
+	snapshotRetryDelay = 5 * time.Second // delay before a failed snapshot is retried
 
-	// A snapshot is due when the log after the last one has reached snapshotLogSize, or a quarter of that snapshot's
-	// size if that is more, so that a large state is not rewritten for a few changes.
+	// A snapshot is due when the log entries since the last snapshot have reached snapshotLogSize bytes. If a quarter
+	// of the last snapshot's size is more, that is the threshold, so that a large state is not rewritten for a few
+	// changes.
 	snapshotLogSize    = 8 << 20
-	minTrailingEntries = 256 // retained before a snapshot for lagging members
+	minTrailingEntries = 256 // minimum number of entries that a snapshot leaves in the log for lagging members
 )
 
 // startMonitors starts the goroutines that watch the disk and call the callbacks.
@@ -28,7 +29,7 @@ func (s *Store) startMonitors(o Options) {
 		}
 	})
 	s.runPeriodically(nil, func() {
-		if err := s.watchdog.try("check the data directory", s.vol.Check); err != nil {
+		if err := s.watchdog.runWithTimeout("check the data directory", s.vol.Check); err != nil {
 			_ = s.watchdog.fail(err)
 		}
 		s.renewClaim()
@@ -38,7 +39,7 @@ func (s *Store) startMonitors(o Options) {
 		s.background.Go(func() {
 			for {
 				select {
-				case <-s.watchdog.slowed:
+				case <-s.watchdog.slowDiskSignal:
 					o.OnSlow()
 				case <-s.watchdog.failed:
 					return
@@ -50,14 +51,14 @@ func (s *Store) startMonitors(o Options) {
 	}
 	if o.TakeSnapshot != nil {
 		var retryAt time.Time
-		s.runPeriodically(s.log.grown, func() {
+		s.runPeriodically(s.log.growthSignal, func() {
 			trailing, due := s.snapshotDue()
 			if !due || time.Now().Before(retryAt) {
 				return
 			}
 			last := s.snaps.newest().ID
 			o.TakeSnapshot(trailing)
-			if s.snaps.newest().ID == last { // the disk may be too full, so back off
+			if s.snaps.newest().ID == last { // the snapshot failed, perhaps on a full disk, so back off
 				retryAt = time.Now().Add(snapshotRetryDelay)
 			}
 		})
@@ -69,7 +70,7 @@ func (s *Store) runPeriodically(wake <-chan struct{}, f func()) {
 	s.background.Go(func() {
 		tick := time.NewTimer(clock.UntilTick(checkInterval))
 		defer tick.Stop()
-		for !s.closing.Load() { // a pending tick must not win against Close, which waits for only one write
+		for !s.closing.Load() { // start no write after Close has begun, because Close waits for only one write
 			select {
 			case <-tick.C:
 				tick.Reset(clock.UntilTick(checkInterval))
@@ -85,8 +86,8 @@ func (s *Store) runPeriodically(wake <-chan struct{}, f func()) {
 	})
 }
 
-// snapshotDue reports whether a snapshot is due, and how many entries it should leave in the log. That is somewhat more
-// than the entries since the last snapshot, because more arrive while it is written.
+// snapshotDue reports whether a snapshot is due, and how many entries the snapshot should leave in the log. That number
+// is somewhat more than the entries since the last snapshot, because more arrive while the new snapshot is written.
 func (s *Store) snapshotDue() (trailing uint64, due bool) {
 	newest := s.snaps.newest()
 	count, size := s.log.sizeAfter(newest.Index)

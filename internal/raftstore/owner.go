@@ -11,14 +11,14 @@ import (
 	"syscall"
 )
 
-// owner is the user and group that receive the files which an offline operation creates. Without
-// it, a restore or recovery by root would leave files that the node's user cannot read.
-// A nil owner leaves files as they are created.
-type owner struct{ uid, gid int }
+// fileOwner is the Unix user and group to which an offline operation gives the files that it creates. Otherwise a
+// restore or recovery run by root would leave files that the node's user cannot read. A nil *fileOwner leaves the
+// ownership of files unchanged.
+type fileOwner struct{ uid, gid int }
 
-// ownerFor returns the owner of dir's database file, else of dir, else of its nearest existing
-// parent. It returns nil unless this process runs as root and that owner is another user.
-func ownerFor(dir string) *owner {
+// fileOwnerFor returns the user and group of dir's database file. If that file is missing, it uses dir or the nearest
+// parent that exists. It returns nil unless this process runs as root and the path belongs to another user.
+func fileOwnerFor(dir string) *fileOwner {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -30,14 +30,14 @@ func ownerFor(dir string) *owner {
 		if s.Uid == 0 {
 			break
 		}
-		return &owner{int(s.Uid), int(s.Gid)}
+		return &fileOwner{int(s.Uid), int(s.Gid)}
 	}
 	return nil
 }
 
-// chown transfers path to o if it exists and belongs to root. It does not follow a symbolic link, because the
-// directory's owner could point one at any file.
-func (o *owner) chown(path string) error {
+// chown gives the file at path to o, if the file exists and belongs to root. It does not follow a symbolic link,
+// because the user who owns the directory could point a link at any file.
+func (o *fileOwner) chown(path string) error {
 	var s syscall.Stat_t
 	if o == nil || syscall.Lstat(path, &s) != nil || s.Uid != 0 {
 		return nil
@@ -49,8 +49,8 @@ func (o *owner) chown(path string) error {
 	return nil
 }
 
-// ownerAdvice says how to fix a permission error on a file of another user. It returns "" for other errors.
-func ownerAdvice(err error) string {
+// chownAdvice returns how to fix a permission error on a file of another user. It returns "" for other errors.
+func chownAdvice(err error) string {
 	var s syscall.Stat_t
 	pathErr, ok := errors.AsType[*fs.PathError](err)
 	if !ok || !errors.Is(err, fs.ErrPermission) || syscall.Stat(pathErr.Path, &s) != nil || int(s.Uid) == os.Geteuid() {

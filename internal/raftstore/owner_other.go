@@ -2,11 +2,11 @@
 
 package raftstore
 
-// owner has no effect on a system without Unix file owners.
-type owner struct{}
+// fileOwner has no effect on a system without Unix file owners.
+type fileOwner struct{}
 
-func ownerFor(string) *owner { return nil }
+func fileOwnerFor(string) *fileOwner { return nil }
 
-func (*owner) chown(string) error { return nil }
+func (*fileOwner) chown(string) error { return nil }
 
-func ownerAdvice(error) string { return "" }
+func chownAdvice(error) string { return "" }

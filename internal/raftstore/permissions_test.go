@@ -33,7 +33,7 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	mustClose(t, mustOpen(t, Directory(dir), Options{}))
 	expect("shared on purpose", map[string]fs.FileMode{"": 0o777})
 
-	// A directory that also has other content keeps its mode, and so does that content.
+	// A directory that also has unrelated files keeps its mode, and those files keep theirs.
 	must(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o600))
 	for _, name := range []string{"", dbFile, snapshotDir, "other"} {
 		must(t, os.Chmod(filepath.Join(dir, name), 0o755))

@@ -52,7 +52,7 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 	}()
 	lines := bufio.NewScanner(out)
 	for range 3 {
-		for range 3 { // it is writing, also after the previous pause
+		for range 3 { // the process must be writing, also after the previous pause
 			if !lines.Scan() || lines.Text()[:5] != "wrote" {
 				t.Fatalf("got %q, want the process to keep writing", lines.Text())
 			}

@@ -40,7 +40,7 @@ func (fsmSnapshot) Release() {}
 // fakePeer sends RPCs to node n1 on behalf of the other members.
 type fakePeer struct {
 	*raft.InmemTransport
-	n1 *raft.InmemTransport
+	nodeTransport *raft.InmemTransport
 }
 
 func newFakePeer() fakePeer {
@@ -51,7 +51,7 @@ func newFakePeer() fakePeer {
 	return fakePeer{asking, n1}
 }
 
-func (o fakePeer) conf() raft.Configuration {
+func (o fakePeer) configuration() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}, {ID: "b", Address: "b"}, {ID: "c", Address: "c"}}}
 }
 
@@ -88,7 +88,7 @@ func newRaft(t testing.TB, s *Store, fsm raft.FSM, trans raft.Transport, conf ra
 func TestStore_RaftKeepsItsVoteAcrossARestart(t *testing.T) {
 	dir, o := Directory(t.TempDir()), newFakePeer()
 	s := mustOpen(t, dir, Options{})
-	r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	r := newRaft(t, s, &countingFSM{}, o.nodeTransport, o.configuration())
 	if !o.requestVote("b", 5) || o.requestVote("c", 5) {
 		t.Error("term 5: want the vote for b and not for c")
 	}
@@ -98,7 +98,7 @@ func TestStore_RaftKeepsItsVoteAcrossARestart(t *testing.T) {
 	if got := s.Stable.Promised(); got != 5 {
 		t.Errorf("promised after the restart: got %d, want 5", got)
 	}
-	r = newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	r = newRaft(t, s, &countingFSM{}, o.nodeTransport, o.configuration())
 	if o.requestVote("c", 5) || !o.requestVote("b", 5) {
 		t.Error("term 5 after the restart: want the vote for b and not for c")
 	}
@@ -116,7 +116,7 @@ func TestStore_RaftSurvivesDiskFailureDuringVote(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, o, failures := &memoryDisk{}, newFakePeer(), make(chan error, 9)
 				s := mustOpen(t, disk, Options{OnFailure: func(err error) { failures <- err }})
-				r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+				r := newRaft(t, s, &countingFSM{}, o.nodeTransport, o.configuration())
 				wake := func() {}
 				if what == "hangs" {
 					gate := blockWrites(disk)
@@ -136,7 +136,7 @@ func TestStore_RaftSurvivesDiskFailureDuringVote(t *testing.T) {
 				}
 				wake()
 				synctest.Wait()
-				o.n1.Close()
+				o.nodeTransport.Close()
 				o.Close()
 			})
 		})
@@ -148,7 +148,7 @@ func TestStore_RaftSurvivesDiskFailureDuringVote(t *testing.T) {
 func TestStore_RaftContinuesFromSnapshotAfterDivergedLog(t *testing.T) {
 	dir, o := Directory(t.TempDir()), newFakePeer()
 	s := mustOpen(t, dir, Options{})
-	r := newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	r := newRaft(t, s, &countingFSM{}, o.nodeTransport, o.configuration())
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte("b")}
 	appended := func(term, prev, prevTerm uint64, count int) bool {
 		t.Helper()
@@ -166,7 +166,7 @@ func TestStore_RaftContinuesFromSnapshotAfterDivergedLog(t *testing.T) {
 	var resp raft.InstallSnapshotResponse
 	must(t, o.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{
 		RPCHeader: header, SnapshotVersion: 1, Term: 3, LastLogIndex: 20, LastLogTerm: 3,
-		Configuration: raft.EncodeConfiguration(o.conf()), ConfigurationIndex: 1, Size: 5,
+		Configuration: raft.EncodeConfiguration(o.configuration()), ConfigurationIndex: 1, Size: 5,
 	}, &resp, strings.NewReader("state")))
 	if !resp.Success || !appended(3, 20, 3, 5) {
 		t.Errorf("snapshot installed: %t; want it and entry 21 accepted", resp.Success)
@@ -174,7 +174,7 @@ func TestStore_RaftContinuesFromSnapshotAfterDivergedLog(t *testing.T) {
 	must(t, r.Shutdown().Error(), s.Close())
 	s = mustOpen(t, dir, Options{})
 	checkLogRange(t, s.Logs, 20, 25)
-	r = newRaft(t, s, &countingFSM{}, o.n1, o.conf())
+	r = newRaft(t, s, &countingFSM{}, o.nodeTransport, o.configuration())
 	if !appended(3, 25, 3, 1) {
 		t.Error("after a restart entry 26 was refused")
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reset gives the disk the identity id and a state, stored as a raft snapshot at index in term 1. It discards
-// everything else except the claim of a process that may still renew leases on another host. The change is one write,
-// so an error or a crash before it leaves the disk unchanged. raft must not be running, and only Close may be called
-// afterwards.
+// Reset replaces the content of the disk with the identity id and a state, which is stored as a raft snapshot at index
+// in term 1. Only the claim is kept, because the process that holds it may still renew leases on another host. The
+// change is a single write, so an error or a crash before that write leaves the disk unchanged. raft must not be
+// running, and only Close may be called afterwards.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
 	if _, last := s.LastEntry(); index <= last {
 		return errors.New("the state is not newer than the one in the data directory")
@@ -36,7 +36,7 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 		return errors.Join(err, sink.Cancel())
 	}
 	return s.watchdog.write("replace the state", func() error {
-		entries, _ := s.log.alignWith(sink.snapshot) // deletes all older entries
+		entries, _ := s.log.alignWithSnapshot(sink.snapshot) // deletes all older entries
 		for key, value := range entries {
 			changes[key] = value
 		}

@@ -45,7 +45,7 @@ func (s *snapshotSink) flush() error {
 	if s.store.aborted.Load() {
 		return s.abort(errStopping)
 	}
-	err := s.store.watchdog.try("write snapshot", func() error {
+	err := s.store.watchdog.runWithTimeout("write snapshot", func() error {
 		err := s.store.vol.Append(s.ID(), s.chunk)
 		if err != nil { // the disk may be full: free the space before the log's next write
 			_ = s.store.vol.Remove(s.ID())
@@ -79,9 +79,9 @@ func (s *snapshotSink) Cancel() error {
 	return s.abort(nil)
 }
 
-// Close implements raft.SnapshotSink. It returns an error unless the snapshot is now the newest. A later one may have
-// arrived from the leader while raft was taking this one, and raft would then treat the earlier one as the start of the
-// log.
+// Close implements raft.SnapshotSink. It returns an error unless this snapshot is now the newest. A later snapshot may
+// have arrived from the leader while raft was taking this one. Without the error, raft would treat this older snapshot
+// as the start of the log.
 func (s *snapshotSink) Close() error {
 	if s.closed {
 		return s.err
@@ -101,8 +101,8 @@ func (s *snapshotSink) Close() error {
 		slices.SortStableFunc(kept, func(a, b snapshot) int { // a snapshot that started earlier may finish later
 			return cmp.Compare(b.Index, a.Index)
 		})
-		changes, apply := s.store.entries.alignWith(s.snapshot)
-		if err := s.store.commitList(kept[:min(len(kept), snapshotsKept)], changes); err != nil {
+		changes, apply := s.store.log.alignWithSnapshot(s.snapshot)
+		if err := s.store.commitList(kept[:min(len(kept), maxRetainedSnapshots)], changes); err != nil {
 			return err
 		}
 		apply()
@@ -113,7 +113,7 @@ func (s *snapshotSink) Close() error {
 	}
 	s.store.logger.Info("new snapshot", "index", s.Index, "bytes", s.Size)
 	for _, o := range append(old, s.snapshot) {
-		if !s.store.has(o.ID) {
+		if !s.store.isRetained(o.ID) {
 			s.store.remove(o.ID)
 		}
 	}
@@ -123,10 +123,11 @@ func (s *snapshotSink) Close() error {
 	return s.err
 }
 
-// checkReadable returns an error for a state that this build cannot read because a newer build wrote it. Such a state
-// must not replace a readable one. A snapshot that the log reaches needs no check, because this build produced it.
+// checkReadable returns an error if this build cannot read the snapshot's state because a newer build wrote it. Such a
+// snapshot must not replace a readable one. The check is skipped if the log contains the snapshot's last entry, because
+// this build then produced the snapshot itself.
 func (s *snapshotSink) checkReadable() error {
-	if s.store.checkReadable == nil || s.store.entries.reaches(s.snapshot) {
+	if s.store.checkReadable == nil || s.store.log.containsLastEntryOf(s.snapshot) {
 		return nil
 	}
 	r, err := s.store.open(s.snapshot)

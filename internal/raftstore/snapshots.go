@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	snapshotsKey  = "snapshots"
-	snapshotsKept = 2
+	snapshotsKey         = "snapshots"
+	maxRetainedSnapshots = 2
 )
 
 var (
@@ -29,8 +29,8 @@ var (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// snapshot describes a complete snapshot file, including its size and checksum. The keys of raft.SnapshotMeta are
-// raft's own file format, and a golden file pins them.
+// snapshot describes a complete snapshot file, including its size and checksum. It is stored as JSON. The JSON keys of
+// raft.SnapshotMeta are part of raft's own file format, and a golden file pins them.
 type snapshot struct {
 	raft.SnapshotMeta
 	Sum uint32 `json:"Sum"`
@@ -38,36 +38,37 @@ type snapshot struct {
 	damaged bool
 }
 
-// snapshotStore implements raft.SnapshotStore. A file holds only the state. A table record holds its metadata and marks
-// it as complete, so one write commits a snapshot, and a file without a record is a leftover.
+// snapshotStore implements raft.SnapshotStore. A snapshot file holds only the state. One table record lists the
+// metadata of all complete snapshots. A single write therefore commits a snapshot, and a file that is not listed is a
+// leftover.
 type snapshotStore struct {
 	vol           Volume
 	watchdog      *writeWatchdog
-	entries       *raftLog
+	log           *raftLog
 	checkReadable func(io.Reader) error
 	logger        hclog.Logger
-	created       atomic.Int64 // makes IDs within one millisecond unique
+	createdCount  atomic.Int64 // added to the time in snapshot IDs, so that IDs within one millisecond differ
 	aborted       atomic.Bool  // no snapshot may be written or read any more
 
-	mu   sync.Mutex
-	kept []snapshot // newest first
+	mu       sync.Mutex
+	retained []snapshot // newest first
 }
 
-// load reads the list in records and removes leftover files. If the newest snapshot is damaged, it falls back to the
-// previous one, provided that the log covers the difference.
+// load reads the list of snapshots from records and removes leftover files. If the newest snapshot is damaged, it falls
+// back to the previous snapshot, provided that the log has all entries between the two.
 func (s *snapshotStore) load(records Records) error {
 	if b := records[snapshotsKey]; b != nil {
-		if err := json.Unmarshal(b, &s.kept); err != nil {
+		if err := json.Unmarshal(b, &s.retained); err != nil {
 			return withDamageAdvice(fmt.Errorf("list of snapshots: %w", err))
 		}
 	}
-	if len(s.kept) == 0 {
+	if len(s.retained) == 0 {
 		return s.removeLeftovers()
 	}
-	err := s.verify(s.kept[0])
+	err := s.verify(s.retained[0])
 	if errors.Is(err, ErrDamaged) {
-		older := s.kept[1:]
-		if len(older) == 0 || !s.entries.reaches(older[0]) || !s.entries.reaches(s.kept[0]) {
+		older := s.retained[1:]
+		if len(older) == 0 || !s.log.containsLastEntryOf(older[0]) || !s.log.containsLastEntryOf(s.retained[0]) {
 			return withDamageAdvice(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))
 		}
 		s.logger.Warn("snapshot is corrupt, recovering from the previous snapshot and the log", "err", err)
@@ -76,7 +77,7 @@ func (s *snapshotStore) load(records Records) error {
 		}
 	}
 	if err != nil {
-		return withAdvice(err)
+		return withOperatorAdvice(err)
 	}
 	return s.removeLeftovers()
 }
@@ -94,7 +95,7 @@ func (s *snapshotStore) verify(snap snapshot) error {
 // checkNewestExists marks the newest snapshot as damaged if its file was deleted, because the node could not restart
 // without it.
 func (s *snapshotStore) checkNewestExists() {
-	_ = s.watchdog.try("check the newest snapshot", func() error {
+	_ = s.watchdog.runWithTimeout("check the newest snapshot", func() error {
 		newest := s.newest()
 		files, err := s.vol.Files()
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(files, newest.ID) {
@@ -110,7 +111,7 @@ func (s *snapshotStore) checkNewestExists() {
 func (s *snapshotStore) removeLeftovers() error {
 	files, err := s.vol.Files()
 	for _, file := range files {
-		if !s.has(file) {
+		if !s.isRetained(file) {
 			s.remove(file)
 		}
 	}
@@ -119,13 +120,13 @@ func (s *snapshotStore) removeLeftovers() error {
 
 // remove deletes a file. If that fails, the next start deletes it.
 func (s *snapshotStore) remove(file string) {
-	if err := s.watchdog.try("remove snapshot", func() error { return s.vol.Remove(file) }); err != nil {
+	if err := s.watchdog.runWithTimeout("remove snapshot", func() error { return s.vol.Remove(file) }); err != nil {
 		s.logger.Warn("cannot remove snapshot", "err", err)
 	}
 }
 
-// commitList stores kept as the list of snapshots, in one write with the other changes. It must be called within a
-// watchdog write, or before the store is shared.
+// commitList stores kept as the list of snapshots, in one write with the other changes. It must be called inside
+// writeWatchdog.write, or before other goroutines use the store.
 func (s *snapshotStore) commitList(kept []snapshot, changes Records) error {
 	b, err := json.Marshal(kept)
 	if err != nil {
@@ -138,17 +139,17 @@ func (s *snapshotStore) commitList(kept []snapshot, changes Records) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept = kept
+	s.retained = kept
 	return nil
 }
 
 func (s *snapshotStore) list() []snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.kept
+	return s.retained
 }
 
-func (s *snapshotStore) has(id string) bool {
+func (s *snapshotStore) isRetained(id string) bool {
 	return slices.ContainsFunc(s.list(), func(k snapshot) bool { return k.ID == id })
 }
 
@@ -188,16 +189,16 @@ func (s *snapshotStore) open(snap snapshot) (io.ReadCloser, error) {
 	case err != nil: // for example too many open files or no permission, which does not mean damage
 		return nil, fmt.Errorf("snapshot %s: %w", snap.ID, err)
 	}
-	return &verifyingReader{ReadCloser: f, store: s, snap: snap, remaining: snap.Size}, nil
+	return &verifyingReader{ReadCloser: f, store: s, snap: snap, bytesRemaining: snap.Size}, nil
 }
 
 // markDamaged records that a snapshot is unreadable, so that the store requests a new one.
 func (s *snapshotStore) markDamaged(snap snapshot, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept = slices.Clone(s.kept)
-	for i := range s.kept {
-		s.kept[i].damaged = s.kept[i].damaged || s.kept[i].ID == snap.ID
+	s.retained = slices.Clone(s.retained)
+	for i := range s.retained {
+		s.retained[i].damaged = s.retained[i].damaged || s.retained[i].ID == snap.ID
 	}
 	return fmt.Errorf("snapshot %s: %w", snap.ID, damagef("%w", err))
 }
@@ -206,10 +207,10 @@ func (s *snapshotStore) markDamaged(snap snapshot, err error) error {
 // the whole snapshot therefore never accepts a damaged one.
 type verifyingReader struct {
 	io.ReadCloser
-	store     *snapshotStore
-	snap      snapshot
-	remaining int64
-	sum       uint32
+	store          *snapshotStore
+	snap           snapshot
+	bytesRemaining int64
+	sum            uint32
 }
 
 // Read implements io.Reader.
@@ -219,12 +220,12 @@ func (r *verifyingReader) Read(p []byte) (int, error) {
 	}
 	n, err := r.ReadCloser.Read(p)
 	r.store.watchdog.snapshotBytesRead.Add(int64(n))
-	r.remaining -= int64(n)
+	r.bytesRemaining -= int64(n)
 	r.sum = crc32.Update(r.sum, castagnoli, p[:n])
 	switch {
 	case err != nil && err != io.EOF:
 		return 0, r.store.markDamaged(r.snap, err)
-	case r.remaining < 0, r.remaining > 0 && err == io.EOF, r.remaining == 0 && r.sum != r.snap.Sum:
+	case r.bytesRemaining < 0, r.bytesRemaining > 0 && err == io.EOF, r.bytesRemaining == 0 && r.sum != r.snap.Sum:
 		return 0, r.store.markDamaged(r.snap, errors.New("size or checksum mismatch"))
 	}
 	return n, err
@@ -236,7 +237,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raf
 		return nil, err
 	}
 	return &snapshotSink{store: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
-		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.created.Add(1)),
+		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.createdCount.Add(1)),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
 	}}}, nil
 }

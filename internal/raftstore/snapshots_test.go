@@ -219,7 +219,8 @@ func TestSnapshots_Damage(t *testing.T) {
 				}
 			}
 		})
-		// A leader that finds its snapshot damaged when a member needs it never sends all of it, and takes a new one.
+		// A leader may find its snapshot damaged while sending it to a member. It never sends the whole snapshot, and
+		// it takes a new one.
 		t.Run(name+"/on a running node", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := &memoryDisk{}
@@ -283,8 +284,8 @@ func TestSnapshots_DeletedUnderARunningNode(t *testing.T) {
 // faultyFilesDisk is a disk on which reading and removing files can be intercepted.
 type faultyFilesDisk struct {
 	*memoryDisk
-	read   func(io.Reader) (io.Reader, error)
-	remove error
+	interceptRead func(io.Reader) (io.Reader, error)
+	removeErr     error
 }
 
 func (o *faultyFilesDisk) Open(fresh Records) (Volume, Records, error) {
@@ -294,15 +295,15 @@ func (o *faultyFilesDisk) Open(fresh Records) (Volume, Records, error) {
 
 func (o *faultyFilesDisk) Read(file string) (io.ReadCloser, error) {
 	f, err := o.memoryDisk.Read(file)
-	if o.read == nil || err != nil {
+	if o.interceptRead == nil || err != nil {
 		return f, err
 	}
-	r, err := o.read(f)
+	r, err := o.interceptRead(f)
 	return io.NopCloser(r), err
 }
 
 func (o *faultyFilesDisk) Remove(file string) error {
-	return errors.Join(o.remove, o.memoryDisk.Remove(file))
+	return errors.Join(o.removeErr, o.memoryDisk.Remove(file))
 }
 
 // A service that runs out of file descriptors is not advised to discard its data.
@@ -311,7 +312,7 @@ func TestSnapshots_OpenErrorIsNotDamage(t *testing.T) {
 		disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}}
 		s := mustOpen(t, disk, Options{})
 		takeSnapshot(t, s, 1, "good")
-		disk.read = func(io.Reader) (io.Reader, error) { return nil, errno }
+		disk.interceptRead = func(io.Reader) (io.Reader, error) { return nil, errno }
 		if _, _, err := s.Snapshots.Open(s.snaps.newest().ID); !errors.Is(err, errno) || s.snaps.newest().damaged {
 			t.Errorf("on a running node: got %v, want %v and no damage", err, errno)
 		}
@@ -323,7 +324,7 @@ func TestSnapshots_OpenErrorIsNotDamage(t *testing.T) {
 }
 
 func TestSnapshots_UndeletableLeftoverDoesNotBlockOpen(t *testing.T) {
-	disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}, remove: syscall.EBUSY}
+	disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}, removeErr: syscall.EBUSY}
 	mustOpen(t, disk, Options{})
 	disk.files["leftover"] = []byte("x")
 	mustOpen(t, disk, Options{})
@@ -344,13 +345,13 @@ func TestSnapshots_ReadSlowlyAtOpen(t *testing.T) {
 		s := mustOpen(t, disk, Options{})
 		takeSnapshot(t, s, 1, strings.Repeat("0123456789", 200))
 		mustClose(t, s)
-		disk.read = func(r io.Reader) (io.Reader, error) { return slowReader{r}, nil }
+		disk.interceptRead = func(r io.Reader) (io.Reader, error) { return slowReader{r}, nil }
 		mustClose(t, mustOpen(t, disk, Options{}))
 	})
 }
 
-// G5: entries after a snapshot that the log does not reach were never committed. Neither a restart nor a recovery may
-// find them.
+// G5: if the log does not contain a snapshot's last entry, the log entries after that index were never committed. They
+// must be gone from the disk, so that neither a restart nor a recovery finds them.
 func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
 	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})
@@ -362,7 +363,8 @@ func TestSnapshots_LeaveNoFormerLeadersEntriesOnDisk(t *testing.T) {
 	}
 }
 
-// G8: the newest snapshot is the one with the highest index, whatever the terms and times, and each has its own file.
+// G8: the newest snapshot is the one with the highest index, regardless of terms and creation times. Two snapshots with
+// the same index get separate files.
 func TestSnapshots_NewestIsChosenByIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := mustOpen(t, &memoryDisk{}, Options{})
@@ -376,7 +378,8 @@ func TestSnapshots_NewestIsChosenByIndex(t *testing.T) {
 	})
 }
 
-// G5: a superseded snapshot cannot replace a damaged later one, because the log does not continue from it.
+// G5: an older snapshot that finishes late cannot replace a newer, damaged snapshot, because the log does not continue
+// from the older one.
 func TestSnapshots_SupersededDoesNotReplaceDamaged(t *testing.T) {
 	s := mustOpen(t, &memoryDisk{}, Options{})
 	late := createSink(t, s, 2)

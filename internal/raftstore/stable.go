@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// The keys that hashicorp/raft uses (raft.go), and the key of the one record that replaces them.
+// The keys that hashicorp/raft uses in its stable store (raft.go). All three values are stored in one record, under
+// voteKey.
 const (
 	keyCurrentTerm  = "CurrentTerm"
 	keyLastVoteTerm = "LastVoteTerm"
@@ -34,11 +35,12 @@ type voteState struct {
 // at startup, so a quorum check never reads an older promise after the node has answered a vote request
 // (docs/DESIGN.md, "The quorum check").
 //
-// A failure to store a term is not reported. raft would panic in the service that embeds the node, even after Close if
-// a hung disk recovers. Continuing is safe because all later writes fail with ErrDisk, so this process grants no vote
-// and accepts no entry. The next process can therefore have forgotten only a term in which the node did nothing that
-// others rely on. Raft needs a stored term only for the vote and the entries in it. A quorum check needs a node that
-// voted for a later leader to have promised that term ever since, and that vote is on disk together with the promise.
+// A failure to store a term is not reported to raft, because raft would panic and crash the service that embeds the
+// node. That could even happen after Close, if a hung disk recovers. Continuing is safe, because all later writes fail
+// with ErrDisk, so this process grants no vote and accepts no entry. The next process can therefore have forgotten only
+// a term in which the node did nothing that others rely on. Raft needs a stored term only to protect the vote and the
+// entries of that term. A quorum check relies on a node keeping its promise after it has voted for a later leader, and
+// the vote and the promise are stored in the same write.
 type Stable struct {
 	write func(Records) error
 
@@ -96,7 +98,7 @@ func (s *Stable) SetUint64(key []byte, val uint64) error {
 	switch string(key) {
 	case keyCurrentTerm:
 		s.raisePromised(val)
-		_ = s.update(func(b *voteState) { b.Term = val }) // see Stable
+		_ = s.update(func(b *voteState) { b.Term = val }) // the comment of Stable explains why the error is ignored
 		return nil
 	case keyLastVoteTerm:
 		s.raisePromised(val)

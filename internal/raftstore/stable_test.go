@@ -93,8 +93,8 @@ func TestStable_PromiseNeverDecreases(t *testing.T) {
 	}
 }
 
-// raft panics if a term is not stored. The following vote and all other writes fail instead, so forgetting the term is
-// harmless.
+// raft would panic if storing a term returned an error. The store hides that error and fails the following vote and all
+// other writes instead, so forgetting the term is harmless.
 func TestStable_FailedTermWriteFailsLaterWrites(t *testing.T) {
 	disk := &memoryDisk{}
 	s := mustOpen(t, disk, Options{})

@@ -21,7 +21,7 @@ import (
 
 const (
 	defaultWriteTimeout = 4 * time.Second
-	openTimeouts        = 15 // multiples of the write timeout, because Open reads all stored data
+	openTimeoutFactor   = 15 // the timeout of Open, as a multiple of the write timeout; Open reads all stored data
 )
 
 // Options configures Open. The callbacks may be nil. Each runs on a goroutine that Close waits for, so none may wait
@@ -32,7 +32,7 @@ type Options struct {
 	// ExtraTimeout returns how much longer a write may take because of this process's scheduling delay.
 	ExtraTimeout func() time.Duration
 	Logger       hclog.Logger // defaults to no logging
-	Clock        clock.Holder // times the claim on the disk; defaults to the system clock
+	Clock        clock.Holder // measures how long the claim on the disk lasts; defaults to the system clock
 
 	// OnFailure is called once, when the disk has failed, hung or disappeared. The node must stop.
 	OnFailure func(error)
@@ -41,13 +41,13 @@ type Options struct {
 	// leadership.
 	OnSlow func()
 
-	// TakeSnapshot is called when the log has grown or the newest snapshot is damaged, and again later if that is still
-	// so. It must take a snapshot that leaves the given number of entries in the log. They reach back to the previous
-	// snapshot, which can then replace a damaged one.
+	// TakeSnapshot is called when the log has grown or the newest snapshot is damaged, and repeatedly while that
+	// remains true. It must take a snapshot that leaves trailing entries in the log. Those entries reach back to the
+	// previous snapshot, so the store can fall back to it if the new snapshot is damaged.
 	TakeSnapshot func(trailing uint64)
 
-	// CheckReadable returns an error if this build cannot read a state. It is called for a received snapshot, before
-	// that replaces the last good one.
+	// CheckReadable returns an error if this build cannot read a state. It is called for a snapshot received from the
+	// leader, before that snapshot replaces the last good one.
 	CheckReadable func(io.Reader) error
 }
 
@@ -89,9 +89,9 @@ func Open(disk Disk, o Options) (*Store, error) {
 	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o.WriteTimeout, o.ExtraTimeout), closed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.open(o) }()
-	limit := openTimeouts * o.WriteTimeout
+	limit := openTimeoutFactor * o.WriteTimeout
 	err := waitWithTimeout(done, limit)
-	for read := int64(0); err == errTimeout && s.watchdog.snapshotBytesRead.Load() > read; { // a large state on a slow disk
+	for read := int64(0); err == errTimeout && s.watchdog.snapshotBytesRead.Load() > read; { // keep waiting while a large snapshot is read from a slow disk
 		read = s.watchdog.snapshotBytesRead.Load()
 		err = waitWithTimeout(done, limit)
 	}
@@ -127,7 +127,7 @@ func (s *Store) open(o Options) error {
 		}
 	}
 	if lock := records[claimKey]; lock != nil && string(lock) != vol.Lock() {
-		s.claim.notBefore = time.Now().Add(claimWait)
+		s.claim.notBefore = time.Now().Add(claimTakeoverDelay)
 	}
 	if err := s.load(records, o); err != nil {
 		return errors.Join(err, vol.Close())
@@ -152,7 +152,7 @@ func (s *Store) load(records Records, o Options) error {
 	if err != nil {
 		return withDamageAdvice(err)
 	}
-	s.snaps = &snapshotStore{vol: s.vol, watchdog: s.watchdog, entries: s.log, checkReadable: o.CheckReadable, logger: o.Logger.Named("snapshot")}
+	s.snaps = &snapshotStore{vol: s.vol, watchdog: s.watchdog, log: s.log, checkReadable: o.CheckReadable, logger: o.Logger.Named("snapshot")}
 	if err := s.snaps.load(records); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (s *Store) load(records Records, o Options) error {
 // snapshot in bytes.
 func (s *Store) Metrics() (writes *metric.Histogram, log, snapshot int64) {
 	_, log = s.log.sizeAfter(0)
-	return s.watchdog.durations, log, s.snaps.newest().Size
+	return s.watchdog.writeDurations, log, s.snaps.newest().Size
 }
 
 // Identity returns a copy of the server's identity.
@@ -234,7 +234,7 @@ func (s *Store) Close() error {
 		s.background.Wait()
 		close(monitorsDone)
 		s.releaseClaim()
-		done <- s.watchdog.closeWith(s.vol.Close)
+		done <- s.watchdog.stopWritesAndRun(s.vol.Close)
 	}()
 	err := waitWithTimeout(monitorsDone, s.watchdog.timeout)
 	if err == nil { // releasing the claim is a write with its own timeout

@@ -95,19 +95,19 @@ func TestStore_HasStateOnceRaftHasRun(t *testing.T) {
 // hangingDisk is a disk whose Open and Close block until their channels are closed.
 type hangingDisk struct {
 	*memoryDisk
-	open, close chan struct{}
-	closed      int
+	openGate, closeGate chan struct{}
+	closeCount          int
 }
 
 func (h *hangingDisk) Open(fresh Records) (Volume, Records, error) {
-	<-h.open
+	<-h.openGate
 	_, r, err := h.memoryDisk.Open(fresh)
 	return h, r, err
 }
 
 func (h *hangingDisk) Close() error {
-	<-h.close
-	h.closed++
+	<-h.closeGate
+	h.closeCount++
 	return nil
 }
 
@@ -119,29 +119,29 @@ func closedChan() chan struct{} {
 
 func TestStore_OpenGivesUpOnADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: make(chan struct{}), close: closedChan()}
+		disk := &hangingDisk{memoryDisk: &memoryDisk{}, openGate: make(chan struct{}), closeGate: closedChan()}
 		begin := time.Now()
 		_, err := Open(disk, Options{Node: "n1", WriteTimeout: time.Second})
-		if !errors.Is(err, ErrDisk) || time.Since(begin) != openTimeouts*time.Second {
-			t.Errorf("got %v after %v, want %v after %v", err, time.Since(begin), ErrDisk, openTimeouts*time.Second)
+		if !errors.Is(err, ErrDisk) || time.Since(begin) != openTimeoutFactor*time.Second {
+			t.Errorf("got %v after %v, want %v after %v", err, time.Since(begin), ErrDisk, openTimeoutFactor*time.Second)
 		}
-		close(disk.open)
+		close(disk.openGate)
 		synctest.Wait()
-		if disk.closed != 1 || len(disk.wrote) > 0 {
-			t.Errorf("after the disk recovered: closed %d times and wrote %q, want once and nothing", disk.closed, disk.wrote)
+		if disk.closeCount != 1 || len(disk.writeLog) > 0 {
+			t.Errorf("after the disk recovered: closed %d times and wrote %q, want once and nothing", disk.closeCount, disk.writeLog)
 		}
 	})
 }
 
 func TestStore_CloseGivesUpOnADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: closedChan(), close: make(chan struct{})}
+		disk := &hangingDisk{memoryDisk: &memoryDisk{}, openGate: closedChan(), closeGate: make(chan struct{})}
 		s := mustOpen(t, disk, Options{WriteTimeout: time.Second})
 		begin := time.Now()
 		if err := s.Close(); !errors.Is(err, ErrDisk) || time.Since(begin) != time.Second {
 			t.Errorf("got %v after %v, want %v after 1s", err, time.Since(begin), ErrDisk)
 		}
-		close(disk.close)
+		close(disk.closeGate)
 	})
 }
 

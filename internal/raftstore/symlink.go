@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 )
 
-// maxLinks bounds a chain of symbolic links, as Linux does.
-const maxLinks = 40
+// maxSymlinkHops bounds a chain of symbolic links, as Linux does.
+const maxSymlinkHops = 40
 
 // RestoreTarget returns the directory into which a restore to d writes. If d is a symbolic link, that
 // is the link's target, which the restore creates if it is missing.
 //
-// With DynamicUser, systemd keeps /var/lib/NAME in /var/lib/private/NAME and makes the former a link.
-// Moving that link away leaves the old state in place: the other hosts would resume the old cluster,
-// and this one would not start. RestoreTarget reports that mistake before any node is started.
+// With DynamicUser, systemd keeps the data in /var/lib/private/NAME and makes /var/lib/NAME a link to it. An operator
+// who moves only the link away leaves the old state in place. The other hosts would then resume the old cluster, and
+// this host would not start. RestoreTarget reports that mistake before any node is started.
 func (d Directory) RestoreTarget() (Directory, error) {
 	path, err := filepath.Abs(string(d))
 	if err != nil {
@@ -28,7 +28,7 @@ func (d Directory) RestoreTarget() (Directory, error) {
 		return "", Mark(ErrDirectory, fmt.Errorf("%s is missing, but systemd's %s still holds a node's data, so only the link to it was moved: "+
 			"on every host, move the link back and move the files out of the directory instead", d, private))
 	}
-	for range maxLinks {
+	for range maxSymlinkHops {
 		target, err := os.Readlink(path)
 		if err != nil { // not a link
 			break

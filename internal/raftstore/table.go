@@ -24,35 +24,35 @@ import (
 // tableBucket is the only bucket in the file.
 const tableBucket = "raftlease"
 
-// sealKey is the key of the seal, a checksum over the whole table. It holds the ID of the transaction that wrote it and
-// the sum of sealWeight over all other records. A damaged page number may lead to pages that are valid but outdated;
-// one of the two values is then wrong.
+// sealKey is the key of the seal, a checksum over the whole table. The seal holds the ID of the transaction that wrote
+// it, and the sum of sealContribution over all other records. A damaged page number may point to pages that are valid
+// but outdated. The seal detects this, because either the ID or the sum is then wrong.
 const sealKey = "seal"
 
 // tempSuffix is the name pattern of a database file that is not complete yet.
 const tempSuffix = ".new-*"
 
-// table keeps records in a bbolt file. They are read once, at startup.
+// table keeps records in a bbolt file. The records are read only once, at startup.
 type table struct {
-	path string
-	file *os.File
-	db   *bbolt.DB
-	sum  uint64 // sum of sealWeight over all records
+	path    string
+	file    *os.File
+	db      *bbolt.DB
+	sealSum uint64 // sum of sealContribution over all records
 
 	journal *journal // nil while the file is being created
 
-	stuck atomic.Bool // a write ended in a fault and left bbolt locked
+	lockedByFault atomic.Bool // a write ended in a memory fault and left bbolt locked
 
-	// growing is held while the file may grow, and while a snapshot tests for free space, which may fill the disk for a
-	// moment.
-	growing sync.Mutex
+	// growthMu is held while the database file may grow, and while a snapshot tests for free space. That test may fill
+	// the disk for a moment, which must not fail a write to the database.
+	growthMu sync.Mutex
 }
 
 // openTable opens the file at path. If it is missing, it is created with the records in fresh.
 func openTable(path string, fresh Records) (*table, Records, error) {
 	switch s, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := makeTable(path, fresh); err != nil {
+		if err := createTableFile(path, fresh); err != nil {
 			return nil, nil, err
 		}
 	case err != nil:
@@ -60,7 +60,8 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	case s.Size() == 0: // bbolt would initialize it as a new database
 		return nil, nil, damagef("the file is empty")
 	}
-	// Verifying the file requires the lock. In read-only mode bbolt takes it and reads only the first pages.
+	// The file must be locked while it is verified. In read-only mode, bbolt takes the lock and reads only the first
+	// pages.
 	t := &table{path: path}
 	if err := t.open(true); err != nil {
 		if !errors.Is(err, bolterrors.ErrTimeout) && !errors.As(err, new(syscall.Errno)) {
@@ -108,20 +109,20 @@ func (t *table) open(readOnly bool) error {
 	return err
 }
 
-// makeTable atomically creates the database file with the records in fresh. It tolerates crashes and concurrent
+// createTableFile atomically creates the database file with the records in fresh. It tolerates crashes and concurrent
 // processes.
-func makeTable(path string, fresh Records) error {
-	if err := checkUnused(filepath.Dir(path)); err != nil {
+func createTableFile(path string, fresh Records) error {
+	if err := checkTableNotLost(filepath.Dir(path)); err != nil {
 		return err
 	}
-	next, err := writeTable(filepath.Dir(path), fresh)
+	next, err := writeTempTable(filepath.Dir(path), fresh)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(next)
 	if err := os.Link(next, path); err != nil {
-		// Either another process created the file first, and may have removed this one as a leftover, or the file
-		// system has no hard links.
+		// Either another process created the database first, and may have removed this temporary file as a leftover, or
+		// the file system has no hard links.
 		if _, err := os.Stat(path); err != nil {
 			if err := os.Rename(next, path); err != nil {
 				return err
@@ -131,8 +132,8 @@ func makeTable(path string, fresh Records) error {
 	return fsync.Dir(filepath.Dir(path))
 }
 
-// writeTable writes records durably to a temporary file in dir, and returns its path.
-func writeTable(dir string, records Records) (path string, err error) {
+// writeTempTable writes records durably to a temporary file in dir, and returns its path.
+func writeTempTable(dir string, records Records) (path string, err error) {
 	f, err := os.CreateTemp(dir, dbFile+tempSuffix)
 	if err != nil {
 		return "", err
@@ -160,9 +161,9 @@ func encodeRecord(key string, value []byte) []byte {
 	return append(b, value...)
 }
 
-// sealWeight returns a stored record's contribution to the seal. A plain sum of checksums is not enough, because two
-// checksums that change in the same bits can keep their sum.
-func sealWeight(r []byte) uint64 {
+// sealContribution returns the number that a stored record adds to the seal's sum. It squares the record's checksum,
+// because in a plain sum, changes to the same bits of two checksums can cancel out.
+func sealContribution(r []byte) uint64 {
 	if r == nil {
 		return 0
 	}
@@ -184,23 +185,23 @@ func (t *table) read() (Records, uint64, error) {
 		}
 		records[k] = b[4:]
 		if k != sealKey {
-			t.sum += sealWeight(b)
+			t.sealSum += sealContribution(b)
 		}
 		return nil
 	}})
 	if err != nil {
 		return nil, 0, err
 	}
-	if seal := records[sealKey]; !slices.Equal(seal, t.seal(tx)) {
+	if seal := records[sealKey]; !slices.Equal(seal, t.encodeSeal(tx)) {
 		return nil, 0, damagef("the last write is missing or incomplete")
 	}
 	delete(records, sealKey)
 	return records, tx, nil
 }
 
-// seal returns the value of the seal after transaction tx.
-func (t *table) seal(tx uint64) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, tx), t.sum)
+// encodeSeal returns the value of the seal after transaction tx.
+func (t *table) encodeSeal(tx uint64) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, tx), t.sealSum)
 }
 
 // Write implements Volume.
@@ -211,11 +212,11 @@ func (t *table) Write(changes Records) error {
 	if written, err := t.journal.write(changes); written || err != nil {
 		return err
 	}
-	position, err := t.journal.position()
+	position, err := t.journal.positionRecords()
 	if err != nil {
 		return err
 	}
-	all := t.journal.changes
+	all := t.journal.pendingChanges
 	maps.Copy(all, changes)
 	maps.Copy(all, position)
 	if err := t.commit(all); err != nil {
@@ -227,14 +228,14 @@ func (t *table) Write(changes Records) error {
 
 // commit writes changes to the bbolt file, bypassing the journal.
 func (t *table) commit(changes Records) (err error) {
-	t.growing.Lock()
-	defer t.growing.Unlock()
-	// bbolt maps the file into memory. A part that is unreadable or truncated then causes a fault, and damage since
-	// startup may cause a panic.
+	t.growthMu.Lock()
+	defer t.growthMu.Unlock()
+	// bbolt maps the file into memory, so an unreadable or truncated part of the file causes a memory fault. Damage
+	// since startup may also cause a panic. Turn both into errors.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
-			t.stuck.Store(true)
+			t.lockedByFault.Store(true)
 			err = fmt.Errorf("file %s: %v", dbFile, r)
 		}
 	}()
@@ -256,19 +257,19 @@ func (t *table) applyChanges(tx *bbolt.Tx, changes Records) error {
 	b.FillPercent = 0.9 // entries are appended in key order
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		k, value := []byte(key), changes[key]
-		t.sum -= sealWeight(b.Get(k))
+		t.sealSum -= sealContribution(b.Get(k))
 		if value == nil {
 			err = b.Delete(k)
 		} else {
 			r := encodeRecord(key, value)
-			t.sum += sealWeight(r)
+			t.sealSum += sealContribution(r)
 			err = b.Put(k, r)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return b.Put([]byte(sealKey), encodeRecord(sealKey, t.seal(uint64(tx.ID()))))
+	return b.Put([]byte(sealKey), encodeRecord(sealKey, t.encodeSeal(uint64(tx.ID()))))
 }
 
 // Check implements Volume.
@@ -298,7 +299,7 @@ func (t *table) Close() error {
 	if t.journal != nil {
 		err = t.journal.file.Close()
 	}
-	if t.stuck.Load() {
+	if t.lockedByFault.Load() {
 		return errors.Join(err, t.file.Close())
 	}
 	return errors.Join(err, t.db.Close())

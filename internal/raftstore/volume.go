@@ -14,12 +14,12 @@ import (
 type volume struct {
 	*table
 	snapshotPath string
-	lock         string
-	owner        *owner // of new files
+	lockName     string
+	fileOwner    *fileOwner // the user and group that new files are given to; may be nil
 }
 
 // Lock implements Volume.
-func (v *volume) Lock() string { return v.lock }
+func (v *volume) Lock() string { return v.lockName }
 
 // Files implements Volume.
 func (v *volume) Files() ([]string, error) {
@@ -31,8 +31,8 @@ func (v *volume) Files() ([]string, error) {
 	return names, err
 }
 
-// Append implements Volume. It fails unless there is space for twice the data, so that records can still be written
-// until the file is removed.
+// Append implements Volume. It fails unless the disk has space for twice the data. The spare space lets the store write
+// records until a snapshot that does not fit has been removed.
 func (v *volume) Append(name string, data []byte) error {
 	f, err := v.openForAppend(name)
 	if err != nil {
@@ -43,7 +43,7 @@ func (v *volume) Append(name string, data []byte) error {
 	if err != nil || oldSize > 0 {
 		return err
 	}
-	return errors.Join(v.owner.chown(f.Name()), fsync.Dir(v.snapshotPath))
+	return errors.Join(v.fileOwner.chown(f.Name()), fsync.Dir(v.snapshotPath))
 }
 
 // appendTo appends data to f if there is space for it twice, and returns the previous size of f.
@@ -52,11 +52,11 @@ func (v *volume) appendTo(f *os.File, data []byte) (oldSize int64, err error) {
 	if err != nil {
 		return oldSize, err
 	}
-	v.growing.Lock()
-	defer v.growing.Unlock()
+	v.growthMu.Lock()
+	defer v.growthMu.Unlock()
 	newSize := oldSize
 	if _, err = f.Write(data); err == nil {
-		if _, err = f.Write(data); err == nil { // only tests for space; truncated before it reaches the disk
+		if _, err = f.Write(data); err == nil { // the second write only tests for space; it is truncated before it reaches the disk
 			newSize += int64(len(data))
 		}
 	}
@@ -70,7 +70,7 @@ func (v *volume) openForAppend(name string) (*os.File, error) {
 	}
 	f, err := open()
 	if errors.Is(err, fs.ErrNotExist) && v.Check() == nil {
-		if err := makeDir(v.snapshotPath, v.owner); err != nil {
+		if err := makeDir(v.snapshotPath, v.fileOwner); err != nil {
 			return nil, err
 		}
 		return open()

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	ticksPerTimeout    = 40                     // see waitTicks
+	ticksPerTimeout    = 40                     // a timeout is counted in this many ticks; see waitTicks
 	slowWriteThreshold = 500 * time.Millisecond // a write that takes this long is slow
 	maxSlowWrites      = 2                      // number of consecutive slow writes that trigger Options.OnSlow
 )
@@ -23,18 +23,18 @@ const (
 type writeWatchdog struct {
 	timeout           time.Duration
 	extraTimeout      func() time.Duration // see Options.ExtraTimeout
-	writing           chan struct{}        // semaphore held by the write in flight
-	pending           atomic.Int32         // number of writes in flight or queued
-	done              chan error           // result of the write in flight
+	writeSemaphore    chan struct{}        // semaphore held by the write in flight
+	pendingWrites     atomic.Int32         // number of writes in flight or queued
+	writeResult       chan error           // result of the write in flight
 	tick              *time.Ticker         // runs while a write is in flight
 	failed            chan struct{}        // closed when err is set
-	slowed            chan struct{}        // signaled after maxSlowWrites consecutive slow writes
-	durations         *metric.Histogram    // duration of each write, in seconds
+	slowDiskSignal    chan struct{}        // signaled after maxSlowWrites consecutive slow writes
+	writeDurations    *metric.Histogram    // duration of each write, in seconds
 	snapshotBytesRead atomic.Int64         // shows Open that the disk is making progress
 
-	mu         sync.Mutex
-	err        error
-	slowWrites int // number of consecutive slow writes
+	mu                    sync.Mutex
+	err                   error
+	consecutiveSlowWrites int // number of consecutive slow writes
 }
 
 func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeWatchdog {
@@ -44,8 +44,8 @@ func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeW
 	tick := time.NewTicker(timeout)
 	tick.Stop()
 	return &writeWatchdog{
-		timeout: timeout, extraTimeout: extra, writing: make(chan struct{}, 1), done: make(chan error, 1), tick: tick,
-		failed: make(chan struct{}), slowed: make(chan struct{}, 1), durations: metric.NewDurationHistogram(),
+		timeout: timeout, extraTimeout: extra, writeSemaphore: make(chan struct{}, 1), writeResult: make(chan error, 1), tick: tick,
+		failed: make(chan struct{}), slowDiskSignal: make(chan struct{}, 1), writeDurations: metric.NewDurationHistogram(),
 	}
 }
 
@@ -53,73 +53,76 @@ func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeW
 // because lease requests wait for both.
 func (w *writeWatchdog) write(operation string, f func() error) error {
 	begin := time.Now()
-	defer func() { w.durations.ObserveSince(begin) }()
-	if err := w.try(operation, f); err != nil {
+	defer func() { w.writeDurations.ObserveSince(begin) }()
+	if err := w.runWithTimeout(operation, f); err != nil {
 		return w.fail(fmt.Errorf("%s: %w", operation, err))
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if took := time.Since(begin); took >= slowWriteThreshold && took >= slowWriteThreshold+w.extraTimeout() {
-		w.slowWrites++
+		w.consecutiveSlowWrites++
 	} else {
-		w.slowWrites = 0
+		w.consecutiveSlowWrites = 0
 	}
-	if w.slowWrites == maxSlowWrites {
-		w.slowWrites = 0
+	if w.consecutiveSlowWrites == maxSlowWrites {
+		w.consecutiveSlowWrites = 0
 		select {
-		case w.slowed <- struct{}{}:
+		case w.slowDiskSignal <- struct{}{}:
 		default:
 		}
 	}
 	return nil
 }
 
-// try runs f after the earlier writes. It fails the store only if f hangs, not if f returns an error. The timeout
-// excludes the time in the queue, because a disk that completes each of several writes in time has not hung.
+// runWithTimeout runs f after all earlier writes. It fails the store only if f hangs, not if f returns an error. The
+// timeout excludes the time in the queue, because a disk that completes each of several writes in time has not hung.
 //
 // f runs on its own goroutine, because a hung system call cannot be interrupted. That goroutine then holds the
 // semaphore until the call returns or the process exits.
-func (w *writeWatchdog) try(operation string, f func() error) error { return w.tryFor(1, operation, f) }
+func (w *writeWatchdog) runWithTimeout(operation string, f func() error) error {
+	return w.runWithLongTimeout(1, operation, f)
+}
 
-// tryFor is like try, but allows f the given number of timeouts as long as no other write is queued.
-func (w *writeWatchdog) tryFor(timeouts int, operation string, f func() error) error {
-	w.pending.Add(1)
-	defer w.pending.Add(-1)
+// runWithLongTimeout is like runWithTimeout, but multiplies the timeout by timeouts as long as no other write is
+// queued.
+func (w *writeWatchdog) runWithLongTimeout(timeouts int, operation string, f func() error) error {
+	w.pendingWrites.Add(1)
+	defer w.pendingWrites.Add(-1)
 	select {
-	case w.writing <- struct{}{}:
+	case w.writeSemaphore <- struct{}{}:
 	case <-w.failed:
 		return w.failure()
 	}
 	if err := w.failure(); err != nil {
-		<-w.writing
+		<-w.writeSemaphore
 		return err
 	}
 	w.tick.Reset(w.timeout / ticksPerTimeout)
-	go func() { w.done <- f() }()
-	err := waitTicks(w.done, w.tick.C)
-	for ; err == errTimeout && timeouts > 1 && w.pending.Load() == 1; timeouts-- {
-		err = waitTicks(w.done, w.tick.C)
+	go func() { w.writeResult <- f() }()
+	err := waitTicks(w.writeResult, w.tick.C)
+	for ; err == errTimeout && timeouts > 1 && w.pendingWrites.Load() == 1; timeouts-- {
+		err = waitTicks(w.writeResult, w.tick.C)
 	}
 	for waited := time.Duration(0); err == errTimeout && waited < 2*w.extraTimeout(); waited += w.timeout {
-		err = waitTicks(w.done, w.tick.C)
+		err = waitTicks(w.writeResult, w.tick.C)
 	}
 	w.tick.Stop()
 	if err != errTimeout {
-		<-w.writing
+		<-w.writeSemaphore
 		return err
 	}
 	err = w.fail(fmt.Errorf("%s: timed out after %v", operation, w.timeout))
 	go func() {
-		<-w.done
-		<-w.writing
+		<-w.writeResult
+		<-w.writeSemaphore
 	}()
 	return err
 }
 
-// closeWith waits for the write in flight, however long it hangs, rejects all later writes and runs f.
-func (w *writeWatchdog) closeWith(f func() error) error {
-	w.writing <- struct{}{}
-	defer func() { <-w.writing }()
+// stopWritesAndRun waits for the write in flight, however long it hangs. It then rejects all later writes, and runs f.
+func (w *writeWatchdog) stopWritesAndRun(f func() error) error {
+	w.writeSemaphore <- struct{}{}
+	defer func() { <-w.writeSemaphore }()
 	_ = w.fail(errors.New("the store is closed"))
 	return f()
 }

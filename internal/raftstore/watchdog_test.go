@@ -28,7 +28,7 @@ func blockWrites(disk *memoryDisk) chan struct{} {
 func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		write func(*Store) error
-		want  error // raft panics if a term is not stored
+		want  error // nil for the term, because raft would panic on an error
 	}{
 		"append":   {func(s *Store) error { return s.Logs.StoreLog(entry(2)) }, ErrDisk},
 		"truncate": {func(s *Store) error { return s.Logs.DeleteRange(1, 1) }, ErrDisk},
@@ -45,7 +45,7 @@ func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 				disk, failures := &memoryDisk{}, make(chan error, 9)
 				s := mustOpen(t, disk, Options{WriteTimeout: time.Second, OnFailure: func(err error) { failures <- err }})
 				must(t, s.Logs.StoreLog(entry(1)))
-				before := slices.Clone(disk.wrote)
+				before := slices.Clone(disk.writeLog)
 				gate, begin := blockWrites(disk), time.Now()
 				if err := c.write(s); !errors.Is(err, c.want) || time.Since(begin) != time.Second {
 					t.Errorf("got %v after %v, want %v after 1s", err, time.Since(begin), c.want)
@@ -57,8 +57,8 @@ func TestStore_HungWriteStopsAllWrites(t *testing.T) {
 					}
 				}
 				synctest.Wait()
-				if len(failures) != 1 || !errors.Is(<-failures, ErrDisk) || len(disk.wrote) > len(before)+1 {
-					t.Errorf("called back %d times and wrote %q, want once and one write", len(failures)+1, disk.wrote[len(before):])
+				if len(failures) != 1 || !errors.Is(<-failures, ErrDisk) || len(disk.writeLog) > len(before)+1 {
+					t.Errorf("called back %d times and wrote %q, want once and one write", len(failures)+1, disk.writeLog[len(before):])
 				}
 				mustClose(t, s)
 			})
@@ -87,8 +87,8 @@ func TestStore_FailedWriteStopsAllWrites(t *testing.T) {
 	})
 }
 
-// A process that was paused for a minute during a write sees only one tick, because a ticker keeps no more. The write
-// then completes and must not count as late.
+// A process that was paused for a minute during a write sees only one tick, because a ticker buffers at most one. The
+// write then completes and must not count as late.
 func TestWaitTicks_PauseCountsAsOneTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tick, done := make(chan time.Time), make(chan error)
@@ -107,7 +107,7 @@ func TestWaitTicks_PauseCountsAsOneTick(t *testing.T) {
 	})
 }
 
-// A leader must learn that its disk is slow.
+// OnSlow is called after consecutive slow writes, so that a leader learns that its disk is slow.
 func TestStore_SlowWritesAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		takes []time.Duration
@@ -167,24 +167,24 @@ func TestStore_TimeoutExcludesQueueTime(t *testing.T) {
 // A hung write that resumes after Close must not affect the disk's next user.
 func TestStore_CloseWaitsForEveryWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := &hangingDisk{memoryDisk: &memoryDisk{}, open: closedChan(), close: closedChan()}
+		disk := &hangingDisk{memoryDisk: &memoryDisk{}, openGate: closedChan(), closeGate: closedChan()}
 		s := mustOpen(t, disk, Options{WriteTimeout: time.Second})
 		gate := blockWrites(disk.memoryDisk)
 		sink := createSink(t, s, 1)
 		if err := sink.Close(); !errors.Is(err, ErrDisk) {
 			t.Errorf("snapshot: got %v, want %v", err, ErrDisk)
 		}
-		if err := s.Close(); !errors.Is(err, ErrDisk) || disk.closed > 0 {
-			t.Errorf("close: got %v and %d closed, want %v and the disk still locked", err, disk.closed, ErrDisk)
+		if err := s.Close(); !errors.Is(err, ErrDisk) || disk.closeCount > 0 {
+			t.Errorf("close: got %v and %d closed, want %v and the disk still locked", err, disk.closeCount, ErrDisk)
 		}
 		close(gate)
 		synctest.Wait()
-		if disk.closed != 1 {
-			t.Errorf("after the disk recovered: closed %d times, want once", disk.closed)
+		if disk.closeCount != 1 {
+			t.Errorf("after the disk recovered: closed %d times, want once", disk.closeCount)
 		}
-		wrote := len(disk.wrote)
-		if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) || len(disk.wrote) > wrote {
-			t.Errorf("append after Close: got %v and %q, want %v and nothing written", err, disk.wrote[wrote:], ErrDisk)
+		wrote := len(disk.writeLog)
+		if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) || len(disk.writeLog) > wrote {
+			t.Errorf("append after Close: got %v and %q, want %v and nothing written", err, disk.writeLog[wrote:], ErrDisk)
 		}
 	})
 }

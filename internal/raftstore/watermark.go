@@ -6,21 +6,22 @@ import (
 	"slices"
 )
 
-// The watermark is a frame number, stored at the end of the journal's first copy. Every frame below it was flushed. It
-// distinguishes lost frames from frames that were never written, which look the same.
+// The watermark is a frame number, stored at the end of the journal's first copy. Every frame with a lower number was
+// flushed. Without the watermark, lost frames would look the same as frames that were never written.
 //
-// It is written after a frame's flush and before the write is acknowledged, and the next flush makes it durable. So it
-// is never ahead of the disk, and a crash cannot cause a refusal. It is exact after a process has crashed, and at most
-// one write behind after a power failure.
+// The watermark is written after a frame's flush and before the write is acknowledged, and the next flush makes it
+// durable. So it never counts a frame that is not on disk, and a crash cannot cause Open to refuse the journal. It is
+// exact after a process has crashed, and at most one write behind after a power failure.
 //
 // One damaged range that covers both copies of a frame also covers the watermark, which lies between them.
 const (
 	watermarkSize   = 12 // 8 bytes of frame number and 4 of checksum
 	watermarkOffset = journalSize - watermarkSize
 
-	// watermarkKey is a record in the table: a copy of the journalKey record, then a watermark that was
-	// durable when the table was written. Releases without watermarks keep this record but change the
-	// journalKey record with their first write. A journal must have a watermark exactly while they match.
+	// watermarkKey is the key of a table record that holds a copy of the journalKey record, followed by a watermark
+	// that was durable when the table was written. A release without watermarks keeps this record, but changes the
+	// journalKey record with its first write. So the journal must have a watermark if and only if the copy still
+	// matches.
 	watermarkKey = "journal-watermark"
 )
 
@@ -38,8 +39,9 @@ func (j *journal) setWatermark(number uint64) error {
 	return err
 }
 
-// position returns the records that the table stores together with all changes of the journal.
-func (j *journal) position() (Records, error) {
+// positionRecords returns the journalKey and watermarkKey records. The table stores them in the same transaction as the
+// journal's changes.
+func (j *journal) positionRecords() (Records, error) {
 	if j.watermark == 0 { // an earlier release wrote the journal
 		err := j.setWatermark(1)
 		if err == nil {
@@ -53,8 +55,9 @@ func (j *journal) position() (Records, error) {
 	return Records{journalKey: position, watermarkKey: binary.BigEndian.AppendUint64(slices.Clone(position), j.flushedWatermark)}, nil
 }
 
-// checkComplete returns an error unless a crash explains why the frames in file end before number missing. minWatermark
-// is the lowest watermark that the table allows, or 0 if it expects none.
+// checkComplete is called when replay finds no frame with the number missing. It returns an error unless that frame was
+// never written or was torn by a crash. minWatermark is the lowest watermark that the table allows, or 0 if the table
+// expects no watermark.
 func (j *journal) checkComplete(file []byte, missing, minWatermark uint64) error {
 	if minWatermark == 0 {
 		return j.checkWithoutWatermark(file, missing)
@@ -72,8 +75,9 @@ func (j *journal) checkComplete(file []byte, missing, minWatermark uint64) error
 	return nil
 }
 
-// checkWithoutWatermark is checkComplete for the journal of an earlier release. The ID of the second copy also lies
-// between the two copies of every frame, and no crash leaves a frame after a torn one.
+// checkWithoutWatermark is checkComplete for a journal that a release without watermarks wrote. It uses two other signs
+// of lost frames. Damage that spans both copies of a frame also destroys the ID at the start of the second copy. And a
+// crash never leaves an intact frame after a torn one.
 func (j *journal) checkWithoutWatermark(file []byte, missing uint64) error {
 	if !bytes.HasPrefix(file[journalSize:], j.id[:]) {
 		return damagef("the beginning of the second copy is invalid, so writes may be lost")

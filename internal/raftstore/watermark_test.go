@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/test/golden"
 )
 
-const block = 4096
+const blockSize = 4096
 
 // dirWithFrames returns a directory whose journal has entries 2 to 200, in about four blocks of each copy.
 func dirWithFrames(t *testing.T) (dir string, file []byte) {
@@ -37,9 +37,9 @@ func dropWatermark(t *testing.T, dir string, file []byte) {
 	clear(file[watermarkOffset:journalSize])
 }
 
-// opensWith reports whether dir opens with file as its journal, in which these ranges are zeroed.
-// It fails the test if an entry is missing then, or if the refusal is not for damage.
-func opensWith(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
+// opensWithJournal writes file as the journal of dir, with the given byte ranges zeroed, and reports whether Open
+// succeeds. It fails the test if Open succeeds with entries missing, or returns an error other than ErrDamaged.
+func opensWithJournal(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
 	t.Helper()
 	file = bytes.Clone(file)
 	for _, r := range zeroed {
@@ -63,18 +63,18 @@ func opensWith(t *testing.T, dir string, file []byte, zeroed ...[2]int) bool {
 func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
 	dir, file := dirWithFrames(t)
 	end := len(bytes.TrimRight(file[:watermarkOffset], "\x00"))
-	for _, at := range []int{8, 100, block, 2 * block, end / block * block, end - 1} {
+	for _, at := range []int{8, 100, blockSize, 2 * blockSize, end / blockSize * blockSize, end - 1} {
 		for _, zeroed := range [][][2]int{
 			{{at, 2 * journalSize}},
 			{{at, journalSize}, {journalSize + at, 2 * journalSize}},
-			{{at, at + block}, {journalSize + at, journalSize + at + block}},
+			{{at, at + blockSize}, {journalSize + at, journalSize + at + blockSize}},
 		} {
-			if opensWith(t, dir, file, zeroed...) {
+			if opensWithJournal(t, dir, file, zeroed...) {
 				t.Errorf("zeroed %v: not refused", zeroed)
 			}
 		}
 		for _, oneCopy := range [][2]int{{0, at}, {at, watermarkOffset}, {journalSize, journalSize + at}, {journalSize + at, 2 * journalSize}} {
-			if !opensWith(t, dir, file, oneCopy) {
+			if !opensWithJournal(t, dir, file, oneCopy) {
 				t.Errorf("zeroed %v: the other copy was not read", oneCopy)
 			}
 		}
@@ -84,20 +84,20 @@ func TestJournal_LostFramesAreNeverATornWrite(t *testing.T) {
 func TestJournal_UpgradesReleaseWithoutWatermarks(t *testing.T) {
 	dir, file := dirWithFrames(t)
 	dropWatermark(t, dir, file)
-	if opensWith(t, dir, file, [2]int{block, 2 * journalSize}) {
+	if opensWithJournal(t, dir, file, [2]int{blockSize, 2 * journalSize}) {
 		t.Error("a zeroed end was not refused")
 	}
-	if opensWith(t, dir, file, [2]int{block, 2 * block}, [2]int{journalSize + block, journalSize + 2*block}) {
+	if opensWithJournal(t, dir, file, [2]int{blockSize, 2 * blockSize}, [2]int{journalSize + blockSize, journalSize + 2*blockSize}) {
 		t.Error("a gap in both copies was not refused")
 	}
-	if !opensWith(t, dir, file) {
+	if !opensWithJournal(t, dir, file) {
 		t.Fatal("the intact journal was refused")
 	}
 	s := mustOpen(t, Directory(dir), Options{})
 	must(t, s.SetIdentity(s.Identity()), s.Close())
 	upgraded, err := os.ReadFile(filepath.Join(dir, journalFile))
 	must(t, err)
-	if !opensWith(t, dir, upgraded) || opensWith(t, dir, upgraded, [2]int{watermarkOffset, journalSize}) {
+	if !opensWithJournal(t, dir, upgraded) || opensWithJournal(t, dir, upgraded, [2]int{watermarkOffset, journalSize}) {
 		t.Error("the first write has not made the watermark mandatory")
 	}
 }
@@ -117,7 +117,7 @@ func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
 	dir, file := dirWithFrames(t)
 	unused := t.TempDir()
 	mustClose(t, mustOpen(t, Directory(unused), Options{}))
-	mustClose(t, mustOpen(t, Directory(unused), Options{})) // a first start that wrote nothing is no damage
+	mustClose(t, mustOpen(t, Directory(unused), Options{})) // a first start that wrote nothing leaves a directory that opens again
 	must(t, os.Rename(filepath.Join(unused, dbFile), filepath.Join(dir, dbFile)))
 	checkOpenFails(t, Directory(dir), "knows of no journal")
 	after, err := os.ReadFile(filepath.Join(dir, journalFile))
@@ -128,7 +128,7 @@ func TestJournal_IsNotOverwrittenForANewTable(t *testing.T) {
 
 func TestGolden_Watermark(t *testing.T) {
 	j := journal{id: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, nextFrame: 9, watermark: 9, flushedWatermark: 8}
-	position, err := j.position()
+	position, err := j.positionRecords()
 	must(t, err)
 	golden.JSON(t, "watermark.json", map[string]string{
 		watermarkKey: hex.EncodeToString(position[watermarkKey]), strconv.Itoa(watermarkOffset): hex.EncodeToString(j.encodeWatermark(9)),

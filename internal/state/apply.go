@@ -10,8 +10,8 @@ import (
 // m.mu.
 //
 // The two terms differ when a leader is deposed and elected again between deciding a command and appending it. Another
-// leader may have renewed grants in between, which an Expire would end (rule 13). Every such command is therefore
-// Stale, and the callers retry their requests.
+// leader may have renewed grants in between, and a late Expire command would end them (rule 13). Every such command is
+// therefore Stale, and the callers retry their requests.
 func (m *Machine) apply(index, entryTerm, decidedTerm uint64, c Command) Result {
 	if decidedTerm != entryTerm && c.Kind != KindEpoch {
 		return Result{Code: Stale}
@@ -37,7 +37,7 @@ func (m *Machine) apply(index, entryTerm, decidedTerm uint64, c Command) Result 
 	case KindTogether:
 		return Result{Code: OK} // ApplyEntry applies the group
 	}
-	m.nextToken = max(m.nextToken, min(c.MinNextToken(), maxToken)) // KindEpoch
+	m.nextToken = max(m.nextToken, min(c.MinNextToken(), maxToken)) // only KindEpoch gets here
 	return Result{Code: OK, Term: entryTerm}
 }
 
@@ -80,10 +80,10 @@ func (c Command) validate() (f Faults) {
 	return f
 }
 
-// acquire grants a free name with the next token. For the current owner it records a renewal with the same token and
-// the larger TTL, because the recorded TTL must cover the longest promise that may be outstanding (G3). For any other
-// owner the result is Held. When the tokens are exhausted, a free name is Rejected (G2), but a held one can still be
-// renewed.
+// acquire grants a free name with the next token. If the same owner already holds the name, acquire records a renewal.
+// The grant keeps its token and the larger of the two TTLs, because the recorded TTL must cover the longest promise
+// that may be outstanding (G3). If another owner holds the name, the result is Held. When the tokens are exhausted,
+// acquiring a free name is Rejected (G2), but a held name can still be renewed.
 func (m *Machine) acquire(index uint64, c Command) Result {
 	old := m.get(c.Name)
 	if !old.held() && m.nextToken > maxToken {
@@ -115,7 +115,7 @@ func (m *Machine) acquire(index uint64, c Command) Result {
 func (m *Machine) renew(index uint64, c Command) Result {
 	old := m.get(c.Name)
 	if !old.hasToken(c.Token) || old.Owner != c.Owner {
-		return notLive(old)
+		return notLiveResult(old)
 	}
 	l := *old
 	l.TTL, l.Revision = max(l.TTL, c.TTL), index
@@ -126,7 +126,7 @@ func (m *Machine) renew(index uint64, c Command) Result {
 func (m *Machine) release(index uint64, c Command) Result {
 	old := m.get(c.Name)
 	if !old.hasToken(c.Token) || old.Owner != c.Owner {
-		return notLive(old)
+		return notLiveResult(old)
 	}
 	return m.endGrant(index, old)
 }
@@ -144,13 +144,13 @@ func (m *Machine) expire(index uint64, c Command) Result {
 	return Result{Code: OK, Ended: ended}
 }
 
-// put writes the lease's data, which only the live token may do (G7). Empty data removes it. A put is not a renewal, so
-// the revision stays. A put that arrives after a later put of the same writer has no effect: it was either executed or
-// abandoned before the later one.
+// put writes the lease's data, which requires the token of the live grant (G7). Empty data removes the stored data. A
+// put is not a renewal, so the revision does not change. A put that arrives after a later put of the same writer has no
+// effect: the writer had either completed or abandoned it before sending the later put.
 func (m *Machine) put(c Command) Result {
 	old := m.get(c.Name)
 	if !old.hasToken(c.Token) {
-		return notLive(old)
+		return notLiveResult(old)
 	}
 	if c.Order.before(old.LastWrite) {
 		return Result{Code: OK, Lease: *old}
@@ -168,7 +168,7 @@ func (m *Machine) put(c Command) Result {
 func (m *Machine) breakLease(index uint64, c Command) Result {
 	old := m.get(c.Name)
 	if !old.held() || c.Token != 0 && !old.hasToken(c.Token) {
-		return notLive(old)
+		return notLiveResult(old)
 	}
 	return m.endGrant(index, old)
 }
@@ -179,14 +179,14 @@ func (m *Machine) update(l *Lease) Result {
 	return Result{Code: OK, Lease: *l}
 }
 
-// endGrant frees l and returns the result of a command that has only this effect.
+// endGrant frees l and returns the successful result of a release or a break.
 func (m *Machine) endGrant(index uint64, l *Lease) Result {
 	ended := m.free(index, l)
 	return Result{Code: OK, Lease: ended, Ended: []Lease{ended}}
 }
 
-// free ends the live grant of l and returns it. The data stays for the next holder, and a record without data is
-// deleted.
+// free ends the live grant of l and returns the lease as it was before. The data is kept for the next holder. A record
+// without data is deleted.
 func (m *Machine) free(index uint64, l *Lease) Lease {
 	m.liveGrants--
 	if len(l.Data) == 0 {
@@ -197,8 +197,8 @@ func (m *Machine) free(index uint64, l *Lease) Lease {
 	return *l
 }
 
-// notLive returns the result of a command whose grant is not the live grant of l.
-func notLive(l *Lease) Result {
+// notLiveResult returns the result of a command whose grant is not the live grant of l.
+func notLiveResult(l *Lease) Result {
 	r := Result{Code: NotLive}
 	if l.held() {
 		r.Lease = *l

@@ -134,7 +134,7 @@ func TestAcquire_RejectedWhenTokensAreUsedUp(t *testing.T) { // G2
 	l := grant(t, m, "job", "a")
 	s := m.Snapshot()
 	s.SkipTokens(1<<53 - 3)
-	m = machineOf(t, s)
+	m = machineFromSnapshot(t, s)
 	last := grant(t, m, "last", "a")
 	if last.Token != 1<<53-1 {
 		t.Fatalf("last token: got %d, want 2^53-1", last.Token)
@@ -165,7 +165,8 @@ func TestEpoch_ReturnsTheTermOfTheEntry(t *testing.T) {
 	checkEqual(t, "index", m.Index(), uint64(5))
 }
 
-// G2: a cluster that replaces a lost one starts above its tokens, and no later leader lowers the counter.
+// G2: a cluster that replaces a lost cluster starts above the lost cluster's tokens, and no later leader lowers the
+// counter.
 func TestEpoch_RaisesTheNextToken(t *testing.T) {
 	m := state.New("c1")
 	for _, c := range []struct{ token, next uint64 }{{0, 1}, {1000, 1000}, {5, 1000}, {1 << 60, 1<<53 - 1}} {

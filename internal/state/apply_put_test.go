@@ -13,7 +13,7 @@ func TestPut_WritesForTheLiveTokenOnly(t *testing.T) { // G7
 	want := l
 	want.Data, want.DataToken = []byte("one"), l.Token
 	checkEqual(t, "result", applyOne(t, m, put(l, "one")), state.Result{Code: state.OK, Lease: want})
-	checkRecord(t, m, want) // the revision is that of the grant
+	checkRecord(t, m, want) // a put does not change the revision
 	applyOne(t, m, release(l))
 	next := grant(t, m, "job", "a")
 	if string(next.Data) != "one" || next.DataToken != l.Token {
@@ -88,7 +88,7 @@ func TestDecodeEntry_SharesNoMemory(t *testing.T) { // G8
 	checkEqual(t, "decoded data", string(e.Commands[0].Data), "data")
 }
 
-// withOrder returns the put c with an order.
+// withOrder returns the put command c with its Order set.
 func withOrder(c state.Command, writer, number uint64) state.Command {
 	c.Order = state.Order{Writer: writer, Number: number}
 	return c

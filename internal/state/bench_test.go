@@ -20,7 +20,7 @@ var largeSnapshot = sync.OnceValue(func() []byte {
 	var cmds []state.Command
 	index := uint64(0)
 	for i := range million {
-		cmds = append(cmds, acquire(spreadName(i), "node-1/12", 10*time.Second))
+		cmds = append(cmds, acquire(scatteredName(i), "node-1/12", 10*time.Second))
 		if len(cmds) == 500 {
 			index++
 			m.ApplyEntry(index, term, state.Entry{Term: term, Commands: cmds})
@@ -34,8 +34,8 @@ var largeSnapshot = sync.OnceValue(func() []byte {
 	return b.Bytes()
 })
 
-// spreadName returns a lease name for i. Consecutive numbers are spread over the whole key range.
-func spreadName(i int) string { return fmt.Sprintf("jobs/%08x/run", uint32(i)*2654435761) }
+// scatteredName returns a lease name for i. Consecutive numbers are spread over the whole key range.
+func scatteredName(i int) string { return fmt.Sprintf("jobs/%08x/run", uint32(i)*2654435761) }
 
 func largeMachine(b *testing.B) *state.Machine {
 	b.Helper()
@@ -47,13 +47,13 @@ func largeMachine(b *testing.B) *state.Machine {
 	return m
 }
 
-// renewals returns entries of 100 commands each that renew leases all over the state.
-func renewals(m *state.Machine, entries int) [][]byte {
+// renewalEntries returns entries of 100 commands each that renew leases all over the state.
+func renewalEntries(m *state.Machine, entries int) [][]byte {
 	var out [][]byte
 	for e := range entries {
 		var cmds []state.Command
 		for i := range 100 {
-			l, _ := m.Get(spreadName((e*100 + i) % million))
+			l, _ := m.Get(scatteredName((e*100 + i) % million))
 			cmds = append(cmds, renew(l, time.Minute))
 		}
 		out = append(out, encode(cmds...))
@@ -72,14 +72,14 @@ func BenchmarkApply(b *testing.B) {
 				m = largeMachine(b)
 			} else {
 				for i := range c.leases {
-					applyOne(b, m, acquire(spreadName(i), "node-1/12", time.Minute))
+					applyOne(b, m, acquire(scatteredName(i), "node-1/12", time.Minute))
 				}
 			}
 			var entries [][]byte
 			for e := range 1000 {
 				var cmds []state.Command
-				for i := range 50 { // a break and a grant each
-					l, ok := m.Get(spreadName((e*50 + i) % c.leases))
+				for i := range 50 { // two commands per lease: a break and an acquire
+					l, ok := m.Get(scatteredName((e*50 + i) % c.leases))
 					if !ok {
 						b.Fatal("no lease")
 					}
@@ -104,7 +104,7 @@ func BenchmarkApply(b *testing.B) {
 // applying the same entry without a snapshot.
 func BenchmarkSnapshot_HoldUp(b *testing.B) {
 	m := largeMachine(b)
-	entries := renewals(m, 2000)
+	entries := renewalEntries(m, 2000)
 	for _, with := range []bool{false, true} {
 		b.Run(fmt.Sprintf("snapshot %v", with), func(b *testing.B) {
 			var took []time.Duration
@@ -156,7 +156,7 @@ func BenchmarkRead(b *testing.B) {
 	b.Run("Get", func(b *testing.B) {
 		i := 0
 		for b.Loop() {
-			if _, ok := m.Get(spreadName(i % million)); !ok {
+			if _, ok := m.Get(scatteredName(i % million)); !ok {
 				b.Fatal("no lease")
 			}
 			i++
@@ -181,7 +181,7 @@ func BenchmarkRead(b *testing.B) {
 func BenchmarkEntry(b *testing.B) {
 	var cmds []state.Command
 	for i := range 100 {
-		cmds = append(cmds, acquire(spreadName(i), "node-1/12", time.Minute))
+		cmds = append(cmds, acquire(scatteredName(i), "node-1/12", time.Minute))
 	}
 	entry := encode(cmds...)
 	b.Run("Encode 100", func(b *testing.B) {

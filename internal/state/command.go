@@ -6,8 +6,8 @@ import "time"
 // its meaning.
 type Kind uint8
 
-// The kinds of command, with the fields that each uses. Machine's method for each kind describes its effect, and
-// operands.go has the accessors named here.
+// The kinds of command, each with the Command fields that it uses. The methods in apply.go describe their effects.
+// Names such as WaitedText are accessors in operands.go.
 const (
 	KindAcquire  Kind = 1 + iota // Name, Owner, TTL; WaitedText (in Data) is only for the history
 	KindRenew                    // Name, Owner, Token, TTL
@@ -41,14 +41,14 @@ type Command struct {
 
 // Entry is the content of one log entry.
 type Entry struct {
-	// Term is the raft term in which the commands were decided. In a log entry of any other term, all commands except
-	// Epoch are Stale, so the decisions of a leader that was deposed before it appended them never take effect.
+	// Term is the raft term in which the commands were decided. If the log entry has any other term, all commands
+	// except Epoch are Stale. So if a leader is deposed before it appends its decisions, they never take effect.
 	Term     uint64
 	Commands []Command
 }
 
-// Order numbers the data writes of one process, because an attempt that the process abandoned may arrive after its
-// later writes. The zero value means that the write is unordered.
+// Order is the sequence number of a data write within one process. It is needed because an attempt that the process
+// abandoned may arrive after the process's later writes. The zero value means that the write is unordered.
 type Order struct {
 	Writer uint64 // random ID of the process
 	Number uint64 // increases with each write
@@ -60,7 +60,7 @@ func (o Order) before(last Order) bool { return o.Writer == last.Writer && o.Num
 // Code is the outcome of a command.
 type Code uint8
 
-// The result codes. Every command has one, and none means that the machine has failed.
+// The result codes. Every command gets one of them; no code stands for a failure of the state machine itself.
 const (
 	OK       Code = 1 + iota // Lease is the record after the command, or the grant that the command ended
 	Held                     // acquire refused; Lease is the live grant
@@ -73,9 +73,9 @@ const (
 type Result struct {
 	Code   Code
 	Lease  Lease   // see Code; zero when there is none
-	New    bool    // acquire: a new grant (a new token), not an extension
-	Term   uint64  // epoch: term of the log entry
-	Ended  []Lease // expire, release, break: the grants that ended, in byte order of name
+	New    bool    // for Acquire: the grant is new, with a new token, and not a renewal
+	Term   uint64  // for Epoch: the term of the log entry
+	Ended  []Lease // for Expire, Release and Break: the grants that ended, sorted by name
 	Faults Faults  // the reasons for Rejected
 }
 
@@ -83,10 +83,10 @@ type Result struct {
 type Lease struct {
 	Name      string
 	Owner     string        // "" when free (the record then only keeps Data)
-	Token     uint64        // of the live grant; 0 when free
+	Token     uint64        // token of the live grant; 0 when free
 	TTL       time.Duration // the longest TTL granted or recorded since the grant began
-	Revision  uint64        // log index of the grant or its last recorded renewal; when free, of the grant's end
-	LastWrite Order         // order of the live grant's last put
+	Revision  uint64        // log index of the grant or its last recorded renewal; when free, index of the entry that ended it
+	LastWrite Order         // sequence number of the live grant's last put
 	Data      []byte        // outlives the grant
 	DataToken uint64        // the token that wrote Data
 }

@@ -10,14 +10,14 @@ import (
 const (
 	entryFormat = 3
 
-	// Limits of an entry, far above the size of the granter's batches.
+	// Limits on the size of an entry. They are far above the size of the granter's batches.
 	maxCommands      = 1 << 14
 	maxExpireTargets = 1 << 14
 
 	// An oversized field is truncated to one byte more than its limit. The command is then still Rejected, the entry
 	// stays small, and everything that can be written to the log can also be read (G8).
-	maxEncodedName = maxName + 1
-	maxEncodedData = maxData + 1
+	maxEncodedNameLen = maxNameLen + 1
+	maxEncodedDataLen = maxDataLen + 1
 )
 
 // EncodeEntry encodes e as the data of one log entry. An oversized name, owner or data field is truncated to one byte
@@ -43,21 +43,21 @@ func EncodeEntry(e Entry) []byte {
 
 // appendCommand appends all fields, including those that the Kind does not use. A zero value takes one byte.
 func appendCommand(b []byte, c Command) []byte {
-	if !c.Kind.known() {
+	if !c.Kind.isKnown() {
 		panic(fmt.Sprintf("state.EncodeEntry: kind %d, want %d to %d", c.Kind, KindAcquire, kindEnd-1))
 	}
 	if len(c.ExpireTargets) > maxExpireTargets {
 		panic(fmt.Sprintf("state.EncodeEntry: %d ends, want at most %d", len(c.ExpireTargets), maxExpireTargets))
 	}
-	b = appendString(append(b, byte(c.Kind)), c.Name, maxEncodedName)
-	b = appendString(b, c.Owner, maxEncodedName)
+	b = appendString(append(b, byte(c.Kind)), c.Name, maxEncodedNameLen)
+	b = appendString(b, c.Owner, maxEncodedNameLen)
 	b = binary.AppendUvarint(b, c.Token)
 	b = binary.AppendUvarint(b, uint64(c.TTL))
 	b = appendOrder(b, c.Order)
-	b = appendString(b, c.Data, maxEncodedData)
+	b = appendString(b, c.Data, maxEncodedDataLen)
 	b = binary.AppendUvarint(b, uint64(len(c.ExpireTargets)))
 	for _, e := range c.ExpireTargets {
-		b = appendString(b, e.Name, maxEncodedName)
+		b = appendString(b, e.Name, maxEncodedNameLen)
 		b = binary.AppendUvarint(b, e.Token)
 		b = binary.AppendUvarint(b, e.Revision)
 	}
@@ -77,13 +77,13 @@ func (c Command) Size() int {
 // anything that EncodeEntry does not write: an unknown version or kind, an oversized field, padding, truncation or
 // trailing bytes.
 func DecodeEntry(b []byte) (Entry, error) {
-	d := &decoder{subject: "log entry", r: bytes.NewReader(b)}
+	d := &decoder{inputName: "log entry", r: bytes.NewReader(b)}
 	d.expectFormat(entryFormat)
 	e := Entry{Term: d.uvarint("term")}
 	n := d.number("number of commands", maxCommands)
 	e.Commands = make([]Command, 0, min(n, 1<<10))
 	for len(e.Commands) < n && d.err == nil {
-		e.Commands = append(e.Commands, d.command())
+		e.Commands = append(e.Commands, d.readCommand())
 	}
 	if err := d.finish(); err != nil {
 		return Entry{}, err
@@ -91,19 +91,19 @@ func DecodeEntry(b []byte) (Entry, error) {
 	return e, nil
 }
 
-func (d *decoder) command() Command {
+func (d *decoder) readCommand() Command {
 	at := d.offset
 	c := Command{Kind: Kind(d.number("command kind", 127))}
-	if !c.Kind.known() {
-		d.reject(&FormatError{Offset: at, Newer: c.Kind >= kindEnd,
+	if !c.Kind.isKnown() {
+		d.failWith(&FormatError{Offset: at, Newer: c.Kind >= kindEnd,
 			Why: fmt.Sprintf("command kind is %d, want %d to %d", c.Kind, KindAcquire, kindEnd-1)})
 	}
-	c.Name, c.Owner = d.string("name", maxEncodedName), d.string("owner", maxEncodedName)
+	c.Name, c.Owner = d.string("name", maxEncodedNameLen), d.string("owner", maxEncodedNameLen)
 	c.Token, c.TTL = d.uvarint("token"), time.Duration(d.uvarint("ttl"))
-	c.Order = d.order()
-	c.Data = append(c.Data, d.bytes("data", maxEncodedData)...) // nil when it is empty
+	c.Order = d.readOrder()
+	c.Data = append(c.Data, d.bytes("data", maxEncodedDataLen)...) // stays nil if the data is empty
 	for n := d.number("number of ends", maxExpireTargets); len(c.ExpireTargets) < n && d.err == nil; {
-		c.ExpireTargets = append(c.ExpireTargets, ExpireTarget{Name: d.string("name", maxEncodedName), Token: d.uvarint("token"), Revision: d.uvarint("revision")})
+		c.ExpireTargets = append(c.ExpireTargets, ExpireTarget{Name: d.string("name", maxEncodedNameLen), Token: d.uvarint("token"), Revision: d.uvarint("revision")})
 	}
 	return c
 }
@@ -112,4 +112,4 @@ func appendOrder(b []byte, o Order) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, o.Writer), o.Number)
 }
 
-func (d *decoder) order() Order { return Order{d.uvarint("writer"), d.uvarint("number")} }
+func (d *decoder) readOrder() Order { return Order{d.uvarint("writer"), d.uvarint("number")} }

@@ -42,14 +42,14 @@ func goldenCommands() []state.Command {
 
 func TestEntry_GoldenBytes(t *testing.T) {
 	checkGolden(t, "entry-v3.hex", goldenCommands()...)
-	checkGolden(t, "together-v3.hex", together(2), acquire("one", "b", time.Second), acquire("two", "b", time.Second))
+	checkGolden(t, "together-v3.hex", togetherCommand(2), acquire("one", "b", time.Second), acquire("two", "b", time.Second))
 }
 
 func checkGolden(t *testing.T, file string, cmds ...state.Command) {
 	t.Helper()
 	e := state.Entry{Term: 300, Commands: cmds}
 	got := state.EncodeEntry(e)
-	want := golden(t, file, got)
+	want := readGoldenFile(t, file, got)
 	if !bytes.Equal(got, want) {
 		t.Fatalf("encoded entry changed: got\n%x, want\n%x", got, want)
 	}
@@ -65,7 +65,7 @@ func TestEntry_RoundTrip(t *testing.T) {
 		cmds := make([]state.Command, rapid.IntRange(0, 5).Draw(t, "commands"))
 		size := 0
 		for i := range cmds {
-			cmds[i] = anyCommand(t)
+			cmds[i] = drawAnyCommand(t)
 			size += cmds[i].Size()
 		}
 		e := state.Entry{Term: rapid.Uint64().Draw(t, "term"), Commands: cmds}
@@ -80,8 +80,8 @@ func TestEntry_RoundTrip(t *testing.T) {
 	})
 }
 
-// anyCommand draws any value that fits into an entry, valid or not.
-func anyCommand(t *rapid.T) state.Command {
+// drawAnyCommand draws any value that fits into an entry, valid or not.
+func drawAnyCommand(t *rapid.T) state.Command {
 	text := rapid.OneOf(rapid.String(), rapid.Just(strings.Repeat("\xff", 255)), rapid.Just(strings.Repeat("x", 256)))
 	str := rapid.Custom(func(t *rapid.T) string {
 		s := text.Draw(t, "text")

@@ -21,11 +21,11 @@ func (e *FormatError) Error() string {
 	return fmt.Sprintf("%s, byte %d: %s", e.What, e.Offset, e.Why)
 }
 
-// decoder reads the primitives of both formats from r. After the first error, every read returns zero. It never trusts
-// a length in the input beyond a fixed limit when it allocates.
+// decoder reads the numbers and strings of log entries and snapshots from r. After the first error, every read returns
+// zero. It checks each length in the input against a fixed limit before it allocates memory.
 type decoder struct {
-	subject string
-	r       interface {
+	inputName string
+	r         interface {
 		io.Reader
 		io.ByteReader
 	}
@@ -35,11 +35,11 @@ type decoder struct {
 }
 
 // fail records a format error at offset at.
-func (d *decoder) fail(at int64, why string) { d.reject(&FormatError{Offset: at, Why: why}) }
+func (d *decoder) fail(at int64, why string) { d.failWith(&FormatError{Offset: at, Why: why}) }
 
-func (d *decoder) reject(e *FormatError) {
+func (d *decoder) failWith(e *FormatError) {
 	if d.err == nil {
-		e.What = d.subject
+		e.What = d.inputName
 		d.err = e
 	}
 }
@@ -50,7 +50,7 @@ func (d *decoder) failRead(at int64, field string, err error) {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		d.fail(at, field+" is missing: the data is truncated")
 	case d.err == nil:
-		d.err = fmt.Errorf("read %s: %w", d.subject, err)
+		d.err = fmt.Errorf("read %s: %w", d.inputName, err)
 	}
 }
 
@@ -90,7 +90,7 @@ func (d *decoder) uvarint(field string) (v uint64) {
 	return 0
 }
 
-// number reads a number of at most limit.
+// number reads a number, and fails if it exceeds limit.
 func (d *decoder) number(field string, limit int) int {
 	at := d.offset
 	n := d.uvarint(field)
@@ -101,7 +101,7 @@ func (d *decoder) number(field string, limit int) int {
 	return int(n)
 }
 
-// bytes reads a length of at most limit and that many bytes. They are valid until the next call.
+// bytes reads a length, which must not exceed limit, and then that many bytes. They are valid until the next call.
 func (d *decoder) bytes(field string, limit int) []byte {
 	at := d.offset
 	n := d.uvarint(field)
@@ -125,7 +125,7 @@ func (d *decoder) expectFormat(want byte) {
 	if b[0] > want {
 		why = "a newer version of raftlease wrote it: run that version"
 	}
-	d.reject(&FormatError{Offset: at, Why: fmt.Sprintf("format is %d, want %d: %s", b[0], want, why), Newer: b[0] > want})
+	d.failWith(&FormatError{Offset: at, Why: fmt.Sprintf("format is %d, want %d: %s", b[0], want, why), Newer: b[0] > want})
 }
 
 // finish rejects trailing bytes and returns the first error.

@@ -24,13 +24,13 @@ const term = 7 // the default term of entries
 // TestMain lets the test binary be one of the processes of
 // TestReplay_SameBytesInThreeProcesses.
 func TestMain(m *testing.M) {
-	if os.Getenv(replayVariable) != "" {
+	if os.Getenv(replayChildEnvVar) != "" {
 		os.Exit(replayInChild(os.Stdin, os.Stdout))
 	}
 	os.Exit(m.Run())
 }
 
-// tester is the subset of methods that testing and rapid share.
+// tester has the methods that both testing.TB and rapid.T provide.
 type tester interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -49,7 +49,7 @@ func apply(t testing.TB, m *state.Machine, cmds ...state.Command) []state.Result
 	return results
 }
 
-// encode encodes cmds as an entry that was decided in term.
+// encode encodes cmds as an entry that was decided in the default term.
 func encode(cmds ...state.Command) []byte {
 	return state.EncodeEntry(state.Entry{Term: term, Commands: cmds})
 }
@@ -98,7 +98,7 @@ func breakLease(name string) state.Command {
 	return state.Command{Kind: state.KindBreak, Name: name}
 }
 
-func together(n int) state.Command {
+func togetherCommand(n int) state.Command {
 	return state.Command{Kind: state.KindTogether, Token: uint64(n)}
 }
 
@@ -135,8 +135,8 @@ func snapshotBytes(t tester, m *state.Machine) []byte {
 	return b.Bytes()
 }
 
-// machineOf returns a machine restored from s.
-func machineOf(t testing.TB, s *state.Snapshot) *state.Machine {
+// machineFromSnapshot returns a machine restored from s.
+func machineFromSnapshot(t testing.TB, s *state.Snapshot) *state.Machine {
 	t.Helper()
 	var b bytes.Buffer
 	if err := s.Write(&b); err != nil {
@@ -154,9 +154,9 @@ func restoreMachine(t tester, snapshot []byte) *state.Machine {
 	return m
 }
 
-// golden returns the bytes of a file in testdata. With -update, it first writes got to that file. The file is
+// readGoldenFile returns the bytes of a file in testdata. With -update, it first writes got to that file. The file is
 // hexadecimal, so that diffs are readable.
-func golden(t testing.TB, name string, got []byte) []byte {
+func readGoldenFile(t testing.TB, name string, got []byte) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {

@@ -7,15 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// The limits of the state are part of the log format, because builds that disagreed about them would disagree about
-// what was granted. They are therefore constants of this package, at least as wide as those of package lease, and no
-// check depends on tables that change with Go or Unicode.
+// These limits are part of the log format, because builds with different limits would disagree about what was granted.
+// They are therefore constants of this package, and are at least as permissive as the limits of package lease. No check
+// depends on tables that change between Go or Unicode versions.
 const (
-	maxName  = 255       // bytes, for names and owners
-	maxData  = 64 << 10  // bytes
-	maxToken = 1<<53 - 1 // G2
-	minTTL   = time.Millisecond
-	maxTTL   = 10 * 365 * 24 * time.Hour
+	maxNameLen = 255       // bytes, for names and owners
+	maxDataLen = 64 << 10  // bytes
+	maxToken   = 1<<53 - 1 // the largest token that a float64 holds exactly (G2)
+	minTTL     = time.Millisecond
+	maxTTL     = 10 * 365 * 24 * time.Hour
 )
 
 // Fault describes one field that violates the limits.
@@ -41,7 +41,7 @@ func (f *Faults) checkIdentifier(field, s string) {
 	switch {
 	case s == "":
 		f.add(field, "empty", "1 to 255 bytes")
-	case len(s) > maxName:
+	case len(s) > maxNameLen:
 		f.add(field, "too long", "1 to 255 bytes")
 	case !utf8.ValidString(s):
 		f.add(field, strconv.QuoteToASCII(s), "valid UTF-8")
@@ -71,7 +71,7 @@ func (f *Faults) checkToken(t uint64) {
 }
 
 func (f *Faults) checkData(b []byte) {
-	if len(b) > maxData {
+	if len(b) > maxDataLen {
 		f.add("data", "too long", "at most 65536 bytes")
 	}
 }

@@ -89,9 +89,8 @@ func TestCommands_AtTheLimitsAreAccepted(t *testing.T) {
 	}
 }
 
-// The state accepts everything that package lease accepts. What it accepts is
-// part of the log format: when lease gets wider, the state must not follow
-// without a new entry format.
+// The state machine accepts everything that package lease accepts. Its limits are part of the log format: if package
+// lease raises a limit, the state machine may follow only with a new entry format.
 func TestLimits_MatchPackageLease(t *testing.T) {
 	checkEqual(t, "lease.MaxNameLen", lease.MaxNameLen, 255)
 	checkEqual(t, "lease.MaxDataLen", lease.MaxDataLen, 64<<10)

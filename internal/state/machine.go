@@ -21,7 +21,7 @@ const btreeDegree = 32
 // contents is the state that a Machine holds and a Snapshot captures.
 type contents struct {
 	clusterID  string
-	index      uint64 // of the last applied entry
+	index      uint64 // log index of the last applied entry
 	nextToken  uint64 // token of the next grant; maxToken+1 when the tokens are exhausted
 	liveGrants int
 	dataBytes  int // total size of all lease data
@@ -67,8 +67,8 @@ func (c *contents) clone() contents {
 // New returns the empty state of a cluster. If clusterID is "", the machine adopts the ID of the first snapshot that it
 // restores. New panics if the ID is longer than 255 bytes.
 func New(clusterID string) *Machine {
-	if len(clusterID) > maxName {
-		panic(fmt.Sprintf("state.New: cluster id has %d bytes, want at most %d", len(clusterID), maxName))
+	if len(clusterID) > maxNameLen {
+		panic(fmt.Sprintf("state.New: cluster id has %d bytes, want at most %d", len(clusterID), maxNameLen))
 	}
 	return &Machine{contents: newContents(clusterID)}
 }
@@ -128,7 +128,7 @@ func (m *Machine) Index() uint64 {
 
 // Snapshot returns a view of the current state in constant time. Later entries do not change it.
 func (m *Machine) Snapshot() *Snapshot {
-	m.mu.Lock() // not RLock, because cloning marks the tree as shared
+	m.mu.Lock() // not RLock, because cloning writes to the tree to mark it as shared
 	defer m.mu.Unlock()
 	return &Snapshot{contents: m.clone()}
 }

@@ -14,7 +14,7 @@ func NewEpoch(minNextToken uint64) Command {
 	return Command{Kind: KindEpoch, Token: minNextToken}
 }
 
-// MinNextToken returns the lowest token that a grant may take after the KindEpoch command c.
+// MinNextToken returns the lowest token that a new grant may get after the KindEpoch command c.
 func (c Command) MinNextToken() uint64 {
 	if c.Kind != KindEpoch {
 		return 0
@@ -35,7 +35,7 @@ func (c Command) GroupSize() uint64 {
 	return c.Token
 }
 
-// WithWaited returns the acquire c with the time that its owner spent in the wait queue. The time is
+// WithWaited returns the acquire command c with the time that its owner spent in the wait queue added. The time is
 // recorded in the history and does not affect the state.
 func (c Command) WithWaited(waited time.Duration) Command {
 	c.Data = nil
@@ -54,8 +54,8 @@ func (c Command) WaitedText() string {
 	return string(c.Data)
 }
 
-// WithHandoverTarget returns the release c with the owner that the lease is handed over to, or "" for
-// an ordinary release. The target is recorded in the history and does not affect the state.
+// WithHandoverTarget returns the release command c with its handover target set to owner, which is "" for an ordinary
+// release. The target is recorded in the history and does not affect the state.
 func (c Command) WithHandoverTarget(owner string) Command {
 	c.Data = []byte(owner)
 	return c
@@ -69,21 +69,21 @@ func (c Command) HandoverTarget() string {
 	return string(c.Data)
 }
 
-// outcomes lists the outcomes of a release by their number in the log. The numbers never change.
-var outcomes = []string{"", "succeeded", "failed", "interrupted"}
+// outcomeNames lists the outcomes of a release by their number in the log. The numbers never change.
+var outcomeNames = []string{"", "succeeded", "failed", "interrupted"}
 
-// WithOutcome returns the release c with the outcome of the holder's work. An unknown outcome is
-// dropped. The number is stored in Order, which every build encodes for every command and ignores
-// in a release, so older members read and apply the entry as before.
+// WithOutcome returns the release command c with the outcome of the holder's work added. An unknown outcome is dropped.
+// The outcome's number is stored in Order. Every build encodes Order for every command and ignores it in a release, so
+// older members can still read and apply the entry.
 func (c Command) WithOutcome(outcome string) Command {
-	c.Order = Order{Number: uint64(max(slices.Index(outcomes, outcome), 0))}
+	c.Order = Order{Number: uint64(max(slices.Index(outcomeNames, outcome), 0))}
 	return c
 }
 
 // Outcome returns the outcome of a release, or "" if it has none that this build knows.
 func (c Command) Outcome() string {
-	if c.Kind != KindRelease || c.Order.Number >= uint64(len(outcomes)) {
+	if c.Kind != KindRelease || c.Order.Number >= uint64(len(outcomeNames)) {
 		return ""
 	}
-	return outcomes[c.Order.Number]
+	return outcomeNames[c.Order.Number]
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// The field that holds each operand is part of the log format.
+// Each operand must stay in the same Command field, because that choice is part of the log format.
 func TestOperands_KeepTheirFields(t *testing.T) {
 	type operands struct {
 		minNextToken, groupSize uint64

@@ -11,15 +11,15 @@ import (
 	"testing"
 )
 
-// The packages and the names of package time that the state may use. None of them depends on the clock, randomness, the
-// host, or tables that differ between Go versions.
+// The packages that package state may import, and the identifiers that it may use from package time. None of them
+// depends on the clock, randomness, the host, or tables that differ between Go versions.
 var (
-	pureImports = []string{
+	allowedImports = []string{
 		"bufio", "bytes", "cmp", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash", "io", "iter",
 		"slices", "strconv", "strings", "sync", "time", "unicode/utf8",
 		"github.com/google/btree",
 	}
-	pureTime = []string{"Duration", "Millisecond", "Hour"}
+	allowedTimeNames = []string{"Duration", "Millisecond", "Hour"}
 )
 
 func TestSource_UsesNoClockRandomnessOrMaps(t *testing.T) {
@@ -38,12 +38,12 @@ func TestSource_UsesNoClockRandomnessOrMaps(t *testing.T) {
 		}
 		files++
 		for _, i := range f.Imports {
-			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(pureImports, path) {
+			if path, _ := strconv.Unquote(i.Path.Value); !slices.Contains(allowedImports, path) {
 				t.Errorf("%s: import of %s", fset.Position(i.Pos()), path)
 			}
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
-			if why := impurityOf(n); why != "" {
+			if why := describeNondeterminism(n); why != "" {
 				t.Errorf("%s: %s", fset.Position(n.Pos()), why)
 			}
 			return true
@@ -54,14 +54,14 @@ func TestSource_UsesNoClockRandomnessOrMaps(t *testing.T) {
 	}
 }
 
-func impurityOf(n ast.Node) string {
+func describeNondeterminism(n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.MapType:
 		return "a map, whose order differs between runs"
 	case *ast.GoStmt, *ast.SelectStmt:
 		return "a choice of the scheduler"
 	case *ast.SelectorExpr:
-		if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && !slices.Contains(pureTime, n.Sel.Name) {
+		if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && !slices.Contains(allowedTimeNames, n.Sel.Name) {
 			return "time." + n.Sel.Name
 		}
 	}

@@ -14,23 +14,26 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// reference is a second, deliberately simple implementation of the state, for commands within the limits.
-type reference struct {
+// referenceMachine is a second, deliberately simple implementation of the state machine, which the tests compare with
+// the real one.
+type referenceMachine struct {
 	lastToken uint64
 	leases    map[string]state.Lease
 }
 
-func newReference() *reference { return &reference{leases: map[string]state.Lease{}} }
+func newReferenceMachine() *referenceMachine {
+	return &referenceMachine{leases: map[string]state.Lease{}}
+}
 
 // applyEntry returns the results of the commands of one entry.
-func (r *reference) applyEntry(index, term uint64, cmds []state.Command) (all []state.Result) {
+func (r *referenceMachine) applyEntry(index, term uint64, cmds []state.Command) (all []state.Result) {
 	for len(all) < len(cmds) {
 		c := cmds[len(all)]
 		all = append(all, r.apply(index, term, c))
 		if c.Kind != state.KindTogether {
 			continue
 		}
-		before := reference{r.lastToken, maps.Clone(r.leases)}
+		before := referenceMachine{r.lastToken, maps.Clone(r.leases)}
 		var group []state.Result
 		for _, c := range cmds[len(all):min(len(cmds), len(all)+int(c.Token))] {
 			group = append(group, r.apply(index, term, c))
@@ -44,7 +47,7 @@ func (r *reference) applyEntry(index, term uint64, cmds []state.Command) (all []
 	return all
 }
 
-func (r *reference) apply(index, term uint64, c state.Command) state.Result {
+func (r *referenceMachine) apply(index, term uint64, c state.Command) state.Result {
 	if violatesLimits(c) {
 		return state.Result{Code: state.Rejected}
 	}
@@ -113,7 +116,7 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 				ended = append(ended, r.free(index, l)...)
 			}
 		}
-		return state.Result{Code: state.OK, Ended: sorted(ended)}
+		return state.Result{Code: state.OK, Ended: sortedByName(ended)}
 	case state.KindTogether:
 		return state.Result{Code: state.OK}
 	case state.KindEpoch:
@@ -123,7 +126,7 @@ func (r *reference) apply(index, term uint64, c state.Command) state.Result {
 	return state.Result{}
 }
 
-func (r *reference) free(index uint64, l state.Lease) []state.Lease {
+func (r *referenceMachine) free(index uint64, l state.Lease) []state.Lease {
 	delete(r.leases, l.Name)
 	if len(l.Data) > 0 {
 		r.leases[l.Name] = state.Lease{Name: l.Name, Revision: index, Data: l.Data, DataToken: l.DataToken}
@@ -131,15 +134,15 @@ func (r *reference) free(index uint64, l state.Lease) []state.Lease {
 	return []state.Lease{l}
 }
 
-func (r *reference) list() []state.Lease {
+func (r *referenceMachine) list() []state.Lease {
 	var all []state.Lease
 	for _, l := range r.leases {
 		all = append(all, l)
 	}
-	return sorted(all)
+	return sortedByName(all)
 }
 
-func sorted(ls []state.Lease) []state.Lease {
+func sortedByName(ls []state.Lease) []state.Lease {
 	sort.Slice(ls, func(i, j int) bool { return ls[i].Name < ls[j].Name })
 	return ls
 }
@@ -167,7 +170,7 @@ func FuzzMachine(f *testing.F) { // G1, G2, G3, G8
 }
 
 func checkAgainstReference(t *rapid.T) {
-	m, ref := state.New("c1"), newReference()
+	m, ref := state.New("c1"), newReferenceMachine()
 	index, now, newest := uint64(0), uint64(1), uint64(0)
 	promised := map[uint64]time.Duration{} // the longest TTL that was confirmed, by token
 	t.Repeat(map[string]func(*rapid.T){
@@ -256,7 +259,8 @@ const badTTL = time.Second + 1
 // violatesLimits reports whether c is one of the invalid commands that randomCommand generates.
 func violatesLimits(c state.Command) bool { return c.Name == " " || c.TTL == badTTL }
 
-// randomCommand returns a command that usually fits the current state and the limits, so that all result codes occur.
+// randomCommand returns a random command. Most commands are valid and match the current state, but some are not, so
+// that all result codes occur.
 func randomCommand(d randomSource, m *state.Machine, term uint64) state.Command {
 	pick := func(list ...string) string { return list[d.IntN(len(list))] }
 	seldom := func() bool { return d.IntN(12) == 11 }
@@ -292,7 +296,7 @@ func randomCommand(d randomSource, m *state.Machine, term uint64) state.Command 
 	case state.KindEpoch:
 		return state.Command{Kind: state.KindEpoch, Token: uint64(d.IntN(100))}
 	case state.KindTogether:
-		return together(d.IntN(4))
+		return togetherCommand(d.IntN(4))
 	case state.KindExpire:
 		c = expire(l)
 		for range d.IntN(3) {

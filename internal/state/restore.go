@@ -17,12 +17,12 @@ const readBufferSize = 64 << 10
 // limits. It wraps any error from r.
 func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	b := bufio.NewReaderSize(r, readBufferSize)
-	d := &decoder{subject: "snapshot", r: b}
+	d := &decoder{inputName: "snapshot", r: b}
 	if magic := d.read("header", len(snapshotMagic)); d.err == nil && string(magic) != snapshotMagic {
 		d.fail(0, "not a raftlease snapshot")
 	}
 	d.expectFormat(snapshotFormat)
-	s := &Snapshot{contents: newContents(d.string("cluster id", maxName))}
+	s := &Snapshot{contents: newContents(d.string("cluster id", maxNameLen))}
 	s.index = d.uvarint("index")
 	at := d.offset
 	s.nextToken = d.uvarint("next token")
@@ -34,7 +34,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	last := ""
 	for i := uint64(0); i < records && d.err == nil; i++ {
 		at = d.offset
-		l := d.record(s.index, s.nextToken)
+		l := d.readRecord(s.index, s.nextToken)
 		if i > 0 && l.Name <= last {
 			d.fail(at, "names are not in ascending byte order")
 		}
@@ -55,7 +55,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 		d.fail(at, "checksum mismatch: the snapshot is corrupt")
 	}
 	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic {
-		s.Notes = d.notes()
+		s.Notes = d.readNotes()
 	}
 	if err := d.finish(); err != nil {
 		return nil, err
@@ -63,8 +63,8 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	return s, nil
 }
 
-// notes reads the optional section that follows the state.
-func (d *decoder) notes() (notes []byte) {
+// readNotes reads the optional section that follows the state.
+func (d *decoder) readNotes() (notes []byte) {
 	d.read("header of the notes", len(notesMagic))
 	for left := d.uvarint("size of the notes"); left > 0 && d.err == nil; {
 		part := d.read("notes", int(min(left, readBufferSize)))
@@ -77,10 +77,10 @@ func (d *decoder) notes() (notes []byte) {
 	return notes
 }
 
-// record reads one lease record and validates it against the snapshot's index and next token.
-func (d *decoder) record(index, next uint64) *Lease {
+// readRecord reads one lease record and validates it against the snapshot's index and next token.
+func (d *decoder) readRecord(index, next uint64) *Lease {
 	at := d.offset
-	l := &Lease{Name: d.string("name", maxName)}
+	l := &Lease{Name: d.string("name", maxNameLen)}
 	var f Faults
 	f.checkIdentifier("name", l.Name)
 	flags := d.number("flags", flagHeld|flagData)
@@ -92,7 +92,7 @@ func (d *decoder) record(index, next uint64) *Lease {
 		f.add("revision", fmt.Sprint(l.Revision), fmt.Sprintf("at most the index %d", index))
 	}
 	if flags&flagHeld != 0 {
-		l.Owner = d.string("owner", maxName)
+		l.Owner = d.string("owner", maxNameLen)
 		f.checkIdentifier("owner", l.Owner)
 		l.Token = d.uvarint("token")
 		f.checkIssuedToken("token", l.Token, next)
@@ -101,10 +101,10 @@ func (d *decoder) record(index, next uint64) *Lease {
 			f.add("ttl", fmt.Sprint(ms, " ms"), "1 ms to 10 years")
 		}
 		l.TTL = time.Duration(ms) * time.Millisecond
-		l.LastWrite = d.order()
+		l.LastWrite = d.readOrder()
 	}
 	if flags&flagData != 0 {
-		l.Data = bytes.Clone(d.bytes("data", maxData))
+		l.Data = bytes.Clone(d.bytes("data", maxDataLen))
 		l.DataToken = d.uvarint("data token")
 		f.checkIssuedToken("data token", l.DataToken, next)
 		if len(l.Data) == 0 || l.held() && l.DataToken > l.Token {

@@ -46,9 +46,9 @@ func (s *Snapshot) Get(name string) (Lease, bool) { return s.lookup(name) }
 // NextToken is like Machine.NextToken, at the snapshot's index.
 func (s *Snapshot) NextToken() uint64 { return s.nextToken }
 
-// Successor returns the initial state, at the given log index, of a cluster that replaces the cluster of s. It keeps
-// the data and the token counter. It drops all grants, because any name may have been granted again since s was taken
-// (G1, G2).
+// Successor returns the initial state of a new cluster that replaces the cluster of s. The state has the given cluster
+// ID and log index. It keeps the lease data and the token counter. It drops all grants, because any name may have been
+// granted again since s was taken (G1, G2).
 func (s *Snapshot) Successor(clusterID string, index uint64) *Snapshot {
 	n := &Snapshot{contents: newContents(clusterID)}
 	n.index, n.nextToken = index, s.nextToken
@@ -84,7 +84,8 @@ func (s *Snapshot) LongestTTL() (ttl time.Duration) {
 	return ttl
 }
 
-// Hash returns the hash of the whole state, which Write appends to it. It is equal on replicas at the same index.
+// Hash returns the SHA-256 of the whole state, which Write also stores as the checksum. Replicas at the same index have
+// the same hash.
 func (s *Snapshot) Hash() (sum [sha256.Size]byte) {
 	h := sha256.New()
 	_ = s.writeState(h) // writing to a hash cannot fail
@@ -117,7 +118,7 @@ func (s *Snapshot) Write(w io.Writer) error {
 func (s *Snapshot) writeState(w io.Writer) error {
 	b := bufio.NewWriterSize(w, 64<<10)
 	part := append([]byte(snapshotMagic), snapshotFormat)
-	part = appendString(part, s.clusterID, maxName)
+	part = appendString(part, s.clusterID, maxNameLen)
 	part = binary.AppendUvarint(part, s.index)
 	part = binary.AppendUvarint(part, s.nextToken)
 	part = binary.AppendUvarint(part, uint64(s.leases.Len()))
@@ -138,15 +139,15 @@ func appendRecord(b []byte, l *Lease) []byte {
 	if len(l.Data) > 0 {
 		flags |= flagData
 	}
-	b = append(appendString(b, l.Name, maxName), flags)
+	b = append(appendString(b, l.Name, maxNameLen), flags)
 	b = binary.AppendUvarint(b, l.Revision)
 	if flags&flagHeld != 0 {
-		b = appendString(b, l.Owner, maxName)
+		b = appendString(b, l.Owner, maxNameLen)
 		b = binary.AppendUvarint(b, l.Token)
 		b = appendOrder(binary.AppendUvarint(b, uint64(l.TTL/time.Millisecond)), l.LastWrite)
 	}
 	if flags&flagData != 0 {
-		b = appendString(b, l.Data, maxData)
+		b = appendString(b, l.Data, maxDataLen)
 		b = binary.AppendUvarint(b, l.DataToken)
 	}
 	return b

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/state"
 )
 
-// goldenMachine has records of every shape.
+// goldenMachine returns a machine with every kind of record: held with data, held without data, and free with data.
 func goldenMachine(t testing.TB) *state.Machine {
 	t.Helper()
 	m := state.New("cluster-1")
@@ -31,7 +31,7 @@ func goldenMachine(t testing.TB) *state.Machine {
 func TestSnapshot_GoldenBytes(t *testing.T) {
 	m := goldenMachine(t)
 	got := snapshotBytes(t, m)
-	want := golden(t, "snapshot-v3.hex", got)
+	want := readGoldenFile(t, "snapshot-v3.hex", got)
 	if !bytes.Equal(got, want) {
 		t.Fatalf("snapshot changed: got\n%x, want\n%x", got, want)
 	}
@@ -124,16 +124,16 @@ func TestClusterID_TooLongPanics(t *testing.T) {
 	state.New(long)
 }
 
-// failingWriter accepts left bytes and then fails.
-type failingWriter struct{ left int }
+// failingWriter accepts bytesLeft bytes and then fails.
+type failingWriter struct{ bytesLeft int }
 
 var errDisk = errors.New("disk is full")
 
 func (w *failingWriter) Write(p []byte) (int, error) {
-	if len(p) > w.left {
-		return w.left, errDisk
+	if len(p) > w.bytesLeft {
+		return w.bytesLeft, errDisk
 	}
-	w.left -= len(p)
+	w.bytesLeft -= len(p)
 	return len(p), nil
 }
 

@@ -19,10 +19,10 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-var binaries = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"")
+var binariesDir = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"")
 
-// processes is a cluster of three node processes.
-type processes struct {
+// processCluster is a cluster of three node processes.
+type processCluster struct {
 	t       *testing.T
 	dir     string
 	addrs   []string
@@ -30,16 +30,16 @@ type processes struct {
 	client  *client.Client
 }
 
-func newProcesses(t *testing.T) *processes {
-	if *binaries == "" {
+func newProcessCluster(t *testing.T) *processCluster {
+	if *binariesDir == "" {
 		t.Skip("needs the released binaries: run tools/check-compat")
 	}
-	p := &processes{t: t, dir: t.TempDir(), addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
+	p := &processCluster{t: t, dir: t.TempDir(), addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
 	t.Cleanup(func() {
 		for i := range p.running {
 			p.stop(i, syscall.SIGKILL)
 			if t.Failed() {
-				t.Logf("log of node %d:\n%s", i, p.log(i))
+				t.Logf("log of node %d:\n%s", i, p.readLog(i))
 			}
 		}
 	})
@@ -52,51 +52,52 @@ func newProcesses(t *testing.T) *processes {
 
 func nodeID(i int) string { return string(rune('a' + i)) }
 
-func (p *processes) log(i int) string {
+func (p *processCluster) readLog(i int) string {
 	b, _ := os.ReadFile(filepath.Join(p.dir, nodeID(i)+".log"))
 	return string(b)
 }
 
-// command returns a command line of one version. Its log replaces the earlier one of that name.
-func (p *processes) command(version, name string, args ...string) *exec.Cmd {
+// command returns a command that runs the binary of the given version. Its standard error goes to the file name.log,
+// which is truncated first.
+func (p *processCluster) command(version, name string, args ...string) *exec.Cmd {
 	log, err := os.Create(filepath.Join(p.dir, name+".log"))
 	must(p.t, err)
 	p.t.Cleanup(func() { log.Close() })
-	cmd := exec.Command(filepath.Join(*binaries, version), args...)
+	cmd := exec.Command(filepath.Join(*binariesDir, version), args...)
 	cmd.Stderr = log
 	return cmd
 }
 
-func (p *processes) node(i int, version string, args ...string) *exec.Cmd {
+func (p *processCluster) nodeCommand(i int, version string, args ...string) *exec.Cmd {
 	return p.command(version, nodeID(i), append([]string{"node", "--id", nodeID(i), "--dir", filepath.Join(p.dir, nodeID(i)), "--listen", p.addrs[i]}, args...)...)
 }
 
-func (p *processes) start(i int, version string, args ...string) {
-	p.running[i] = p.node(i, version, args...)
+func (p *processCluster) start(i int, version string, args ...string) {
+	p.running[i] = p.nodeCommand(i, version, args...)
 	must(p.t, p.running[i].Start())
 }
 
-func (p *processes) stop(i int, s syscall.Signal) {
+func (p *processCluster) stop(i int, s syscall.Signal) {
 	if cmd := p.running[i]; cmd != nil {
 		_ = cmd.Process.Signal(s)
 		if err := cmd.Wait(); err != nil && s != syscall.SIGKILL {
-			p.t.Errorf("stop node %d: %v\n%s", i, err, p.log(i))
+			p.t.Errorf("stop node %d: %v\n%s", i, err, p.readLog(i))
 		}
 		p.running[i] = nil
 	}
 }
 
-func (p *processes) awaitReady(nodes ...int) {
+func (p *processCluster) awaitReady(nodes ...int) {
 	p.t.Helper()
 	for _, i := range nodes {
-		eventually(p.t, "node "+nodeID(i)+" is ready", func() bool { return strings.Contains(p.log(i), "node is ready") })
+		eventually(p.t, "node "+nodeID(i)+" is ready", func() bool { return strings.Contains(p.readLog(i), "node is ready") })
 	}
 }
 
-// run runs a client command of one version, and returns its output.
-func (p *processes) run(version string, args ...string) string {
+// runClient runs a client command of one version, and returns its output.
+func (p *processCluster) runClient(version string, args ...string) string {
 	p.t.Helper()
-	out, err := exec.Command(filepath.Join(*binaries, version), append(args, "--addr", strings.Join(p.addrs, ","), "--timeout", "1m")...).CombinedOutput()
+	out, err := exec.Command(filepath.Join(*binariesDir, version), append(args, "--addr", strings.Join(p.addrs, ","), "--timeout", "1m")...).CombinedOutput()
 	if err != nil {
 		p.t.Fatalf("%s %v: %v\n%s", version, args, err, out)
 	}
@@ -112,7 +113,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// holders renew leases and fail the test if one is lost.
+// holders runs three goroutines that each keep renewing a lease. The test fails if a lease is lost.
 type holders struct {
 	t        *testing.T
 	renewals [3]atomic.Int64
@@ -157,14 +158,14 @@ func (h *holders) awaitRenewals() {
 	}
 }
 
-// A cluster of a release is upgraded member by member and rolled back, under holders of both
-// versions. Each replaced member leads once.
+// A cluster that runs a release is upgraded to this build member by member, and then rolled back. Meanwhile, holders of
+// both versions keep their leases. Each replaced member becomes the leader once.
 func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record"} {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newProcesses(t)
+			p := newProcessCluster(t)
 			setting := "founders:" + strings.Join(p.addrs, ",")
 			if kind == "record" {
 				setting = "sqlite:" + filepath.Join(p.dir, "record.db") + "#orders"
@@ -208,8 +209,8 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 			} else if kind == "founders" {
 				replace(0, "current", "--log-store", "boltdb")
 				p.stop(0, syscall.SIGTERM)
-				if err := p.node(0, release, "--cluster", setting).Run(); err == nil || !strings.Contains(p.log(0), "format") {
-					t.Errorf("the release has to refuse a directory that uses boltdb: %v\n%s", err, p.log(0))
+				if err := p.nodeCommand(0, release, "--cluster", setting).Run(); err == nil || !strings.Contains(p.readLog(0), "format") {
+					t.Errorf("the release has to refuse a directory that uses boltdb: %v\n%s", err, p.readLog(0))
 				}
 				replace(0, "current", "--log-store", "journal")
 			}
@@ -230,20 +231,21 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 	}
 }
 
-// The documented migration: stop all members of the first release, and start this build with the
-// same arguments. Here they are killed, and a migration is killed at each of its renames and flushes.
+// This test follows the documented migration: stop all members of the first release, and start this build with the same
+// arguments. The test kills the old members instead of stopping them, and also kills a migration at each of its renames
+// and flushes.
 func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 	const release = "91b0821"
-	p := newProcesses(t)
+	p := newProcessCluster(t)
 	flags := []string{"--peers", fmt.Sprintf("a=%s,b=%s,c=%s", p.addrs[0], p.addrs[1], p.addrs[2])}
 	for i := range 3 {
 		p.start(i, release, flags...)
 	}
 	p.awaitReady(0, 1, 2)
-	p.run(release, "acquire", "kept", "--owner", "holder", "--ttl", "1h")
-	p.run(release, "put", "kept", "--owner", "holder", "--token", "1", "--data", "cursor 7")
+	p.runClient(release, "acquire", "kept", "--owner", "holder", "--ttl", "1h")
+	p.runClient(release, "put", "kept", "--owner", "holder", "--token", "1", "--data", "cursor 7")
 	p.stop(2, syscall.SIGKILL)
-	p.run(release, "acquire", "late", "--owner", "holder", "--ttl", "1h")
+	p.runClient(release, "acquire", "late", "--owner", "holder", "--ttl", "1h")
 	p.stop(1, syscall.SIGKILL)
 	p.stop(0, syscall.SIGKILL)
 
@@ -258,12 +260,12 @@ func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 	if r, err := p.client.Get(testContext(t), "kept"); err != nil || r.Owner != "holder" || r.Token != 1 || string(r.Data) != "cursor 7" {
 		t.Errorf("got %+v, %v", r, err)
 	}
-	p.run(release, "renew", "late", "--owner", "holder", "--token", "2", "--ttl", "1h") // the old client still works
+	p.runClient(release, "renew", "late", "--owner", "holder", "--token", "2", "--ttl", "1h") // the old client still works
 	if g, err := p.client.Acquire(testContext(t), "next", "holder", time.Hour); err != nil || g.Token != 3 {
 		t.Errorf("got token %d, %v; want 3", g.Token, err)
 	}
-	p.run(release, "cluster", "add", "d", loopback.Addr(t))
-	p.run(release, "cluster", "promote", "a")
+	p.runClient(release, "cluster", "add", "d", loopback.Addr(t))
+	p.runClient(release, "cluster", "promote", "a")
 
 	// Conversions between the log stores survive the same crashes.
 	for _, logStore := range []string{"boltdb", "journal"} {

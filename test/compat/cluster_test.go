@@ -39,8 +39,8 @@ type cluster struct {
 	network *memnet.Network
 }
 
-// inMemory runs f in virtual time.
-func inMemory(t *testing.T, f func(*testing.T, *cluster)) {
+// withVirtualCluster runs f in virtual time, with a cluster that has no nodes yet.
+func withVirtualCluster(t *testing.T, f func(*testing.T, *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t, t.TempDir(), memnet.New()}
 		for _, from := range "abcd" {

@@ -11,17 +11,17 @@ import (
 	"github.com/raftlease/raftlease"
 )
 
-// crashAtEachWrite starts this build on copies of the directory of a stopped node, and lets strace
-// kill it at the first, second and each further call of the system calls that change the directory.
-// The next start has to find the same state every time. strace counts per thread, so a run may miss a call.
-func (p *processes) crashAtEachWrite(i int, args ...string) {
+// crashAtEachWrite starts this build on copies of the directory of stopped node i. For each kind of system call that
+// changes the directory, strace kills one run at the first call, another at the second call, and so on. The next start
+// must find the same state every time. strace counts calls per thread, so some calls may be skipped.
+func (p *processCluster) crashAtEachWrite(i int, args ...string) {
 	t := p.t
 	// The node opens its directory, and then ends because its port is taken.
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
 	open := func(dir string, strace ...string) (killed bool) {
-		line := append(strace, filepath.Join(*binaries, "current"), "node", "--id", nodeID(i), "--dir", dir, "--listen", taken.Addr().String())
+		line := append(strace, filepath.Join(*binariesDir, "current"), "node", "--id", nodeID(i), "--dir", dir, "--listen", taken.Addr().String())
 		cmd := exec.Command(line[0], append(line[1:], args...)...)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
@@ -33,7 +33,8 @@ func (p *processes) crashAtEachWrite(i int, args ...string) {
 		}
 		return killed
 	}
-	// state opens a copy under strace, then again without it, and returns what the copy holds.
+	// state starts a node on a copy of the directory under strace, starts it again without strace if it was killed, and
+	// returns what the copy then holds.
 	state := func(strace ...string) (_ string, killed bool) {
 		dir := t.TempDir()
 		must(t, os.CopyFS(dir, os.DirFS(filepath.Join(p.dir, nodeID(i)))))

@@ -16,8 +16,8 @@ import (
 var _ lease.OwnerNamer = (*raftlease.Node)(nil)
 
 func TestPeers_AreFounders(t *testing.T) {
-	inMemory(t, func(t *testing.T, c *cluster) {
-		a, err := c.open("a", raftlease.Config{Peers: map[string]string{"b": "b:7400", "c": "c:7400"}}) // without itself
+	withVirtualCluster(t, func(t *testing.T, c *cluster) {
+		a, err := c.open("a", raftlease.Config{Peers: map[string]string{"b": "b:7400", "c": "c:7400"}}) // Peers need not list the node itself
 		b, err2 := c.open("b", raftlease.Config{Peers: peers})
 		must(t, err, err2)
 		c.start(raftlease.Config{Cluster: raftlease.Founders("a:7400", "b:7400", "c:7400")}, "c")
@@ -29,7 +29,7 @@ func TestPeers_AreFounders(t *testing.T) {
 }
 
 func TestJoin_NeverFormsAClusterAndVotesOnlyAsAFounder(t *testing.T) {
-	inMemory(t, func(t *testing.T, c *cluster) {
+	withVirtualCluster(t, func(t *testing.T, c *cluster) {
 		join := raftlease.Config{Join: "a:7400"}
 		d, err := c.open("d", join)
 		must(t, err)
@@ -50,7 +50,7 @@ func TestJoin_NeverFormsAClusterAndVotesOnlyAsAFounder(t *testing.T) {
 		must(t, nodes[0].Close(), d.Close())
 		c.start(join, "d") // a member no longer needs the join address
 
-		// A founder that lost its disk gets its vote back, and as leader demotes no voter.
+		// A founder that lost its disk gets its vote back. When it then becomes the leader, it demotes no voter.
 		must(t, nodes[2].Close())
 		c.start(raftlease.Config{Peers: peers}, "a")
 		c.dir = t.TempDir()
@@ -84,7 +84,7 @@ func TestConfig_DeprecatedFieldsAreValidated(t *testing.T) {
 		"Join is":      {Peers: peers, Join: "b:7400"},
 		"Peers[b] is":  {Peers: map[string]string{"a": "a:7400", "b": "a:7400"}},
 		"Advertise is": {Peers: peers, Advertise: "other:7400"},
-		"Listen is":    {Peers: map[string]string{"b": "b:7400"}}, // a wildcard cannot be its address
+		"Listen is":    {Peers: map[string]string{"b": "b:7400"}}, // a wildcard listen address cannot serve as the node's address
 	} {
 		cfg.ID, cfg.Dir, cfg.Listen, cfg.Insecure = "a", "data", ":7400", true
 		if err := cfg.Validate(); !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), want) {

@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// The last release and this build take turns on one directory, which each leaves by a crash. Each
-// reads the other's journal, schedule marks and backups.
+// The last release and this build take turns running on one directory, and each turn ends with a crash. Each version
+// must read the other's journal, schedule marks and backups.
 func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
 	versions := []string{"16d2c6d", "current"}
 	for _, logStore := range []string{"journal", "boltdb"} {
 		t.Run(logStore, func(t *testing.T) {
 			t.Parallel()
-			p := newProcesses(t)
+			p := newProcessCluster(t)
 			p.addrs = p.addrs[:1]
 			begin := time.Now().Add(-time.Hour).UTC()
 			ran := func(version string, slot int) bool {
 				at := begin.Add(time.Duration(slot) * time.Minute).Format(time.RFC3339)
-				out, err := exec.Command(filepath.Join(*binaries, version), "run", "nightly", "--once", at, "--addr", p.addrs[0], "--", "echo", "has run").Output()
+				out, err := exec.Command(filepath.Join(*binariesDir, version), "run", "nightly", "--once", at, "--addr", p.addrs[0], "--", "echo", "has run").Output()
 				must(t, err)
 				return strings.Contains(string(out), "has run")
 			}
@@ -43,8 +43,8 @@ func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
 					t.Errorf("%s has not run slot %d", version, turn)
 				}
 				backup := filepath.Join(t.TempDir(), "backup")
-				p.run(version, "snapshot", "save", backup)
-				out, err := exec.Command(filepath.Join(*binaries, other), "snapshot", "restore", backup, "--dir", t.TempDir(), "--wait", "1h").CombinedOutput()
+				p.runClient(version, "snapshot", "save", backup)
+				out, err := exec.Command(filepath.Join(*binariesDir, other), "snapshot", "restore", backup, "--dir", t.TempDir(), "--wait", "1h").CombinedOutput()
 				if err != nil {
 					t.Errorf("%s cannot restore a backup of %s: %v\n%s", other, version, err, out)
 				}

@@ -8,7 +8,8 @@ import (
 	"github.com/raftlease/raftlease/test/golden"
 )
 
-// The SQL and Kubernetes registries store this text, and members relay it to each other.
+// The JSON of a cluster record must not change: the SQL and Kubernetes registries store it, and members relay it to
+// each other.
 func TestGolden_ClusterRecord(t *testing.T) {
 	golden.JSON(t, "record.json", records.Record{
 		Cluster: "cluster", Origin: "origin", Generation: 2, Change: 3, Term: 4, TTL: time.Minute, Token: 5,

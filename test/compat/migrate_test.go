@@ -20,9 +20,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// unpack copies the directories of a golden archive to dir. It returns the state that the
-// release reported when it wrote them, in the form of describe.
-func unpack(t *testing.T, name, dir string) string {
+// unpackArchive copies the data directories of a golden archive to dir. It returns the state that the release reported
+// when it wrote them, in the format of describeState.
+func unpackArchive(t *testing.T, name, dir string) string {
 	t.Helper()
 	z, err := zip.OpenReader(filepath.Join("testdata", name))
 	must(t, err)
@@ -32,8 +32,8 @@ func unpack(t *testing.T, name, dir string) string {
 	return string(want)
 }
 
-// describe returns the node's own copy of the leases and of the token counter.
-func describe(t *testing.T, n *raftlease.Node) string {
+// describeState returns the node's local copy of the leases and of the token counter, as text.
+func describeState(t *testing.T, n *raftlease.Node) string {
 	t.Helper()
 	must(t, n.Ready(testContext(t)))
 	records, _, err := n.ListStale(testContext(t), "")
@@ -49,21 +49,21 @@ func describe(t *testing.T, n *raftlease.Node) string {
 func checkState(t *testing.T, want string, nodes ...*raftlease.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		if got := describe(t, n); got != want {
+		if got := describeState(t, n); got != want {
 			t.Errorf("node %s has\n%swant\n%s", n.ID(), got, want)
 		}
 	}
 }
 
 var (
-	alone    = raftlease.Config{Cluster: raftlease.Alone()}
-	founders = raftlease.Config{Cluster: raftlease.Founders("a:7400", "b:7400", "c:7400")}
+	aloneConfig    = raftlease.Config{Cluster: raftlease.Alone()}
+	foundersConfig = raftlease.Config{Cluster: raftlease.Founders("a:7400", "b:7400", "c:7400")}
 )
 
 func TestMigrate_SingleNode(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
-		inMemory(t, func(t *testing.T, c *cluster) {
-			want, cfg := unpack(t, "91b0821-alone.zip", c.dir), alone
+		withVirtualCluster(t, func(t *testing.T, c *cluster) {
+			want, cfg := unpackArchive(t, "91b0821-alone.zip", c.dir), aloneConfig
 			cfg.LogStore = logStore
 			for range 2 {
 				n := c.start(cfg, "a")[0]
@@ -77,17 +77,17 @@ func TestMigrate_SingleNode(t *testing.T) {
 	}
 }
 
-// The golden cluster's log has every kind of command. Node a has a snapshot from before a Shorten
-// and a Reclaim, node b one from after them, and node c has none and lacks the last grant. Any
-// majority has everything, and all members end up with the same state.
+// The golden cluster's log has every kind of command. Node a has a snapshot from before a Shorten and a Reclaim
+// command, and node b has a snapshot from after them. Node c has no snapshot and lacks the last grant. Whichever
+// majority starts first, all members must end up with the complete state.
 func TestMigrate_Cluster(t *testing.T) {
 	for _, order := range [][]string{{"a", "b", "c"}, {"c", "a", "b"}, {"b", "c", "a"}} {
-		inMemory(t, func(t *testing.T, c *cluster) {
-			want := unpack(t, "91b0821-cluster.zip", c.dir)
-			nodes := c.start(founders, order[:2]...)
-			nodes = append(nodes, c.start(founders, order[2])...)
+		withVirtualCluster(t, func(t *testing.T, c *cluster) {
+			want := unpackArchive(t, "91b0821-cluster.zip", c.dir)
+			nodes := c.start(foundersConfig, order[:2]...)
+			nodes = append(nodes, c.start(foundersConfig, order[2])...)
 			checkState(t, want, nodes...)
-			checkState(t, want, c.start(founders, "d")...)
+			checkState(t, want, c.start(foundersConfig, "d")...)
 			_, err := nodes[0].Renew(testContext(t), lease.Grant{Name: "kept", Owner: "owner-1", Token: 1}, time.Hour)
 			must(t, err)
 			if old, _ := filepath.Glob(filepath.Join(c.dir, "*", "snapshots", "*", "state.bin")); len(old) > 0 {
@@ -99,9 +99,9 @@ func TestMigrate_Cluster(t *testing.T) {
 
 // One member of a cluster never serves alone, whatever its configuration says.
 func TestMigrate_AMemberStillNeedsItsMajority(t *testing.T) {
-	inMemory(t, func(t *testing.T, c *cluster) {
-		unpack(t, "91b0821-cluster.zip", c.dir)
-		n, err := c.open("c", alone)
+	withVirtualCluster(t, func(t *testing.T, c *cluster) {
+		unpackArchive(t, "91b0821-cluster.zip", c.dir)
+		n, err := c.open("c", aloneConfig)
 		must(t, err)
 		if err := n.Ready(testContext(t)); err == nil || !strings.Contains(err.Error(), "majority") {
 			t.Errorf("got %v, want it to wait for a majority", err)
@@ -137,11 +137,11 @@ func TestMigrate_FailureKeepsTheOriginal(t *testing.T) {
 			return db.Close
 		},
 	} {
-		inMemory(t, func(t *testing.T, c *cluster) {
-			state, dir := unpack(t, "91b0821-cluster.zip", c.dir), filepath.Join(c.dir, "a")
+		withVirtualCluster(t, func(t *testing.T, c *cluster) {
+			state, dir := unpackArchive(t, "91b0821-cluster.zip", c.dir), filepath.Join(c.dir, "a")
 			undo := spoil(t, dir)
 			before := readFiles(t, dir)
-			if _, err := c.open("a", founders); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := c.open("a", foundersConfig); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
 			if _, err := raftlease.InspectDirectory(dir); !errors.Is(err, raftlease.ErrVersion) {
@@ -151,7 +151,7 @@ func TestMigrate_FailureKeepsTheOriginal(t *testing.T) {
 				t.Errorf("%s: the directory has changed", want)
 			}
 			must(t, undo())
-			checkState(t, state, c.start(founders, "a", "c")...)
+			checkState(t, state, c.start(foundersConfig, "a", "c")...)
 		})
 	}
 }

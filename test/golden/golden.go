@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-var create = flag.Bool("golden.create", false, "create missing golden files; existing ones are never replaced")
+var createMissing = flag.Bool("golden.create", false, "create missing golden files; existing ones are never replaced")
 
 // File returns the content of testdata/name. With -golden.create, a missing file is first created from current.
 func File(t testing.TB, name string, current []byte) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	b, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) && *create {
+	if errors.Is(err, fs.ErrNotExist) && *createMissing {
 		b, err = current, errors.Join(os.MkdirAll("testdata", 0o755), os.WriteFile(path, current, 0o644))
 	}
 	if err != nil {
@@ -31,8 +31,8 @@ func File(t testing.TB, name string, current []byte) []byte {
 	return b
 }
 
-// JSON checks that value has every stored field set, that it is encoded as testdata/name, and that this file is decoded
-// as value. A new field needs its key in the file; no key may be changed or removed.
+// JSON checks that value has every stored field set, that its encoding equals the file testdata/name, and that the file
+// decodes to value. When a field is added, add its key to the file. Never change or remove a key.
 func JSON[T any](t testing.TB, name string, value T) {
 	t.Helper()
 	AllSet(t, value)
