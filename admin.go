@@ -22,9 +22,9 @@ func (n *Node) SetSecret(secret string) error {
 	return nil
 }
 
-// Break ends the grant of name, whichever owner holds it, and returns the record as it was. The holder
-// may keep working until its next renewal or its deadline. Break returns [lease.ErrNotFound] if the
-// name is not held.
+// Break ends the grant of name, whichever owner holds it, and returns the lease record from before the break. The
+// holder may keep working until its next renewal or its deadline. Break returns [lease.ErrNotFound] if the name is not
+// held.
 //
 // Unlike the other calls, Break is not retried after an unknown outcome, because the name may have a
 // new holder by then.
@@ -42,9 +42,9 @@ func (n *Node) BreakGrant(ctx context.Context, name string, token uint64) (lease
 	return a.Records[0], nil
 }
 
-// Handover asks the holder of name to release it, and grants it to the owner to in the same commit.
-// That owner must already be waiting. Handover blocks until then or until ctx ends, and returns the
-// new token.
+// Handover asks the holder of name to release the lease. The commit that releases the lease also grants it to the owner
+// named by to, which must already be waiting. Handover blocks until that commit or until ctx ends, and returns the new
+// token.
 //
 // The holder learns of the request at its next renewal ([lease.Grant.Wanted]), and keeps the lease if
 // it does not release. If the leader changes just as the holder releases, another waiter may be served

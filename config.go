@@ -43,9 +43,9 @@ type Config struct {
 	// were ahead of the clock, and remove it afterwards. At most 2^52.
 	FirstToken uint64
 
-	// Secret authenticates and encrypts all connections. "raftlease secret" generates it, and all
-	// nodes have the same one. Read it from the environment or a private file. During a rotation it
-	// holds two secrets, separated by a space; see Node.SetSecret.
+	// Secret authenticates and encrypts all connections. The command "raftlease secret" generates a secret, which all
+	// nodes must share. Read it from the environment or a private file. During a rotation, the field holds two secrets,
+	// separated by a space; see Node.SetSecret.
 	Secret string
 
 	// TLS authenticates with certificates instead of Secret. It is called for each new connection. See
@@ -61,36 +61,35 @@ type Config struct {
 	// every lease.
 	Rules string
 
-	// Limits sets the range of allowed TTLs. The zero value means 1 s to 24 h. Use the same on all
-	// nodes.
+	// Limits sets the range of allowed TTLs. The zero value means 1 s to 24 h. Use the same limits on all nodes.
 	Limits lease.Limits
 
-	// Quota limits the names and data that the cluster stores. Use the same on all nodes.
+	// Quota limits the names and data that the cluster stores. Use the same quota on all nodes.
 	Quota Quota
 
-	// Timing sets how quickly a failed leader is detected: TimingDefault, the zero value, or
-	// TimingFast. Use the same on all nodes.
+	// Timing sets how quickly a failed leader is detected: TimingDefault, the zero value, or TimingFast. Use the same
+	// value on all nodes.
 	Timing Timing
 
-	// LogStore selects where the Raft log and the vote are kept. The zero value is the built-in
-	// journal; boltstore.New selects hashicorp/raft-boltdb. Members may differ. Open converts
-	// a directory that uses the other log store.
+	// LogStore selects where the Raft log and the vote are kept. The zero value is the built-in journal; boltstore.New
+	// selects hashicorp/raft-boltdb. Members may use different log stores. Open converts a directory that uses the
+	// other log store.
 	LogStore LogStore
 
 	// DiskTimeout is the longest time that one write may take before the node stops with ErrDisk. At
 	// least 100 ms. Defaults to 4 s.
 	DiskTimeout time.Duration
 
-	// DrainTimeout limits how long Close waits for running jobs to return. With a registry, a voter
-	// waits up to 2.5 times as long for its vote to move. Defaults to 10 s.
+	// DrainTimeout limits how long Close waits for running jobs to return. With a registry, a closing voter waits up to
+	// 2.5 times as long for another node to take over its vote. Defaults to 10 s.
 	DrainTimeout time.Duration
 
 	// Logger is a *slog.Logger or an hclog.Logger. The node logs changes of leader and membership at
 	// Info, and uses Error only for a fatal error or a panic in a handler. Defaults to slog.Default().
 	Logger Logger
 
-	// Peers maps the IDs of the initial voters to their addresses. It means Founders with these
-	// addresses, plus this node's own if its ID is not a key. It is read at every start.
+	// Peers maps the IDs of the initial voters to their addresses. It is equivalent to setting Cluster to Founders with
+	// these addresses. This node's own address is added if its ID is not in the map. Peers is read at every start.
 	//
 	// Deprecated: Set Cluster to Founders.
 	Peers map[string]string
@@ -149,7 +148,7 @@ type Timing int
 const (
 	// TimingDefault suspects a leader after 1 s without a heartbeat.
 	TimingDefault Timing = iota
-	// TimingFast suspects it after 0.25 s. Use it on hosts that are never starved of CPU.
+	// TimingFast suspects a leader after 0.25 s without a heartbeat. Use it on hosts that are never starved of CPU.
 	TimingFast
 )
 

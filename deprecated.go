@@ -42,10 +42,10 @@ func (n *Node) currentMembers(ctx context.Context) deprecated.Members {
 	}
 }
 
-func (c Config) hasDeprecatedCluster() bool { return len(c.Peers) > 0 || c.Join != "" }
+func (c Config) hasPeersOrJoin() bool { return len(c.Peers) > 0 || c.Join != "" }
 
-// ownAddress returns the address under which the other peers know this node.
-func (c Config) ownAddress() string {
+// advertisedAddress returns the address under which the other peers know this node.
+func (c Config) advertisedAddress() string {
 	return cmp.Or(c.Peers[cmp.Or(c.ID, defaultID())], c.Advertise, c.Listen)
 }
 
@@ -54,12 +54,12 @@ func (c Config) effectiveCluster() Cluster {
 	if len(c.Peers) == 0 {
 		return c.Cluster
 	}
-	addresses := append(slices.Collect(maps.Values(c.Peers)), c.ownAddress())
+	addresses := append(slices.Collect(maps.Values(c.Peers)), c.advertisedAddress())
 	slices.Sort(addresses)
 	return Founders(slices.Compact(addresses)...)
 }
 
-func (c Config) checkDeprecated(f *lease.Faults) {
+func (c Config) checkDeprecatedFields(f *lease.Faults) {
 	if c.Advertise != "" {
 		checkAddress(f, "Advertise", c.Advertise, false)
 	}
@@ -76,7 +76,7 @@ func (c Config) checkDeprecated(f *lease.Faults) {
 	if hasCluster {
 		f.Add("Peers", c.Peers, "only one of Cluster, Peers and Join")
 	}
-	ids := map[string]string{} // by address
+	ids := map[string]string{} // node IDs by address
 	for _, id := range slices.Sorted(maps.Keys(c.Peers)) {
 		addr := c.Peers[id]
 		checkID(f, "Peers", id)
@@ -86,15 +86,15 @@ func (c Config) checkDeprecated(f *lease.Faults) {
 		}
 		ids[addr] = id
 	}
-	switch own := c.ownAddress(); {
+	switch own := c.advertisedAddress(); {
 	case c.Advertise != "" && c.Advertise != own:
 		f.Add("Advertise", c.Advertise, "the address that Peers has for this node, "+own+", or none")
-	case c.Advertise == "" && ids[own] == "": // Listen becomes a founder's address
+	case c.Advertise == "" && ids[own] == "": // the Listen address is then used as this node's founder address
 		checkAddress(f, "Listen", own, false)
 	}
 }
 
-func (n *Node) warnDeprecated() {
+func (n *Node) warnAboutDeprecatedFields() {
 	switch {
 	case n.cfg.Join != "":
 		n.log.Warn("Join (--join) is deprecated: this node votes only if the other members list its address as a founder; " +

@@ -5,11 +5,11 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// These errors say why [Open] failed or why a node stopped ([Node.Err]). Test for them with errors.Is;
-// the full message gives the next step. Calls on a stopped node return the reason together with
-// [lease.ErrClosed], and it is also the cause of a job's context.
+// These errors say why [Open] failed or why a node stopped ([Node.Err]). Test for them with errors.Is; the full message
+// gives the next step. Calls on a stopped node return an error that wraps both the reason and [lease.ErrClosed]. The
+// contexts of running jobs are cancelled with the reason as their cause.
 //
-// After ErrRemoved, or an error that is none of these, restart the node. The others, and
+// Restart the node after ErrRemoved, or after an error that is not listed here. The other listed errors, and
 // [lease.ErrInvalid] from Open, need an operator: a restart would fail in the same way.
 var (
 	// ErrRemoved means that the node was removed from its cluster, or that its cluster was replaced.

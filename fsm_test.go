@@ -22,7 +22,7 @@ import (
 
 const ttl = 10 * time.Second
 
-func entry(index, term uint64, cmds ...state.Command) *raft.Log {
+func newLogEntry(index, term uint64, cmds ...state.Command) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: state.EncodeEntry(state.Entry{Term: term, Commands: cmds})}
 }
 
@@ -30,7 +30,7 @@ func acquireCmd(name, owner string) state.Command {
 	return state.Command{Kind: state.KindAcquire, Name: name, Owner: owner, TTL: ttl}
 }
 
-// newTestFSM returns an fsm that calls fail to stop its node. If fail is nil, that fails the test.
+// newTestFSM returns an fsm that calls fail to stop its node. If fail is nil, stopping the node fails the test.
 func newTestFSM(t *testing.T, fail func(error)) *fsm {
 	if fail == nil {
 		fail = func(err error) { t.Errorf("the state machine stopped: %v", err) }
@@ -38,12 +38,11 @@ func newTestFSM(t *testing.T, fail func(error)) *fsm {
 	return newFSM("x", history.New(), func(context.Context, raftstore.FormatLevel) error { return nil }, fail)
 }
 
-// G8: an entry that this build cannot read stops the node before anything of it
-// is applied, and nothing is applied after it.
+// G8: an entry that this build cannot read stops the node. No part of that entry, and no later entry, is applied.
 func TestFSM_StopsAtAnUnreadableEntry(t *testing.T) {
 	stopped := make(chan error, 2)
 	f := newTestFSM(t, func(err error) { stopped <- err })
-	f.Apply(entry(1, 1, acquireCmd("a", "x")))
+	f.Apply(newLogEntry(1, 1, acquireCmd("a", "x")))
 	before := f.state.Snapshot().Hash()
 	for index, data := range [][]byte{{99, 1, 1}, state.EncodeEntry(state.Entry{Term: 1, Commands: []state.Command{acquireCmd("b", "x")}})} {
 		r := f.Apply(&raft.Log{Index: uint64(index + 2), Term: 1, Data: data})
@@ -87,12 +86,12 @@ func (s *memorySink) Write(b []byte) (int, error) {
 // G5: a snapshot and the entries after it produce the same state as the whole log.
 func TestFSM_SnapshotAndRestore(t *testing.T) {
 	a, b := newTestFSM(t, nil), newTestFSM(t, nil)
-	a.Apply(entry(1, 1, acquireCmd("a", "x"), acquireCmd("b", "y")))
+	a.Apply(newLogEntry(1, 1, acquireCmd("a", "x"), acquireCmd("b", "y")))
 	snap, err := a.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Apply(entry(2, 1, acquireCmd("c", "z"))) // must not get into the snapshot
+	a.Apply(newLogEntry(2, 1, acquireCmd("c", "z"))) // must not get into the snapshot
 	var s memorySink
 	if err := snap.Persist(&s); err != nil {
 		t.Fatal(err)
@@ -104,7 +103,7 @@ func TestFSM_SnapshotAndRestore(t *testing.T) {
 	if got := b.state.Index(); got != 1 {
 		t.Errorf("restored at index %d, want 1", got)
 	}
-	b.Apply(entry(2, 1, acquireCmd("c", "z")))
+	b.Apply(newLogEntry(2, 1, acquireCmd("c", "z")))
 	if a.state.Snapshot().Hash() != b.state.Snapshot().Hash() {
 		t.Error("the states differ")
 	}
@@ -113,8 +112,8 @@ func TestFSM_SnapshotAndRestore(t *testing.T) {
 // Case 25: a truncated snapshot leaves the state unchanged.
 func TestFSM_RejectsADamagedSnapshot(t *testing.T) {
 	a, b := newTestFSM(t, nil), newTestFSM(t, nil)
-	a.Apply(entry(1, 1, acquireCmd("a", "x")))
-	b.Apply(entry(1, 1, acquireCmd("b", "y")))
+	a.Apply(newLogEntry(1, 1, acquireCmd("a", "x")))
+	b.Apply(newLogEntry(1, 1, acquireCmd("b", "y")))
 	snap, _ := a.Snapshot()
 	var s memorySink
 	if err := snap.Persist(&s); err != nil {
@@ -133,7 +132,7 @@ func TestFSM_RejectsADamagedSnapshot(t *testing.T) {
 
 func TestFSM_SnapshotThatCannotBeWrittenIsCancelled(t *testing.T) {
 	f := newTestFSM(t, nil)
-	f.Apply(entry(1, 1, acquireCmd("a", "x")))
+	f.Apply(newLogEntry(1, 1, acquireCmd("a", "x")))
 	snap, err := f.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -154,14 +153,14 @@ func TestFSM_WaitForIndex(t *testing.T) {
 			close(reached)
 		}()
 		synctest.Wait()
-		f.Apply(entry(6, 1, state.Command{Kind: state.KindEpoch}))
+		f.Apply(newLogEntry(6, 1, state.Command{Kind: state.KindEpoch}))
 		synctest.Wait()
 		select {
 		case <-reached:
 			t.Fatal("reached index 7 at 6")
 		default:
 		}
-		f.Apply(entry(7, 1, state.Command{Kind: state.KindEpoch}))
+		f.Apply(newLogEntry(7, 1, state.Command{Kind: state.KindEpoch}))
 		<-reached
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -171,14 +170,14 @@ func TestFSM_WaitForIndex(t *testing.T) {
 
 func TestFSM_RecordsEventsOfAppliedEntries(t *testing.T) {
 	f := newTestFSM(t, nil)
-	f.Apply(entry(1, 1, acquireCmd("a", "x"), acquireCmd("a", "x"), acquireCmd("a", "y")))
-	f.Apply(entry(2, 1, state.Command{Kind: state.KindPut, Name: "a", Token: 1, Data: []byte("d")}))
-	f.Apply(entry(3, 1, state.Command{Kind: state.KindRelease, Name: "a", Owner: "x", Token: 1}))
-	f.Apply(entry(4, 1, acquireCmd("a", "y"), state.Command{Kind: state.KindBreak, Name: "a"}))
-	f.Apply(entry(5, 1, acquireCmd("a", "z")))
+	f.Apply(newLogEntry(1, 1, acquireCmd("a", "x"), acquireCmd("a", "x"), acquireCmd("a", "y")))
+	f.Apply(newLogEntry(2, 1, state.Command{Kind: state.KindPut, Name: "a", Token: 1, Data: []byte("d")}))
+	f.Apply(newLogEntry(3, 1, state.Command{Kind: state.KindRelease, Name: "a", Owner: "x", Token: 1}))
+	f.Apply(newLogEntry(4, 1, acquireCmd("a", "y"), state.Command{Kind: state.KindBreak, Name: "a"}))
+	f.Apply(newLogEntry(5, 1, acquireCmd("a", "z")))
 	l, _ := f.state.Get("a")
-	f.Apply(entry(6, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
-	f.Apply(entry(7, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
+	f.Apply(newLogEntry(6, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
+	f.Apply(newLogEntry(7, 1, state.Command{Kind: state.KindExpire, ExpireTargets: []state.ExpireTarget{{Name: "a", Token: l.Token, Revision: l.Revision}}}))
 	changes, index, _ := f.eventsAfter("", 0, true)
 	events := slices.Collect(changes)
 	want := []struct {
@@ -207,14 +206,14 @@ func TestFSM_RecordsEventsOfAppliedEntries(t *testing.T) {
 // G8: writing a snapshot leaves the processor free for most of the time.
 func TestThrottledWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const writes, work = 100, workSlice * 6 / 10
+		const writes, work = 100, snapshotWorkInterval * 6 / 10
 		began := time.Now()
-		w := &throttledWriter{Writer: io.Discard, lastSleep: began}
+		w := &throttledWriter{Writer: io.Discard, lastSleepEnd: began}
 		for range writes {
 			time.Sleep(work)
 			_, _ = w.Write(nil)
 		}
-		if slept := time.Since(began) - writes*work; slept != writes*workSlice {
+		if slept := time.Since(began) - writes*work; slept != writes*snapshotWorkInterval {
 			t.Errorf("slept for %v during %v of work", slept, writes*work)
 		}
 
@@ -223,19 +222,19 @@ func TestThrottledWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, began := &slowSink{}, time.Now()
-		if err := snap.Persist(s); err != nil || time.Since(began) <= s.worked {
-			t.Errorf("got %v after %v, of which %v were work", err, time.Since(began), s.worked)
+		if err := snap.Persist(s); err != nil || time.Since(began) <= s.writeTime {
+			t.Errorf("got %v after %v, of which %v were work", err, time.Since(began), s.writeTime)
 		}
 	})
 }
 
 type slowSink struct {
 	memorySink
-	worked time.Duration
+	writeTime time.Duration
 }
 
 func (s *slowSink) Write(b []byte) (int, error) {
-	time.Sleep(2 * workSlice)
-	s.worked += 2 * workSlice
+	time.Sleep(2 * snapshotWorkInterval)
+	s.writeTime += 2 * snapshotWorkInterval
 	return len(b), nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxHistory            = 4096        // History returns at most this many grants, the latest ones
+	maxHistoryEntries     = 4096        // History returns at most this many grants, the latest ones
 	historyCatchUpTimeout = time.Second // how long History waits to catch up with the leader
 )
 
@@ -24,7 +24,7 @@ func (n *Node) History(ctx context.Context, name string, within time.Duration) (
 	return n.filteredHistory(ctx, name, within, func(string) bool { return true })
 }
 
-// filteredHistory is History for only the leases that visible accepts.
+// filteredHistory is like History, but returns only the grants of leases for which visible returns true.
 func (n *Node) filteredHistory(ctx context.Context, name string, within time.Duration, visible func(name string) bool) ([]lease.Holding, error) {
 	if name != "" {
 		if err := lease.CheckName(name); err != nil {
@@ -35,7 +35,7 @@ func (n *Node) filteredHistory(ctx context.Context, name string, within time.Dur
 	if err != nil {
 		return nil, fmt.Errorf("history of leases: %w", err)
 	}
-	if !n.replica.Leaderless() { // history calls of clients run one at a time, so the waits would add up
+	if !n.replica.Leaderless() { // without a leader, skip the wait: clients' history calls run one at a time, so their waits would add up
 		catchUpCtx, cancel := context.WithTimeout(ctx, historyCatchUpTimeout)
 		defer cancel()
 		_ = n.catchUp(catchUpCtx) // without a leader, the local state is the best available
@@ -49,5 +49,5 @@ func (n *Node) filteredHistory(ctx context.Context, name string, within time.Dur
 	}
 	all := past.MergeLive(view, name, after)
 	all = slices.DeleteFunc(all, func(h lease.Holding) bool { return !visible(h.Name) })
-	return all[max(len(all)-maxHistory, 0):], nil
+	return all[max(len(all)-maxHistoryEntries, 0):], nil
 }

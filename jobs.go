@@ -8,13 +8,13 @@ import (
 
 // jobTracker counts the jobs that lease.Run is running on this node, so that Close can cancel them and wait.
 type jobTracker struct {
-	owner  string          // unique to this call of Open
-	drain  context.Context // ends when the jobs must return
-	cancel context.CancelCauseFunc
+	owner    string          // the result of Node.Owner, which is unique to this call of Open
+	drainCtx context.Context // ends when the jobs must return
+	cancel   context.CancelCauseFunc
 
-	mu          sync.Mutex
-	running     int
-	allReturned chan struct{} // closed when the last job has returned; nil if there is no waiter
+	mu           sync.Mutex
+	runningCount int
+	allReturned  chan struct{} // closed when the last job has returned; nil if there is no waiter
 }
 
 // Owner returns a default owner name for the embedding service. It consists of the node's ID and a
@@ -27,12 +27,12 @@ func (n *Node) Hold() (drain context.Context, release func()) {
 	j := &n.jobs
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.running++
-	return j.drain, sync.OnceFunc(func() {
+	j.runningCount++
+	return j.drainCtx, sync.OnceFunc(func() {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		j.running--
-		if j.running == 0 && j.allReturned != nil {
+		j.runningCount--
+		if j.runningCount == 0 && j.allReturned != nil {
 			close(j.allReturned)
 			j.allReturned = nil
 		}
@@ -43,7 +43,7 @@ func (n *Node) Hold() (drain context.Context, release func()) {
 func (j *jobTracker) cancelAndWait(ctx context.Context, limit time.Duration, cause error) bool {
 	j.mu.Lock()
 	j.cancel(cause)
-	if j.running == 0 {
+	if j.runningCount == 0 {
 		j.mu.Unlock()
 		return true
 	}

@@ -11,8 +11,8 @@ import (
 // joinRetryPause is the time between two attempts to join a cluster.
 const joinRetryPause = 200 * time.Millisecond
 
-// ifJoined calls f with the node's replica if the node has joined a cluster.
-func (n *Node) ifJoined(f func(*replica.Replica)) {
+// withReplicaIfJoined calls f with the node's replica if the node has joined a cluster.
+func (n *Node) withReplicaIfJoined(f func(*replica.Replica)) {
 	if r := n.dispatcher.ReplicaIfJoined(); r != nil {
 		f(r)
 	}
@@ -68,13 +68,13 @@ func (n *Node) tryJoin() (joined bool, err error) {
 	n.peers.Serve(r, n.members)
 	n.dispatcher.Serve(r)
 	n.log.Info("joined cluster", "cluster", id.Cluster, "server", id.ServerID, "incarnation", id.Incarnation)
-	n.background.Go(func() {
+	n.backgroundTasks.Go(func() {
 		if n.Ready(n.ctx) == nil {
 			n.started.Store(true)
 		}
 	})
-	n.background.Go(func() { n.monitor.Run(n.ctx, r) })
-	n.background.Go(func() {
+	n.backgroundTasks.Go(func() { n.monitor.Run(n.ctx, r) })
+	n.backgroundTasks.Go(func() {
 		if err := n.members.Run(n.ctx, r); err != nil {
 			n.fail(err)
 		}

@@ -31,8 +31,8 @@ func (n *Node) GetStale(ctx context.Context, name string) (lease.Record, uint64,
 	return granter.Record(l), f.state.Index(), nil
 }
 
-// ListStale returns the records whose names begin with prefix from this node's own state, with the
-// limits of [Node.GetStale].
+// ListStale returns the records whose names begin with prefix from this node's own state. As with [Node.GetStale], the
+// result may be out of date.
 func (n *Node) ListStale(ctx context.Context, prefix string) ([]lease.Record, uint64, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return nil, 0, err

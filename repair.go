@@ -10,16 +10,18 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// isRepairable reports whether err is damage to a data directory whose state other nodes may have.
+// isRepairable reports whether err means a damaged data directory that the node may be able to rebuild from other
+// nodes.
 func (n *Node) isRepairable(err error) bool {
 	_, isDirectory := n.host.Disk.(raftstore.Directory)
 	alone := n.cfg.Cluster.Alone() || slices.Equal(n.cfg.Cluster.Founders(), []string{cmp.Or(n.cfg.Advertise, n.cfg.Listen)})
 	return isDirectory && !alone && errors.Is(err, raftstore.ErrDamaged)
 }
 
-// repair sets the damaged files aside and opens the directory as a new server, which then joins like a node with a
-// replaced disk. Unless the cluster runs without this node, it changes nothing and returns damage.
-func (n *Node) repair(damage error, o raftstore.Options) (*raftstore.Store, error) {
+// reopenAsNewServer sets the damaged files aside and opens the directory as a new server, which then joins like a node
+// with a replaced disk. If the cluster is not running without this node, reopenAsNewServer changes nothing and returns
+// the error damage.
+func (n *Node) reopenAsNewServer(damage error, o raftstore.Options) (*raftstore.Store, error) {
 	err := membership.AwaitSurvivors(n.ctx, membership.Config{
 		Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Calls: n.peers,
 	}, n.cfg.ID)

@@ -12,12 +12,12 @@ import (
 // serverCloseTimeout is how long calls in flight may take when the node stops.
 const serverCloseTimeout = time.Second
 
-// fail stops the node because of err. It does not wait.
+// fail stops the node because of err. It does not wait for the shutdown.
 func (n *Node) fail(err error) {
 	n.mu.Lock()
-	first := n.failure == nil && n.ctx.Err() == nil
+	first := n.fatalErr == nil && n.ctx.Err() == nil
 	if first {
-		n.failure = err
+		n.fatalErr = err
 	}
 	n.mu.Unlock()
 	if !first {
@@ -27,8 +27,8 @@ func (n *Node) fail(err error) {
 	// Cancel the jobs with the real cause before their renewals fail, which would only report a lost lease.
 	n.jobs.cancel(fmt.Errorf("node stopped after a fatal error: %w", err))
 	n.cancel(fmt.Errorf("%w: %w", lease.ErrClosed, err))
-	go func() { // ends with the node; a concurrent Close waits for the same shutdown
-		<-n.opened
+	go func() { // this goroutine ends when the node has stopped; a concurrent Close waits for the same shutdown
+		<-n.openDone
 		if err := n.Close(); err != nil {
 			n.log.Error("shutdown failed", "err", err)
 		}
@@ -39,11 +39,11 @@ func (n *Node) fail(err error) {
 // timeout.
 func (n *Node) shutdown(cause error) error {
 	if !n.closing.CompareAndSwap(false, true) {
-		<-n.done // not a mutex, which would stop virtual time
+		<-n.done // wait on a channel, because blocking on a mutex would stop virtual time in tests
 		return n.closeErr
 	}
 	n.cancel(cause)
-	n.background.Wait()
+	n.backgroundTasks.Wait()
 	var errs []error
 	if n.replica != nil {
 		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
@@ -58,7 +58,7 @@ func (n *Node) shutdown(cause error) error {
 	if n.raftTransport != nil {
 		errs = append(errs, n.raftTransport.Close())
 	}
-	if n.mux != nil { // before the server drains, or clients would keep repeating useless handshakes
+	if n.mux != nil { // stop accepting connections before the server drains, or clients would keep repeating useless handshakes
 		errs = append(errs, n.mux.Close())
 	}
 	if n.server != nil {
@@ -66,7 +66,7 @@ func (n *Node) shutdown(cause error) error {
 		errs = append(errs, n.server.Close(ctx))
 		cancel()
 	}
-	n.serving.Wait()
+	n.acceptLoop.Wait()
 	if n.clients != nil {
 		n.clients.Close()
 	}

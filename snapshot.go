@@ -52,10 +52,10 @@ func (u contextWriter) Write(p []byte) (int, error) {
 
 // SnapshotInfo describes the contents of a backup or a data directory.
 type SnapshotInfo struct {
-	Saved     time.Time     // when the backup was taken, by Node's clock; zero for a directory
-	Node      string        // ID of the node that wrote it
+	Saved     time.Time     // when the backup was taken, by the clock of the node that wrote it; zero for a directory
+	Node      string        // ID of the node that wrote the backup or the directory
 	Cluster   string        // ID of that node's cluster
-	Index     uint64        // index of the last log entry that it includes
+	Index     uint64        // index of the last log entry that the state includes
 	Names     int           // number of names with a grant or data
 	WithData  int           // number of names with data
 	Data      int           // total size of the data in bytes
@@ -104,19 +104,19 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 // A truncated or corrupt backup, another kind of file, or a newer format is rejected before anything
 // is written.
 func RestoreSnapshot(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) {
-	i, err := restore(dir, r, wait)
+	i, err := restoreBackup(dir, r, wait)
 	if err != nil {
 		return SnapshotInfo{}, fmt.Errorf("restore snapshot: %w", err)
 	}
 	return i, nil
 }
 
-func restore(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) {
+func restoreBackup(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, error) {
 	b, err := backup.Read(r)
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	if err := checkWait(wait, b); err != nil {
+	if err := checkGrantDelay(wait, b); err != nil {
 		return SnapshotInfo{}, err
 	}
 	target, err := raftstore.Directory(dir).RestoreTarget()
@@ -153,7 +153,7 @@ func InspectDirectory(dir string) (SnapshotInfo, error) {
 // old cluster beside the new one. A former member that reaches this node discards its data and joins.
 func Recover(dir string, wait time.Duration) (SnapshotInfo, error) {
 	i, err := withStoppedNode(dir, func(disk *raftstore.Store, b backup.Backup) error {
-		if err := checkWait(wait, b); err != nil {
+		if err := checkGrantDelay(wait, b); err != nil {
 			return err
 		}
 		return b.StartCluster(disk, wait)
@@ -187,7 +187,7 @@ func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) 
 	return i, errors.Join(err, disk.Close())
 }
 
-func checkWait(wait time.Duration, b backup.Backup) error {
+func checkGrantDelay(wait time.Duration, b backup.Backup) error {
 	var f lease.Faults
 	if wait <= 0 || wait < b.State.LongestTTL() {
 		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", b.State.LongestTTL()))

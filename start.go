@@ -30,12 +30,12 @@ func open(cfg Config, on host.Host) (*Node, error) {
 	log, lines := logqueue.New(cfg.Logger)
 	n := &Node{
 		cfg: cfg, host: on, log: log.With("node", cfg.ID), logQueue: lines, history: history.New(),
-		opened: make(chan struct{}), done: make(chan struct{}),
+		openDone: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
-	n.jobs.drain, n.jobs.cancel = context.WithCancelCause(context.Background())
+	n.jobs.drainCtx, n.jobs.cancel = context.WithCancelCause(context.Background())
 	n.dispatcher = dispatch.New(dispatch.Config{Running: n.ctx, Limits: cfg.Limits, Clock: on.Granter, Waiting: func() string { return n.members.WaitReason() }})
-	defer close(n.opened)
+	defer close(n.openDone)
 	if err := n.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open node %q: %w", cfg.ID, err), n.shutdown(lease.ErrClosed))
 	}
@@ -45,11 +45,11 @@ func open(cfg Config, on host.Host) (*Node, error) {
 // start starts the components that do not need a cluster, and makes the first attempt to join one.
 func (n *Node) start() error {
 	n.lag = lag.New(n.host.Yield)
-	n.background.Go(func() { n.lag.Run(n.ctx) })
+	n.backgroundTasks.Go(func() { n.lag.Run(n.ctx) })
 	storeOptions := raftstore.Options{
 		Node: n.cfg.ID, WriteTimeout: n.cfg.DiskTimeout, ExtraTimeout: n.lag.OwnExtra, Clock: n.host.Holder, OnFailure: n.fail, Logger: n.log,
-		OnSlow:        func() { n.ifJoined((*replica.Replica).TransferFromSlowDisk) },
-		TakeSnapshot:  func(trailing uint64) { n.ifJoined(func(r *replica.Replica) { r.Snapshot(trailing) }) },
+		OnSlow:        func() { n.withReplicaIfJoined((*replica.Replica).TransferFromSlowDisk) },
+		TakeSnapshot:  func(trailing uint64) { n.withReplicaIfJoined(func(r *replica.Replica) { r.Snapshot(trailing) }) },
 		CheckReadable: n.checkSnapshotReadable,
 	}
 	var damage, err error
@@ -60,11 +60,11 @@ func (n *Node) start() error {
 	if raftstore.IsWorldWritable(n.cfg.Dir) {
 		n.log.Warn("data directory is writable by all users: run chmod 700 on it, or use a subdirectory", "dir", n.cfg.Dir)
 	}
-	n.warnDeprecated()
+	n.warnAboutDeprecatedFields()
 	n.creds, err = secure.Choose(true, n.cfg.Secret, secure.OfNode(n.cfg.ID, n.cfg.TLS), func(err error) {
 		n.log.Warn("certificate reload failed, keeping the current certificates", "err", err)
 	})
-	n.cfg.Secret = "" // fmt would print it, because it calls no method of an unexported field
+	n.cfg.Secret = "" // otherwise printing the Node would show the secret, because fmt does not call Format on an unexported field
 	if bad, is := errors.AsType[*secure.ConfigError](err); is {
 		var f lease.Faults
 		f.Add(bad.Field, bad.Is, bad.Want)
@@ -76,7 +76,7 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
-	n.background.Go(func() { n.guard.Run(n.ctx) })
+	n.backgroundTasks.Go(func() { n.guard.Run(n.ctx) })
 	n.mux, err = transport.Listen(transport.Config{
 		Network: n.host.Network, Addr: n.cfg.Listen, Credentials: n.creds, Insecure: n.cfg.Insecure, Logger: n.log,
 	})
@@ -87,7 +87,7 @@ func (n *Node) start() error {
 	n.clients = rpc.NewClients(n.mux.Dial)
 	n.peers = service.NewPeers(n.clients, n.mux.Dial, n.host.Lookup)
 	if damage != nil { // the repair must contact the other members
-		n.store, err = n.repair(damage, storeOptions)
+		n.store, err = n.reopenAsNewServer(damage, storeOptions)
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (n *Node) start() error {
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,
 		MaxFormatLevel: raftstore.NewestLevel - n.host.Behind, NodeIDsCertified: func() bool { return secure.NodeOf(n.creds) != "" },
-		Credentials: n.credentials,
+		Credentials: n.credentialStatus,
 	})
 	n.monitor = monitor.New(monitor.Config{
 		Node: n, Calls: n.dispatcher, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,
@@ -108,7 +108,7 @@ func (n *Node) start() error {
 	})
 	serve.Logger = n.log
 	n.server = rpc.NewServer(serve)
-	n.serving.Go(func() {
+	n.acceptLoop.Go(func() {
 		if err := n.server.Serve(n.mux.HTTP()); err != nil {
 			n.fail(err)
 		}
@@ -119,7 +119,7 @@ func (n *Node) start() error {
 	if err != nil || joined {
 		return err
 	}
-	n.background.Go(n.retryJoin)
+	n.backgroundTasks.Go(n.retryJoin)
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (n *Node) openStore(o raftstore.Options) (*raftstore.Store, error) {
 }
 
 // checkSnapshotReadable returns an error for a snapshot from the leader that this build cannot read. If a newer build
-// wrote it, the node stops as it does at such a log entry, because it could never catch up.
+// wrote the snapshot, this node could never catch up, so it stops with ErrVersion.
 func (n *Node) checkSnapshotReadable(r io.Reader) error {
 	_, err := state.ReadSnapshot(r)
 	if format := (*state.FormatError)(nil); errors.As(err, &format) && format.Newer {

@@ -29,7 +29,7 @@ type Metric = cluster.Metric
 func (n *Node) Status() Status {
 	s := Status{ID: n.cfg.ID, Address: n.Addr(), State: monitor.StateForming, Owner: n.Owner(), Version: BuildVersion()}
 	if n.dispatcher.ReplicaIfJoined() != nil {
-		n.describeCluster(&s)
+		n.fillClusterStatus(&s)
 	} else {
 		s.Waiting = n.members.WaitReason()
 		s.Cluster = n.members.Cluster()
@@ -37,7 +37,7 @@ func (n *Node) Status() Status {
 			s.State, s.Members = monitor.StateWaiting, n.memberStatuses("")
 		}
 	}
-	s.Limits = n.limits()
+	s.Limits = n.resourceUsage()
 	n.guard.AddToStatus(&s)
 	s.Warnings = n.members.Warnings()
 	_, s.CertificateExpiry = secure.Validity(n.creds)
@@ -47,9 +47,9 @@ func (n *Node) Status() Status {
 	return s
 }
 
-// credentials returns what the other members and the operator need to know about this node's
-// certificate and access rules.
-func (n *Node) credentials() membership.Credentials {
+// credentialStatus returns the validity period of this node's certificate and the state of its access rules, which the
+// node reports to the other members and the operator.
+func (n *Node) credentialStatus() membership.Credentials {
 	var s Status
 	n.guard.AddToStatus(&s)
 	c := membership.Credentials{Rules: s.Rules, RulesInvalid: s.RulesFault != ""}
@@ -57,8 +57,8 @@ func (n *Node) credentials() membership.Credentials {
 	return c
 }
 
-// describeCluster fills in the fields of s that only a member of a cluster knows.
-func (n *Node) describeCluster(s *Status) {
+// fillClusterStatus fills in the fields of s that only a member of a cluster knows.
+func (n *Node) fillClusterStatus(s *Status) {
 	raft := n.replica.Stats()
 	s.Cluster, s.State, s.Term = n.members.Cluster(), raft.State, raft.Term
 	s.AppliedIndex, s.CommitIndex, s.LastIndex = raft.Applied, raft.Committed, raft.Last
@@ -76,8 +76,8 @@ func (n *Node) describeCluster(s *Status) {
 	s.Members = n.memberStatuses(leader.ID)
 }
 
-// limits returns the node's limited resources and their current use.
-func (n *Node) limits() []cluster.Limit {
+// resourceUsage returns the current use and the maximum of each limited resource of the node.
+func (n *Node) resourceUsage() []cluster.Limit {
 	clients, fromOneAddress, maxClients := n.mux.Clients()
 	handshakes, maxHandshakes := n.mux.Waiting()
 	all := []cluster.Limit{
@@ -132,7 +132,7 @@ func (n *Node) Health() error {
 	switch lag := s.CommitIndex - min(s.AppliedIndex, s.CommitIndex); {
 	case n.Err() != nil:
 		return fmt.Errorf("node %q has stopped: %w", s.ID, n.Err())
-	case n.jobs.drain.Err() != nil:
+	case n.jobs.drainCtx.Err() != nil:
 		return fmt.Errorf("node %q is closing", s.ID)
 	case s.Waiting != "" && s.Cluster == "":
 		return fmt.Errorf("node %q has not joined a cluster yet: %s", s.ID, s.Waiting)

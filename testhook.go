@@ -13,7 +13,7 @@ func init() {
 			Config: n.cfg, Listen: n.addr, Store: n.store, Members: n.members, Peers: n.peers, Calls: n.dispatcher, Monitor: n.monitor,
 			Running: n.ctx, Cancel: n.cancel, Fail: n.fail, CheckSnapshotReadable: n.checkSnapshotReadable, RemainingGrantDelay: n.remainingGrantDelay,
 		}
-		n.ifJoined(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
+		n.withReplicaIfJoined(func(r *replica.Replica) { p.Replica, p.State = r, n.machine.state })
 		return p
 	}
 }

@@ -27,7 +27,7 @@ func (c Config) Validate() error {
 		f.Add("Listen", c.Listen, `a loopback address such as 127.0.0.1:7400; for any other, set Secret ("raftlease secret" `+
 			`prints one) or TLS, or Insecure if the whole network is trusted`)
 	}
-	c.checkDeprecated(&f)
+	c.checkDeprecatedFields(&f)
 	c.checkCluster(&f)
 	if _, err := secure.Choose(true, c.Secret, c.TLS, nil); err != nil {
 		bad, _ := errors.AsType[*secure.ConfigError](err)
@@ -70,7 +70,7 @@ func (c Config) checkRules(f *lease.Faults) {
 
 func (c Config) checkCluster(f *lease.Faults) {
 	founders := c.Cluster.Founders()
-	if len(founders) == 0 && !c.Cluster.Alone() && c.Cluster.Registry() == nil && !c.hasDeprecatedCluster() {
+	if len(founders) == 0 && !c.Cluster.Alone() && c.Cluster.Registry() == nil && !c.hasPeersOrJoin() {
 		f.Add("Cluster", "", "kube.Cluster in Kubernetes, Founders with the addresses of all voters, or Alone for a single process")
 	}
 	if v, ok := c.Cluster.Registry().(cluster.Validator); ok {

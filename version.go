@@ -18,10 +18,10 @@ var buildVersion = sync.OnceValue(func() string {
 	if !ok {
 		return Version
 	}
-	return versionIn(info)
+	return versionFromBuildInfo(info)
 })
 
-func versionIn(info *debug.BuildInfo) string {
+func versionFromBuildInfo(info *debug.BuildInfo) string {
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
 		if m.Path != modulePath && m.Path != modulePath+"/cmd/raftlease" {
 			continue

@@ -14,7 +14,7 @@ func TestBuildVersion_ComesFromTheBuildInformation(t *testing.T) {
 		pseudo:  {Main: debug.Module{Path: "example.com/service", Version: "v1.0.0"}, Deps: library},
 		Version: {Main: debug.Module{Path: modulePath + "/cmd/raftlease", Version: "(devel)"}, Deps: replaced},
 	} {
-		if got := versionIn(&info); got != want {
+		if got := versionFromBuildInfo(&info); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

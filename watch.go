@@ -28,7 +28,7 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 	if err == nil && (after == 0 || after > f.state.Index()) {
 		err = n.catchUp(ctx)
 	}
-	if err == nil && after > f.state.Index() { // after comes from a lost cluster with a longer log
+	if err == nil && after > f.state.Index() { // the caller's index comes from a lost cluster that had a longer log, so start over
 		after = 0
 	}
 	for resume := after > 0; err == nil; resume = true {
@@ -53,9 +53,10 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 	return fmt.Errorf("watch leases: %w", err)
 }
 
-// eventsAfter returns the next events for a watcher that has seen everything up to after, the index that they reach,
-// and a channel that is closed when there are more. If resume is false or some of the events are no longer retained, it
-// returns the current state instead. It does not delay an apply, however large the state is.
+// eventsAfter returns the next events for a watcher that has seen everything up to the log index after. It also returns
+// the index that those events reach, and a channel that is closed when there are more. If resume is false or some of
+// the events are no longer retained, the events describe the current state instead. The call does not delay the
+// application of log entries, however large the state is.
 func (f *fsm) eventsAfter(prefix string, after uint64, resume bool) (iter.Seq[lease.Event], uint64, <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -30,8 +30,9 @@ import (
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 )
 
-// Load returns defaults, with each field replaced if its variable is set. A blank variable counts as unset. As in the
-// command, Listen is 127.0.0.1:7400 if neither sets it.
+// Load returns a copy of defaults in which each field is replaced if its environment variable is set. A blank variable
+// counts as unset. If neither defaults nor the environment sets Listen, it is 127.0.0.1:7400, as in the raftlease
+// command.
 //
 // The result is validated, and ready for [raftlease.Open]. An error matches lease.ErrInvalid, names the variables at
 // fault, and shows no secret.
@@ -44,13 +45,13 @@ type Loader struct {
 	// LookupEnv returns the value of a variable, and whether it is set. Defaults to os.LookupEnv.
 	LookupEnv func(name string) (string, bool)
 
-	// Database returns the cluster for RAFTLEASE_CLUSTER=DATABASE#NAME, usually from sqlstore.Cluster. It
-	// receives the text before and after the last #. The caller closes what it opens, even if Load fails.
-	// Without it, that form is an error.
+	// Database returns the cluster for RAFTLEASE_CLUSTER=DATABASE#NAME, usually from sqlstore.Cluster. It receives the
+	// text before and after the last #. The caller must close any database that this function opens, even if Load
+	// fails. If Database is nil, Load rejects the form DATABASE#NAME.
 	Database func(database, name string) (raftlease.Cluster, error)
 
-	// BoltDB is the log store for RAFTLEASE_LOG_STORE=boltdb: the result of boltstore.New. Without it,
-	// that value is an error unless the defaults have this log store.
+	// BoltDB is the log store for RAFTLEASE_LOG_STORE=boltdb: the result of boltstore.New. If BoltDB is not set, Load
+	// rejects the value boltdb, unless the defaults already use that log store.
 	BoltDB raftlease.LogStore
 
 	// Logger receives the warnings of WatchSecret. Defaults to slog.Default().
@@ -62,12 +63,12 @@ func (l Loader) Load(defaults raftlease.Config) (raftlease.Config, error) {
 	node := nodeconfig.Node{Config: defaults}
 	credentials := nodeconfig.Credentials{Insecure: defaults.Insecure}
 	settings := slices.Concat(node.Settings(), credentials.Settings())
-	err := errors.Join(l.read(settings), l.rejectDeprecated())
+	err := errors.Join(l.readSettings(settings), l.rejectDeprecated())
 	cfg := &node.Config
 	cfg.Listen = cmp.Or(cfg.Listen, nodeconfig.DefaultListen)
 	err = errors.Join(err, l.setCluster(cfg, node.Cluster), l.setLogStore(cfg, node.LogStore), l.setCredentials(cfg, &credentials))
-	if err == nil { // otherwise the fields that could not be set would be reported again
-		err = withVariableNames(cfg.Validate(), settings, credentials.SecretFile != "")
+	if err == nil { // validating after an error would report the fields that could not be set a second time
+		err = replaceFieldsWithVariables(cfg.Validate(), settings, credentials.SecretFile != "")
 	}
 	if err != nil {
 		return raftlease.Config{}, loadError{err}
@@ -75,9 +76,10 @@ func (l Loader) Load(defaults raftlease.Config) (raftlease.Config, error) {
 	return *cfg, nil
 }
 
-// WatchSecret passes the secret in RAFTLEASE_SECRET_FILE to set, which is usually Node.SetSecret, after 2 s
-// and whenever it changes. It blocks until ctx ends. If the file cannot be read or set rejects its content,
-// WatchSecret logs a warning and keeps trying. It returns at once if the variable is unset or names a pipe.
+// WatchSecret passes the secret in RAFTLEASE_SECRET_FILE to set, which is usually Node.SetSecret. It does so first
+// after 2 s, and then whenever the secret changes. It blocks until ctx ends. If the file cannot be read or set rejects
+// its content, WatchSecret logs a warning and keeps trying. It returns at once if the variable is unset or names a
+// pipe.
 func (l Loader) WatchSecret(ctx context.Context, set func(secret string) error) {
 	log := l.Logger
 	if log == nil {
@@ -85,7 +87,7 @@ func (l Loader) WatchSecret(ctx context.Context, set func(secret string) error) 
 	}
 	warn := func(err error) { log.Warn("secret reload failed, keeping the current secret", "err", err) }
 	var credentials nodeconfig.Credentials
-	if err := l.read(credentials.Settings()); err != nil {
+	if err := l.readSettings(credentials.Settings()); err != nil {
 		warn(loadError{err})
 	}
 	credentials.WatchSecret(ctx, nodeconfig.Variable, "", set, warn)
@@ -98,7 +100,7 @@ func (l Loader) lookupEnv(name string) (string, bool) {
 	return l.LookupEnv(name)
 }
 
-func (l Loader) read(settings []nodeconfig.Setting) error {
+func (l Loader) readSettings(settings []nodeconfig.Setting) error {
 	var errs []error
 	for _, s := range settings {
 		variable := nodeconfig.Variable(s.Name)
@@ -113,8 +115,8 @@ func (l Loader) read(settings []nodeconfig.Setting) error {
 	return errors.Join(errs...)
 }
 
-// rejectDeprecated reports the variables that the command keeps for compatibility with its first release. Ignoring one
-// could make the node join a different cluster than the operator intended.
+// rejectDeprecated returns an error for each deprecated variable that is set. Only the raftlease command still reads
+// these variables. Ignoring one could make the node join a different cluster than the operator intended.
 func (l Loader) rejectDeprecated() error {
 	var errs []error
 	for _, variable := range []string{"RAFTLEASE_PEERS", "RAFTLEASE_JOIN", "RAFTLEASE_ADVERTISE"} {
@@ -135,7 +137,7 @@ func (l Loader) setCluster(cfg *raftlease.Config, text string) (err error) {
 		}
 		return l.Database(database, name)
 	})
-	return attributeTo("RAFTLEASE_CLUSTER", err)
+	return withVariableName("RAFTLEASE_CLUSTER", err)
 }
 
 func (l Loader) setLogStore(cfg *raftlease.Config, name string) (err error) {
@@ -146,11 +148,11 @@ func (l Loader) setLogStore(cfg *raftlease.Config, name string) (err error) {
 	if err != nil && strings.EqualFold(name, "boltdb") {
 		err = errors.New("this program does not support boltdb, because it does not set envconfig.Loader.BoltDB")
 	}
-	return attributeTo("RAFTLEASE_LOG_STORE", err)
+	return withVariableName("RAFTLEASE_LOG_STORE", err)
 }
 
-// setCredentials lets credentials of either kind in the environment replace both kinds in cfg, because a
-// node can have only one.
+// setCredentials copies the credentials from the environment into cfg. A secret or certificates in the environment
+// replace both cfg.Secret and cfg.TLS, because a node can use only one of the two.
 func (l Loader) setCredentials(cfg *raftlease.Config, c *nodeconfig.Credentials) error {
 	secret, err := c.ReadSecret(l.lookupEnv, nodeconfig.Variable)
 	certificates := c.TLS(nodeconfig.Variable)

@@ -22,8 +22,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// loaderWith returns a Loader whose environment is the given NAME=value pairs, without the prefix RAFTLEASE_.
-func loaderWith(pairs ...string) Loader {
+// loaderWithEnv returns a Loader whose environment is the given NAME=value pairs, without the prefix RAFTLEASE_.
+func loaderWithEnv(pairs ...string) Loader {
 	env := map[string]string{}
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
@@ -43,7 +43,7 @@ func writeFile(t *testing.T, path, text string) string {
 	return path
 }
 
-var alone = raftlease.Config{Dir: "data", Cluster: raftlease.Alone()}
+var singleNodeConfig = raftlease.Config{Dir: "data", Cluster: raftlease.Alone()}
 
 func TestLoad_OpensANode(t *testing.T) {
 	t.Setenv("RAFTLEASE_DIR", t.TempDir())
@@ -69,7 +69,7 @@ func TestLoad_ReadsOrdinarySpellings(t *testing.T) {
 	t.Setenv("HOME", "/home/app")
 	secret := secure.New()
 	rules := writeFile(t, filepath.Join(t.TempDir(), "rules"), "billing hold billing\n")
-	got, err := loaderWith(
+	got, err := loaderWithEnv(
 		"ID=a\r", `DIR="~/data"`, "LISTEN= :7400", "CLUSTER=Founders: a:1, b:1 c:1", "VOTERS=05", "FIRST_TOKEN=1,000",
 		"MAX_NAMES=2e5", "MAX_DATA=32Mi", "LOG_STORE=Journal", "RULES="+rules, "SECRET='"+secret+"'\n", "INSECURE=yes",
 	).Load(raftlease.Config{ID: "default", DrainTimeout: time.Minute, LogStore: boltstore.New()})
@@ -83,9 +83,9 @@ func TestLoad_ReadsOrdinarySpellings(t *testing.T) {
 }
 
 func TestLoad_BlankVariablesKeepTheDefaults(t *testing.T) {
-	defaults := alone
+	defaults := singleNodeConfig
 	defaults.Secret, defaults.Voters = secure.New(), 5
-	got, err := loaderWith("DIR=", `CLUSTER=""`, "VOTERS= ", "SECRET=").Load(defaults)
+	got, err := loaderWithEnv("DIR=", `CLUSTER=""`, "VOTERS= ", "SECRET=").Load(defaults)
 	defaults.Listen = "127.0.0.1:7400"
 	if err != nil || !reflect.DeepEqual(got, defaults) {
 		t.Errorf("got  %+v, %v\nwant %+v", got, err, defaults)
@@ -95,16 +95,16 @@ func TestLoad_BlankVariablesKeepTheDefaults(t *testing.T) {
 func TestLoad_SecretFileReplacesOtherCredentials(t *testing.T) {
 	secret := secure.New()
 	file := writeFile(t, filepath.Join(t.TempDir(), "secret"), secret+"\r\n")
-	defaults := alone
+	defaults := singleNodeConfig
 	defaults.TLS = func() (*tls.Config, error) { return nil, errors.New("unused") }
-	got, err := loaderWith("SECRET="+secure.New(), "SECRET_FILE="+file).Load(defaults)
+	got, err := loaderWithEnv("SECRET="+secure.New(), "SECRET_FILE="+file).Load(defaults)
 	if err != nil || got.Secret != secret || got.TLS != nil {
 		t.Errorf("got %+v, %v, want only the secret in the file", got, err)
 	}
 }
 
 func TestLoader_DatabaseAndBoltDB(t *testing.T) {
-	l := loaderWith("CLUSTER=postgres://app:a#b@db/app#orders", "LOG_STORE=boltdb")
+	l := loaderWithEnv("CLUSTER=postgres://app:a#b@db/app#orders", "LOG_STORE=boltdb")
 	l.BoltDB = boltstore.New()
 	l.Database = func(database, name string) (raftlease.Cluster, error) {
 		if database != "postgres://app:a#b@db/app" || name != "orders" {
@@ -138,7 +138,7 @@ func TestLoad_ErrorsNameTheVariable(t *testing.T) {
 		{[]string{"TLS_NAME=x", "TLS_CERT=cert.pem", "TLS_KEY=key.pem", "TLS_CA=ca.pem"}, []string{"RAFTLEASE_TLS_…", "cert.pem"}},
 		{[]string{"JOIN=a:1"}, []string{"RAFTLEASE_JOIN is deprecated"}},
 	} {
-		_, err := loaderWith(c.env...).Load(alone)
+		_, err := loaderWithEnv(c.env...).Load(singleNodeConfig)
 		if !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("%q: got %v, want ErrInvalid", c.env, err)
 			continue
@@ -152,7 +152,7 @@ func TestLoad_ErrorsNameTheVariable(t *testing.T) {
 			t.Errorf("the error shows a secret: %v", err)
 		}
 	}
-	_, err := loaderWith().Load(raftlease.Config{})
+	_, err := loaderWithEnv().Load(raftlease.Config{})
 	for _, want := range []string{`RAFTLEASE_DIR is ""`, `RAFTLEASE_CLUSTER is "", want kube:NAME in Kubernetes, founders:`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("without variables: got %v, want %q in it", err, want)
@@ -164,7 +164,7 @@ func TestLoader_WatchSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := writeFile(t, filepath.Join(t.TempDir(), "secret"), "old")
 		var log strings.Builder
-		l := loaderWith("SECRET_FILE=" + file)
+		l := loaderWithEnv("SECRET_FILE=" + file)
 		l.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		var got []string
 		ctx, cancel := context.WithCancel(t.Context())

@@ -22,8 +22,8 @@ func (e loadError) Error() string {
 // Unwrap returns the cause and lease.ErrInvalid.
 func (e loadError) Unwrap() []error { return []error{e.cause, lease.ErrInvalid} }
 
-// attributeTo adds the name of a variable to err. It returns nil for nil.
-func attributeTo(variable string, err error) error {
+// withVariableName adds the name of a variable to err. It returns nil for nil.
+func withVariableName(variable string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -33,14 +33,15 @@ func attributeTo(variable string, err error) error {
 	return fmt.Errorf("%s: %w", variable, err)
 }
 
-// fieldsAsVariables rewrites the advice of Config.Validate in terms of variables.
-var fieldsAsVariables = strings.NewReplacer(
+// adviceReplacer rewrites the advice in errors of Config.Validate, so that it names environment variables instead of
+// fields.
+var adviceReplacer = strings.NewReplacer(
 	"set Secret ", "set "+nodeconfig.SecretVariable+" ", "or Insecure ", "or RAFTLEASE_INSECURE ",
 	"kube.Cluster in", "kube:NAME in", "Founders with", "founders:host:port,… with", "or Alone ", "or alone ",
 )
 
-// withVariableNames replaces the fields in an error of Config.Validate by the variables that set them.
-func withVariableNames(err error, settings []nodeconfig.Setting, secretInFile bool) error {
+// replaceFieldsWithVariables replaces the fields in an error of Config.Validate by the variables that set them.
+func replaceFieldsWithVariables(err error, settings []nodeconfig.Setting, secretInFile bool) error {
 	invalid, ok := errors.AsType[*lease.InvalidError](err)
 	if !ok {
 		return err
@@ -55,7 +56,7 @@ func withVariableNames(err error, settings []nodeconfig.Setting, secretInFile bo
 		case name == "secret", slices.ContainsFunc(settings, func(s nodeconfig.Setting) bool { return s.Name == name }):
 			f.Field = nodeconfig.Variable(name)
 		}
-		f.Allowed = fieldsAsVariables.Replace(f.Allowed)
+		f.Allowed = adviceReplacer.Replace(f.Allowed)
 		invalid.Faults[i] = f
 	}
 	return invalid

@@ -56,7 +56,8 @@ func checkEachRuleHasATest(t *testing.T, file string) {
 	}
 }
 
-// The rules use increase, which sees the first event only if the counter was exported as 0 before.
+// The alerting rules use PromQL's increase function, which sees the first event only if the counter was exported as 0
+// before.
 func TestJobs_AlertingCountersStartAtZero(t *testing.T) {
 	registry, jobs := upstream.NewRegistry(), prometheus.NewJobs()
 	registry.MustRegister(jobs)

@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	series  = regexp.MustCompile(`(raftlease_\w+)(?:\{([^}]*)\})?`)
-	matcher = regexp.MustCompile(`(\w+)="([^"]*)"`)
+	seriesPattern       = regexp.MustCompile(`(raftlease_\w+)(?:\{([^}]*)\})?`)
+	labelMatcherPattern = regexp.MustCompile(`(\w+)="([^"]*)"`)
 )
 
 // Every series that the dashboard and the alerts use exists, with the labels that they select by.
@@ -44,7 +44,7 @@ func TestDeploy_NamesSeriesThatExist(t *testing.T) {
 			if !strings.HasPrefix(line, name+"{") && !strings.HasPrefix(line, name+" ") {
 				continue
 			}
-			for _, m := range matcher.FindAllStringSubmatch(labels, -1) {
+			for _, m := range labelMatcherPattern.FindAllStringSubmatch(labels, -1) {
 				if !strings.Contains(line, m[0]) {
 					continue next
 				}
@@ -67,7 +67,7 @@ func TestDeploy_NamesSeriesThatExist(t *testing.T) {
 			}
 			source = bytes.ReplaceAll(source, []byte(`\"`), []byte(`"`))
 		}
-		found := series.FindAllStringSubmatch(string(source), -1)
+		found := seriesPattern.FindAllStringSubmatch(string(source), -1)
 		if len(found) < 8 {
 			t.Errorf("%s names %d series", file, len(found))
 		}

@@ -13,16 +13,16 @@ import (
 // losses, failures and renewal latency. Connect each job to it with [Jobs.Events]. It is safe for
 // concurrent use.
 type Jobs struct {
-	held              *prometheus.GaugeVec
+	heldLeases        *prometheus.GaugeVec
 	events            *prometheus.CounterVec
-	lost              *prometheus.CounterVec
-	failed            *prometheus.CounterVec
+	losses            *prometheus.CounterVec
+	failures          *prometheus.CounterVec
 	jeopardyRemaining *prometheus.HistogramVec
-	renewal           *prometheus.HistogramVec
+	renewalDuration   *prometheus.HistogramVec
 	collectors        []prometheus.Collector
 
-	mu   sync.Mutex
-	live map[grantKey]bool
+	mu         sync.Mutex
+	liveGrants map[grantKey]bool
 }
 
 // grantKey identifies a grant that a job holds.
@@ -34,29 +34,29 @@ type grantKey struct {
 // NewJobs returns a Jobs collector with no series yet. Register one per registry.
 func NewJobs() *Jobs {
 	j := &Jobs{
-		live: map[grantKey]bool{},
-		held: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		liveGrants: map[grantKey]bool{},
+		heldLeases: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "raftlease_job_held", Help: "Leases of the job that this process holds.",
 		}, []string{"name"}),
 		events: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "raftlease_job_events_total", Help: "Events of the job's leases: waiting, acquired, renewed, jeopardy, handover, failed, interrupted, skipped, lost, released, expiring.",
 		}, []string{"name", "event"}),
-		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
+		losses: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "raftlease_job_losses_total", Help: "Leases that the job lost while it ran, by the reason.",
 		}, []string{"name", "reason"}),
-		failed: prometheus.NewCounterVec(prometheus.CounterOpts{
+		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "raftlease_job_failures_total", Help: "Calls of the job's function that failed, including those that were retried.",
 		}, []string{"name"}),
 		jeopardyRemaining: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "raftlease_job_jeopardy_left_seconds", Help: "Time that remained on the lease when a renewal failed.",
 			Buckets: []float64{.5, 1, 2, 4, 8, 16, 32, 64},
 		}, []string{"name"}),
-		renewal: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		renewalDuration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "raftlease_job_renewal_seconds", Help: "Duration of successful renewals.",
 			Buckets: []float64{.001, .005, .025, .1, .5, 1, 2, 4, 8, 16},
 		}, []string{"name"}),
 	}
-	j.collectors = []prometheus.Collector{j.held, j.events, j.lost, j.failed, j.jeopardyRemaining, j.renewal}
+	j.collectors = []prometheus.Collector{j.heldLeases, j.events, j.losses, j.failures, j.jeopardyRemaining, j.renewalDuration}
 	return j
 }
 
@@ -65,14 +65,14 @@ func NewJobs() *Jobs {
 // kind. Use [lease.CombineEvents] to add other handlers.
 func (j *Jobs) Events(job string) func(lease.HoldEvent) {
 	// Counters that alerts use start at 0. A series that first appears with the value 1 has no increase.
-	j.failed.WithLabelValues(job)
+	j.failures.WithLabelValues(job)
 	for _, kind := range []lease.HoldEventKind{lease.HoldInterrupted, lease.HoldSkipped} {
 		j.events.WithLabelValues(job, string(kind))
 	}
 	for _, reason := range []lease.Reason{
 		lease.ReasonExpired, lease.ReasonTaken, lease.ReasonReleased, lease.ReasonBroken, lease.ReasonGone, lease.ReasonClosed,
 	} {
-		j.lost.WithLabelValues(job, string(reason))
+		j.losses.WithLabelValues(job, string(reason))
 	}
 	return func(e lease.HoldEvent) {
 		j.events.WithLabelValues(job, string(e.Kind)).Inc()
@@ -80,39 +80,39 @@ func (j *Jobs) Events(job string) func(lease.HoldEvent) {
 		case lease.HoldAcquired:
 			j.setHeld(job, e.Grant, true)
 		case lease.HoldRenewed: // the TTL counts from the renewal's send time
-			j.renewal.WithLabelValues(job).Observe((lease.Shorter(e.Grant.TTL) - e.Remaining).Seconds())
+			j.renewalDuration.WithLabelValues(job).Observe((lease.Shorter(e.Grant.TTL) - e.Remaining).Seconds())
 		case lease.HoldJeopardy:
 			j.jeopardyRemaining.WithLabelValues(job).Observe(e.Remaining.Seconds())
 		case lease.HoldFailed:
-			j.failed.WithLabelValues(job).Inc()
+			j.failures.WithLabelValues(job).Inc()
 		case lease.HoldLost:
 			j.setHeld(job, e.Grant, false)
 			reason := lease.ReasonGone
 			if lost := (*lease.LostError)(nil); errors.As(e.Err, &lost) {
 				reason = lost.Reason
 			}
-			j.lost.WithLabelValues(job, string(reason)).Inc()
+			j.losses.WithLabelValues(job, string(reason)).Inc()
 		case lease.HoldReleased, lease.HoldExpiring:
 			j.setHeld(job, e.Grant, false)
 		}
 	}
 }
 
-// setHeld records that a grant begins or ends. It ignores a repetition, because a lost grant may also be reported as
-// expiring.
+// setHeld updates the gauge of held leases when a grant begins or ends. It ignores a repeated call for the same grant,
+// because a lost grant may also be reported as expiring.
 func (j *Jobs) setHeld(job string, g lease.Grant, begins bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	grant := grantKey{job, g.Name, g.Token}
-	if begins == j.live[grant] {
+	if begins == j.liveGrants[grant] {
 		return
 	}
 	if begins {
-		j.live[grant] = true
-		j.held.WithLabelValues(job).Inc()
+		j.liveGrants[grant] = true
+		j.heldLeases.WithLabelValues(job).Inc()
 	} else {
-		delete(j.live, grant)
-		j.held.WithLabelValues(job).Dec()
+		delete(j.liveGrants, grant)
+		j.heldLeases.WithLabelValues(job).Dec()
 	}
 }
 

@@ -14,19 +14,19 @@ import (
 const listTimeout = 5 * time.Second
 
 var (
-	statusUp = prometheus.NewDesc("raftlease_job_status_up",
+	statusUpDesc = prometheus.NewDesc("raftlease_job_status_up",
 		"1 if the jobs could be read from the store. At 0, the other metrics of this collector are absent.", nil, nil)
-	jobState = prometheus.NewDesc("raftlease_job_state",
+	jobStateDesc = prometheus.NewDesc("raftlease_job_state",
 		`1 for the job's current state, as in "raftlease jobs".`, []string{"name", "state"}, nil)
-	lastSuccess = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
+	lastSuccessDesc = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
 		"When the last successful run ended. Absent if there was none.", []string{"name"}, nil)
-	nextRun = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
+	nextRunDesc = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
 		"The next scheduled time of a cron job. It is in the past while the run is late.", []string{"name"}, nil)
-	paused = prometheus.NewDesc("raftlease_job_paused",
+	pausedDesc = prometheus.NewDesc("raftlease_job_paused",
 		"1 while the job is paused.", []string{"name"}, nil)
-	pausedSince = prometheus.NewDesc("raftlease_job_paused_since_timestamp_seconds",
+	pausedSinceDesc = prometheus.NewDesc("raftlease_job_paused_since_timestamp_seconds",
 		"When the pause began. Absent unless the job is paused.", []string{"name"}, nil)
-	runs = prometheus.NewDesc("raftlease_job_runs_total",
+	runsDesc = prometheus.NewDesc("raftlease_job_runs_total",
 		"Recorded outcomes on all replicas: succeeded, failed, interrupted, crashed, skipped.", []string{"name", "outcome"}, nil)
 )
 
@@ -47,7 +47,7 @@ type jobStatusCollector struct {
 
 // Describe implements prometheus.Collector.
 func (jobStatusCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{statusUp, jobState, lastSuccess, nextRun, paused, pausedSince, runs} {
+	for _, d := range []*prometheus.Desc{statusUpDesc, jobStateDesc, lastSuccessDesc, nextRunDesc, pausedDesc, pausedSinceDesc, runsDesc} {
 		to <- d
 	}
 }
@@ -57,7 +57,7 @@ func (c jobStatusCollector) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
 	defer cancel()
 	all, err := jobs.List(ctx, c.store, c.prefix)
-	to <- prometheus.MustNewConstMetric(statusUp, prometheus.GaugeValue, oneIf(err == nil))
+	to <- prometheus.MustNewConstMetric(statusUpDesc, prometheus.GaugeValue, oneIf(err == nil))
 	for _, job := range all {
 		collectJob(to, job)
 	}
@@ -69,26 +69,26 @@ func collectJob(to chan<- prometheus.Metric, job jobs.Status) {
 			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(t.UnixMilli())/1000, job.Name)
 		}
 	}
-	to <- prometheus.MustNewConstMetric(jobState, prometheus.GaugeValue, 1, job.Name, job.State)
+	to <- prometheus.MustNewConstMetric(jobStateDesc, prometheus.GaugeValue, 1, job.Name, job.State)
 	if job.State == "unreadable" { // zeros would look like a reset of the counters
 		return
 	}
-	to <- prometheus.MustNewConstMetric(paused, prometheus.GaugeValue, oneIf(!job.PausedSince.IsZero()), job.Name)
-	timestamp(pausedSince, job.PausedSince)
-	timestamp(nextRun, job.Next)
+	to <- prometheus.MustNewConstMetric(pausedDesc, prometheus.GaugeValue, oneIf(!job.PausedSince.IsZero()), job.Name)
+	timestamp(pausedSinceDesc, job.PausedSince)
+	timestamp(nextRunDesc, job.Next)
 	if job.LastSuccess != nil {
-		timestamp(lastSuccess, job.LastSuccess.Ended)
+		timestamp(lastSuccessDesc, job.LastSuccess.Ended)
 	}
 	n := job.Counts
-	// A crash that the reader only inferred has no end. It may be an artifact of a list that was read in
-	// pages, and a counter must not fall when it disappears.
+	// A crash without an end time was not recorded, only inferred by jobs.List. It may be an artifact of reading the
+	// list in pages. Do not count it, because the counter must not fall if that crash disappears.
 	if r := job.LastFailure; r != nil && r.Outcome == "crashed" && r.Ended.IsZero() && n.Crashed > 0 {
 		n.Crashed--
 	}
 	for outcome, count := range map[string]uint64{
 		"succeeded": n.Succeeded, "failed": n.Failed, "interrupted": n.Interrupted, "crashed": n.Crashed, "skipped": n.Skipped,
 	} {
-		to <- prometheus.MustNewConstMetric(runs, prometheus.CounterValue, float64(count), job.Name, outcome)
+		to <- prometheus.MustNewConstMetric(runsDesc, prometheus.CounterValue, float64(count), job.Name, outcome)
 	}
 }
 

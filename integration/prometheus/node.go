@@ -17,7 +17,7 @@ type nodeCollector struct{ Source }
 
 // Describe implements prometheus.Collector.
 func (n nodeCollector) Describe(to chan<- *prometheus.Desc) {
-	described := map[string]bool{} // values of one label share a description
+	described := map[string]bool{} // metrics that differ only in their label value share one description
 	for _, m := range n.Metrics() {
 		if !described[m.Name] {
 			described[m.Name] = true

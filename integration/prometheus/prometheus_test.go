@@ -18,7 +18,8 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// openNode opens a node, and runs one of each operation that it counts.
+// openNode opens a node, and runs an acquire, a renewal, a refused acquire and a release, so that its metrics have
+// values.
 func openNode(t testing.TB) *raftlease.Node {
 	t.Helper()
 	n, err := raftlease.Open(raftlease.Config{ID: "one", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})

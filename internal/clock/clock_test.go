@@ -79,7 +79,8 @@ func TestSystem_CountsRealTime(t *testing.T) {
 	}
 }
 
-// The system clock works in virtual time: its wall part is virtual there, and the larger of the two parts counts.
+// The system clock works in virtual time: only its Wall reading is virtual, but Since uses whichever reading has
+// advanced more.
 func TestSystem_InVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := System().Now()

@@ -17,8 +17,8 @@ import "time"
 // Reading is the value of a holder's clocks at one moment. Readings of different clocks, or of different boots, must
 // not be compared. Processes exchange only durations, never readings.
 type Reading struct {
-	Boot time.Duration // since a moment before the process started; includes suspends if the system can
-	Wall time.Duration // since the Unix epoch
+	Boot time.Duration // time since a fixed moment before the process started; includes suspends if the system supports that
+	Wall time.Duration // time since the Unix epoch
 }
 
 // Since returns the time from earlier to r on whichever of the two clocks has advanced more. It is never negative.
@@ -29,8 +29,8 @@ func (r Reading) Since(earlier Reading) time.Duration {
 // Holder is a holder's clock: it may run fast, but never slow. Implementations are safe for concurrent use.
 type Holder interface{ Now() Reading }
 
-// System returns the machine's holder clock. In a testing/synctest bubble its
-// wall part is the bubble's virtual time.
+// System returns the machine's holder clock. In a testing/synctest bubble, its Wall reading is the bubble's virtual
+// time.
 func System() Holder { return system{} }
 
 type system struct{}

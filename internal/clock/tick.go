@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// tickOffset keeps the ticks of this process apart from those of others.
+// tickOffset shifts the ticks of this process by a random amount, so that different processes do not wake at the same
+// time.
 var tickOffset = rand.N(time.Second)
 
-// SinceTick returns the time from the last tick before t to t. The ticks of a process are period apart,
-// and those of periods that divide each other coincide. No deadline may depend on them.
+// SinceTick returns how long before t the last tick occurred. Ticks are process-wide instants that are period apart. If
+// one period is a multiple of another, their ticks coincide. No deadline may depend on ticks.
 //
 // A timer costs an idle Go process about ten thread wake-ups, however little it does, and timers that
 // expire together share that cost. Periodic work should therefore run on ticks.

@@ -36,7 +36,8 @@ func AddMember(id, address string, members Members) error {
 	return f.Err()
 }
 
-// Promote returns nil if the member with this ID is a voter, and otherwise says how it becomes one.
+// Promote returns nil if the member with this ID is a voter. Otherwise it returns an error that explains how to make
+// the member a voter.
 func Promote(id string, members Members) error {
 	f := checkID(id)
 	if err := f.Err(); err != nil {

@@ -28,12 +28,12 @@ type Config struct {
 
 // Dispatcher passes requests to the node's replica. It is safe for concurrent use.
 type Dispatcher struct {
-	cfg      Config
-	writerID uint64        // identifies this process in its puts
-	lastPut  atomic.Uint64 // sequence number of its latest put
+	cfg             Config
+	writerID        uint64        // identifies this process in its Put requests, so that they can be ordered
+	lastPutSequence atomic.Uint64 // sequence number of this process's latest Put request
 
-	renewals renewal.Schedule // of this process's jobs
-	timeouts async.Timeouts   // of the clients' renewals
+	renewalSchedule renewal.Schedule // schedules the renewals of this process's jobs
+	renewalTimeouts async.Timeouts   // enforces the timeouts of clients' renewals
 
 	joined  chan struct{}
 	replica *replica.Replica // set before joined is closed
@@ -82,8 +82,8 @@ func (d *Dispatcher) UntilClosed(ctx context.Context) (context.Context, context.
 	}
 }
 
-// ContextError returns nil while ctx, a result of UntilClosed, is live. Afterwards it returns the error for a call that
-// has had no effect: lease.ErrClosed or lease.ErrUnavailable.
+// ContextError returns the error for a call that was cancelled before it had any effect: lease.ErrClosed or
+// lease.ErrUnavailable. It returns nil if ctx has not ended. ctx must come from UntilClosed.
 func ContextError(ctx context.Context) error {
 	switch cause := context.Cause(ctx); {
 	case cause == nil || errors.Is(cause, lease.ErrClosed):
@@ -100,8 +100,8 @@ var operationNames = map[granter.Verb]string{
 	granter.Waiters: "list waiters for lease", granter.AcquireAll: "acquire leases",
 }
 
-// Do executes r for this process and waits for the result. The lease.Anchor is the send time of the attempt that
-// produced the result, where the holder's lease time starts (rule 6).
+// Do executes r for this process and waits for the result. The returned lease.Anchor is the send time of the attempt
+// that produced the result. The holder counts its TTL from that time (rule 6).
 func (d *Dispatcher) Do(ctx context.Context, r granter.Request) (granter.Response, lease.Anchor, error) {
 	res, err := async.Wait(ctx, func(t *async.Task, done func(replica.Result, error)) { d.Start(t, r, replica.Local, done) })
 	if res.QueueTime > 0 {
@@ -127,9 +127,9 @@ func (d *Dispatcher) Start(t *async.Task, r granter.Request, caller replica.Call
 		return
 	}
 	if r.Verb == granter.Put && r.Order == (granter.Order{}) {
-		r.Order = granter.Order{Writer: d.writerID, Number: d.lastPut.Add(1)}
+		r.Order = granter.Order{Writer: d.writerID, Number: d.lastPutSequence.Add(1)}
 	}
-	verb, name, names := r.Verb, r.Name, r.Names // capturing r would move it to the heap
+	verb, name, names := r.Verb, r.Name, r.Names // capturing all of r in the closure would move r to the heap
 	finish := func(res replica.Result, err error) {
 		if err != nil {
 			res, err = replica.Result{}, d.wrapError(verb, name, names, err)
@@ -157,7 +157,7 @@ func (d *Dispatcher) startWhenJoined(t *async.Task, r granter.Request, caller re
 		delay := d.cfg.Clock() - arrived
 		d.replica.Start(t, r, caller, func(res replica.Result, err error) {
 			if caller == replica.Remote && r.Verb == granter.Acquire {
-				res.QueueTime += delay // a client counts from its request, but the TTL had not started yet
+				res.QueueTime += delay // the client counts from when it sent its request, but the TTL did not run during this delay
 			}
 			done(res, err)
 		})

@@ -18,12 +18,12 @@ func (d *Dispatcher) Renew(ctx context.Context, g lease.Grant, ttl time.Duration
 
 // RenewalStarter returns the interface through which jobs renew their grants without blocking.
 func (d *Dispatcher) RenewalStarter() renewal.Starter[lease.Grant] {
-	return renewal.Starter[lease.Grant]{Start: d.startRenew, Schedule: &d.renewals}
+	return renewal.Starter[lease.Grant]{Start: d.startRenew, Schedule: &d.renewalSchedule}
 }
 
-// LimitRenewal cancels t, the renewal of a client, after about timeout; see async.Timeouts.
+// LimitRenewal cancels the task t, which runs a client's renewal, after about timeout; see async.Timeouts.
 func (d *Dispatcher) LimitRenewal(t *async.Task, timeout time.Duration) async.Timeout {
-	return d.timeouts.Start(t, timeout)
+	return d.renewalTimeouts.Start(t, timeout)
 }
 
 // startRenew is a renewal.StartFunc. It needs no timeout, because the replica retries when the leader changes. The new

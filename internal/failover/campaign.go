@@ -14,8 +14,8 @@ const (
 	maxPreVotePause = 250 * time.Millisecond
 )
 
-// campaignStagger separates the campaigns of the voters, which lose their leader at the same moment. It is
-// longer than an election on a LAN.
+// campaignStagger is the delay between the campaigns of successive voters, which all lose their leader at the same
+// moment. It is longer than an election on a LAN.
 const campaignStagger = 15 * time.Millisecond
 
 // preVoteResponse is a voter's latest response to a pre-vote request. A failed request is a refusal.
@@ -28,10 +28,10 @@ type preVoteResponse struct {
 // campaignLoop starts an election whenever this voter has lost its leader and a majority agrees.
 func (d *Detector) campaignLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		change, raftChange := d.change(), d.cfg.Raft.Change()
+		change, raftChange := d.changeSignal(), d.cfg.Raft.Change()
 		v := d.cfg.Raft.View()
 		d.mu.Lock()
-		wants, deferral := d.wantsElection(v), time.Until(d.deferredUntil)
+		wants, deferral := d.wantsElection(v), time.Until(d.campaignDeferredUntil)
 		d.mu.Unlock()
 		if wants {
 			sleep(ctx, d.campaignDelay(v))
@@ -51,7 +51,7 @@ func (d *Detector) campaignLoop(ctx context.Context) {
 	}
 }
 
-// campaignDelay returns how long this voter lets those with lower IDs go first.
+// campaignDelay returns how long this voter waits before it campaigns, so that voters with lower IDs can go first.
 func (d *Detector) campaignDelay(v View) (wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,12 +66,12 @@ func (d *Detector) campaignDelay(v View) (wait time.Duration) {
 // wantsElection reports whether this server should ask for pre-votes now. d.mu is held.
 func (d *Detector) wantsElection(v View) bool {
 	return !v.Leads && !v.Stopping && slices.Contains(v.Voters, d.cfg.Self) &&
-		d.lostLeader() && time.Now().After(d.deferredUntil) &&
-		d.hasMajority(v, func(id string) bool { return !d.unreachable(id, v.Term) })
+		d.lostLeader() && time.Now().After(d.campaignDeferredUntil) &&
+		d.hasMajority(v, func(id string) bool { return !d.isUnreachable(id, v.Term) })
 }
 
-// runPreVote asks all voters until a majority agrees, and then starts the election. It gives up when
-// the reason for it has passed, or when the term or the voters change.
+// runPreVote requests pre-votes from all voters until a majority agrees, and then starts the election. It gives up when
+// this server no longer wants an election, or when the term or the voters change.
 func (d *Detector) runPreVote(ctx context.Context, initial View) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -83,7 +83,7 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 	})
 	latest := map[string]preVoteResponse{}
 	for {
-		change, raftChange := d.change(), d.cfg.Raft.Change()
+		change, raftChange := d.changeSignal(), d.cfg.Raft.Change()
 		v := d.cfg.Raft.View()
 		d.mu.Lock()
 		if v.Term != initial.Term || !slices.Equal(v.Voters, initial.Voters) || !d.wantsElection(v) {
@@ -92,7 +92,7 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 		}
 		if d.hasMajority(v, func(id string) bool { return latest[id].granted }) {
 			reason := d.electionReason()
-			endVote := d.beginVoteLocked(d.cfg.Self) // under the lock, or PreVote could grant another candidate now
+			endVote := d.beginVoteLocked(d.cfg.Self) // call this under the lock, or PreVote could grant a pre-vote to another candidate now
 			d.mu.Unlock()
 			cancel()
 			d.cfg.Logger.Debug("starting an election", "reason", reason, "after_term", v.Term)
@@ -113,14 +113,15 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 	}
 }
 
-// requestPreVote asks one voter for its pre-vote until ctx ends. It keeps asking after a grant, so that a
-// voter that hears the leader again withdraws it.
+// requestPreVote asks one voter for its pre-vote until ctx ends. It keeps asking after the voter has agreed, so that
+// the voter can withdraw its pre-vote if it hears from the leader again.
 func (d *Detector) requestPreVote(ctx context.Context, id string, term uint64, responses chan<- preVoteResponse) {
 	for pause := minPreVotePause; ; pause = min(2*pause, maxPreVotePause) {
 		d.addPreVotesInFlight(id, 1)
 		granted, peerTerm, err := d.cfg.Peers.PreVote(id, term)
 		if err != nil {
-			// The network may have failed for all servers. When it returns, the leader should be heard first.
+			// The network may have failed for all servers. Use the longest pause, so that the leader is heard first
+			// when the network recovers.
 			granted, peerTerm, pause = false, 0, maxPreVotePause
 		}
 		if peerTerm > term {
@@ -143,7 +144,7 @@ func (d *Detector) addPreVotesInFlight(id string, delta int) {
 	d.peer(id).preVotesInFlight += delta
 }
 
-// highestTerm returns the highest term that a voter has reported. It may have voted in that term.
+// highestTerm returns the highest term that any voter has reported. That voter may already have voted in the term.
 func highestTerm(responses map[string]preVoteResponse) (term uint64) {
 	for _, a := range responses {
 		term = max(term, a.term)
@@ -156,9 +157,9 @@ func (d *Detector) electionReason() string {
 	switch {
 	case d.leader == "":
 		return "no leader is known"
-	case d.crashed:
+	case d.leaderCrashed:
 		return "the leader refuses connections"
-	case d.silent:
+	case d.leaderSilent:
 		return "the leader is silent"
 	default:
 		return "the leader is unreachable"

@@ -13,10 +13,10 @@ import (
 const (
 	// connectInterval is the time between two rounds of keepConnected.
 	connectInterval = 5 * time.Second
-	// refreshInterval is how long connections that have not ended are left alone. It is shorter than the
-	// transport's idle timeout.
-	refreshInterval = 30 * time.Second
-	// maxRoundTrip limits the round trip time for which deadlines allow.
+	// connectionRefreshInterval is how often the open connections to a voter are used to keep them alive. It is shorter
+	// than the transport's idle timeout.
+	connectionRefreshInterval = 30 * time.Second
+	// maxRoundTrip caps the round-trip time that is added to timeouts.
 	maxRoundTrip = time.Second
 )
 
@@ -36,7 +36,7 @@ func (d *Detector) keepConnected(ctx context.Context) {
 	}
 }
 
-// connectAll pings the leader. A voter also refreshes its connections to the other voters.
+// connectAll pings the leader. If this server is a voter, it also refreshes its connections to the other voters.
 func (d *Detector) connectAll(ctx context.Context) {
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
@@ -47,16 +47,16 @@ func (d *Detector) connectAll(ctx context.Context) {
 	for _, id := range v.Members {
 		votes := id != d.cfg.Self && slices.Contains(v.Voters, id) && slices.Contains(v.Voters, d.cfg.Self)
 		switch {
-		case votes && time.Since(d.peer(id).connectedAt) >= refreshInterval:
+		case votes && time.Since(d.peer(id).connectedAt) >= connectionRefreshInterval:
 			d.goroutines.Go(func() { d.connect(ctx, id) })
-		case id == d.leader && !d.silent:
+		case id == d.leader && !d.leaderSilent:
 			d.goroutines.Go(func() { d.ping(ctx, id) })
 		}
 	}
 }
 
-// connect opens the connection for calls to a voter, and the two Raft connections that a leader needs:
-// one for entries and one for heartbeats.
+// connect opens three connections to a voter: one for lease calls, and the two Raft connections that a leader needs for
+// entries and for heartbeats.
 func (d *Detector) connect(ctx context.Context, id string) {
 	if !d.ping(ctx, id) {
 		return
@@ -64,17 +64,17 @@ func (d *Detector) connect(ctx context.Context, id string) {
 	second := make(chan error, 1)
 	d.goroutines.Go(func() { second <- d.cfg.Peers.Send(id, 0) })
 	if errors.Join(d.cfg.Peers.Send(id, 0), <-second) == nil {
-		d.setConnected(id, time.Now())
+		d.setConnectedAt(id, time.Now())
 	}
 }
 
-func (d *Detector) setConnected(id string, at time.Time) {
+func (d *Detector) setConnectedAt(id string, at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.peer(id).connectedAt = at
 }
 
-// ping reports whether a peer responds. If the leader does not, it is probed.
+// ping reports whether a peer responds. If the peer is the leader and does not respond, ping requests a probe of it.
 func (d *Detector) ping(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, connectInterval)
 	defer cancel()
@@ -89,8 +89,8 @@ func (d *Detector) ping(ctx context.Context, id string) bool {
 	return false
 }
 
-// measureRoundTrip pings a peer and reports whether it responded. The first ping may include the time
-// to connect, so an unknown peer gets two.
+// measureRoundTrip pings a peer, records the round-trip time, and reports whether the peer responded. The first ping
+// may include the time to connect, so a peer without an earlier measurement is pinged twice.
 func (d *Detector) measureRoundTrip(ctx context.Context, id string) bool {
 	d.mu.Lock()
 	known := d.peer(id).minRoundTrip > 0
@@ -112,9 +112,9 @@ func (d *Detector) measureRoundTrip(ctx context.Context, id string) bool {
 	return true
 }
 
-// roundTrips returns the time of n round trips to a peer. It uses the shortest one ever measured, which
-// no stall or load can raise. d.mu is held.
-func (d *Detector) roundTrips(id string, n int) time.Duration {
+// roundTripTime returns the duration of n round trips to a peer. It uses the shortest round trip ever measured, so that
+// stalls and load cannot raise the result. d.mu is held.
+func (d *Detector) roundTripTime(id string, n int) time.Duration {
 	p := d.peers[id]
 	if p == nil {
 		return 0

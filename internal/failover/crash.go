@@ -12,22 +12,22 @@ import (
 const (
 	// refusalGrace is how long a leader may refuse connections before it counts as crashed.
 	refusalGrace = 32 * time.Millisecond
-	// falseAlarmPause is how long the shortcut is off after a leader has refused connections and then
-	// responded again within the timeout.
+	// falseAlarmPause is how long refused connections are ignored after a false alarm, in which the leader refused
+	// connections and then responded again within the timeout.
 	falseAlarmPause = time.Minute
 )
 
-// reconnectTrips is the number of round trips that a new connection needs: TCP, TLS and the handshake.
-const reconnectTrips = 3
+// roundTripsPerReconnect is the number of round trips that a new connection needs: TCP, TLS and the handshake.
+const roundTripsPerReconnect = 3
 
-// watchCrashes examines the leader whenever one of its connections ends.
+// watchCrashes checks whether the leader has crashed whenever one of the leader's connections ends.
 func (d *Detector) watchCrashes(ctx context.Context) {
 	var pausedUntil time.Time
 	for {
 		select {
 		case id := <-d.cfg.Disconnected:
-			d.setConnected(id, time.Time{})
-			term, leads := d.awaitReconnect(id)
+			d.setConnectedAt(id, time.Time{})
+			term, leads := d.extendDeadlineForReconnect(id)
 			if leads && d.checkCrash(ctx, id, term, time.Now().After(pausedUntil)) {
 				pausedUntil = time.Now().Add(falseAlarmPause)
 			}
@@ -37,35 +37,37 @@ func (d *Detector) watchCrashes(ctx context.Context) {
 	}
 }
 
-// awaitReconnect reports whether id is the leader, and if so gives it time to open a new connection.
-func (d *Detector) awaitReconnect(id string) (term uint64, leads bool) {
+// extendDeadlineForReconnect reports whether id is the leader. If so, it extends the silence deadline by the time that
+// the leader needs to open a new connection.
+func (d *Detector) extendDeadlineForReconnect(id string) (term uint64, leads bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if id != d.leader || d.silent {
+	if id != d.leader || d.leaderSilent {
 		return 0, false
 	}
-	d.setDeadline(d.lastHeard.Add(d.cfg.Timeout + d.roundTrips(id, 1+reconnectTrips)))
+	d.setSilenceDeadline(d.lastHeard.Add(d.cfg.Timeout + d.roundTripTime(id, 1+roundTripsPerReconnect)))
 	return d.term, true
 }
 
-// checkCrash pings the leader until it responds or the timeout has passed, and reports a false alarm.
-// Refusals count only if shortcut is set.
+// checkCrash pings the leader until it responds or the timeout has passed. It returns true for a false alarm: the
+// leader refused a connection and then responded. Refused connections mark the leader as crashed only if shortcut is
+// true.
 func (d *Detector) checkCrash(ctx context.Context, leader string, term uint64, shortcut bool) (falseAlarm bool) {
 	disconnected := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.Timeout+d.cfg.Lag.OwnExtra())
 	defer cancel()
-	defer d.setRefused(leader, term, false, false)
+	defer d.setLeaderRefused(leader, term, false, false)
 	refused := false
 	for {
 		err := d.cfg.Peers.Ping(ctx, leader)
 		if err == nil {
 			return refused
 		}
-		pause := time.Millisecond // the ping has used a connection that was ending too
+		pause := time.Millisecond // retry soon, because the ping probably used another connection that was closing
 		if errors.Is(err, ErrRefused) {
 			refused = true
 			graceLeft := refusalGrace - time.Since(disconnected)
-			d.setRefused(leader, term, shortcut, shortcut && graceLeft <= 0)
+			d.setLeaderRefused(leader, term, shortcut, shortcut && graceLeft <= 0)
 			pause = refusalGrace
 			if graceLeft > 0 {
 				pause = graceLeft
@@ -77,15 +79,16 @@ func (d *Detector) checkCrash(ctx context.Context, leader string, term uint64, s
 	}
 }
 
-// setRefused records the result of a ping, if this server still follows that leader.
-func (d *Detector) setRefused(leader string, term uint64, refused, crashed bool) {
+// setLeaderRefused records whether the leader refuses connections and whether it counts as crashed. It does nothing if
+// the leader or the term has changed.
+func (d *Detector) setLeaderRefused(leader string, term uint64, refused, crashed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.leader != leader || d.term != term {
 		return
 	}
-	if crashed != d.crashed {
-		d.broadcast()
+	if crashed != d.leaderCrashed {
+		d.signalChange()
 	}
-	d.refused, d.crashed = refused, crashed
+	d.leaderRefused, d.leaderCrashed = refused, crashed
 }

@@ -18,8 +18,8 @@ type View struct {
 	Term      uint64
 	Leads     bool
 	Stopping  bool     // the node is shutting down, and must not be elected
-	Voters    []string // of the latest configuration
-	Members   []string // the voters and the standbys
+	Voters    []string // IDs of the voters in the latest configuration
+	Members   []string // IDs of the voters and the standbys
 	Log       Position
 	Committed uint64
 }
@@ -48,7 +48,8 @@ type Peers interface {
 	Heartbeat(id string, term uint64) (peerTerm uint64, err error)
 	// PreVote asks whether the peer would vote for this server in term.
 	PreVote(id string, term uint64) (granted bool, peerTerm uint64, err error)
-	// Send exchanges a message without effect, with padding extra bytes, on a Raft connection.
+	// Send sends a message that has no effect on a Raft connection, and waits for the response. padding is the number
+	// of bytes to add to the message.
 	Send(id string, padding int) error
 	// Ping exchanges a message on the connection that carries lease calls and quorum checks.
 	Ping(ctx context.Context, id string) error
@@ -78,54 +79,54 @@ type Detector struct {
 	goroutines        sync.WaitGroup
 	probeRequests     chan probeRequest
 
-	// oldestPendingCall is when the first call since the last response was sent, relative to created. It is 0
-	// if there has been no such call.
+	// oldestPendingCall is the send time of the first call since the last response, in nanoseconds after createdAt. It
+	// is 0 if there has been no such call.
 	oldestPendingCall atomic.Int64
-	created           time.Time
+	createdAt         time.Time
 
 	mu      sync.Mutex
 	changed chan struct{} // closed when the result of wantsElection may have changed
 	peers   map[string]*peerState
 
-	leader    string    // the server that this one follows; "" after a vote
-	term      uint64    // in which it leads
-	lastHeard time.Time // when a leader was last heard
-	deadline  time.Time // when the leader, or the candidate that this server voted for, counts as silent
-	timer     *time.Timer
-	timerDue  time.Time // when timer fires
+	leader          string    // the leader that this server follows; "" after this server has voted
+	term            uint64    // the term of that leader
+	lastHeard       time.Time // when a leader was last heard
+	silenceDeadline time.Time // when the leader, or the candidate that this server voted for, counts as silent
+	silenceTimer    *time.Timer
+	silenceTimerDue time.Time // when silenceTimer fires
 
-	silent       bool // the deadline has passed
-	refused      bool // the leader has refused the latest connection
-	crashed      bool // it has refused connections for refusalGrace
-	pendingVotes int  // votes that Raft is storing
+	leaderSilent  bool // silenceDeadline has passed
+	leaderRefused bool // the leader has refused the latest connection
+	leaderCrashed bool // the leader has refused connections for refusalGrace
+	pendingVotes  int  // number of votes that Raft is still storing
 
-	deferredUntil time.Time // this server does not campaign before, because it has granted a pre-vote
-	steppedDownAt time.Time // when this server last gave up leadership for lack of a majority
+	campaignDeferredUntil time.Time // this server has granted a pre-vote, and does not campaign before this time
+	steppedDownAt         time.Time // when this server last gave up leadership for lack of a majority
 }
 
 // peerState is what a Detector knows about another server. Detector.mu guards it.
 type peerState struct {
-	lastResponse     time.Time     // when it last responded to this server as its leader
+	lastResponse     time.Time     // when the peer last responded to a heartbeat or an append from this server
 	minRoundTrip     time.Duration // the shortest round trip ever measured; 0 if there is none
-	connectedAt      time.Time     // when the connections to it were last refreshed; zero if one has ended since
-	tiedUntil        time.Time     // until when this server wins the tie of tieTerm
+	connectedAt      time.Time     // when the connections to the peer were last refreshed; zero if one has ended since
+	winsTieUntil     time.Time     // until this time, this server takes precedence over the peer as a candidate in tieTerm
 	preVotesInFlight int           // pre-vote requests in flight
 
-	// Each of these is a term, or 0 for none.
-	heartbeatTerm   uint64 // of the heartbeat that is in flight
-	probeTerm       uint64 // of the probe that is running
-	unreachableTerm uint64 // of the probe that is failing
-	tieTerm         uint64 // for which its pre-vote request has last crossed one of this server
-	deferredTerm    uint64 // for which this server last deferred to it
+	// Each of the following fields holds a term, or 0 for none.
+	heartbeatTerm   uint64 // term of the heartbeat that is in flight
+	probeTerm       uint64 // term of the probe that is running
+	unreachableTerm uint64 // term of the probe that is failing
+	tieTerm         uint64 // latest term for which the peer and this server requested pre-votes at the same time
+	deferredTerm    uint64 // latest term in which this server postponed its campaign in favor of the peer
 }
 
 // New returns a Detector that knows no leader. It therefore asks for pre-votes as soon as it runs.
 func New(cfg Config) *Detector {
 	d := &Detector{
-		cfg: cfg, heartbeatInterval: cfg.Timeout/3 + 1, probeRequests: make(chan probeRequest, maxProbeRequests), created: time.Now(),
-		changed: make(chan struct{}), peers: map[string]*peerState{}, timer: time.NewTimer(cfg.Timeout), silent: true,
+		cfg: cfg, heartbeatInterval: cfg.Timeout/3 + 1, probeRequests: make(chan probeRequest, maxProbeRequests), createdAt: time.Now(),
+		changed: make(chan struct{}), peers: map[string]*peerState{}, silenceTimer: time.NewTimer(cfg.Timeout), leaderSilent: true,
 	}
-	d.timer.Stop()
+	d.silenceTimer.Stop()
 	return d
 }
 
@@ -147,20 +148,20 @@ func (d *Detector) peer(id string) *peerState {
 	return p
 }
 
-// lostLeader reports whether this server has no working leader and expects none. d.mu is held.
+// lostLeader reports whether this server has no working leader and is not in the middle of a vote. d.mu is held.
 func (d *Detector) lostLeader() bool {
-	return d.pendingVotes == 0 && (d.silent || d.crashed || d.leaderUnreachable())
+	return d.pendingVotes == 0 && (d.leaderSilent || d.leaderCrashed || d.leaderUnreachable())
 }
 
-// change returns a channel that is closed by the next broadcast.
-func (d *Detector) change() <-chan struct{} {
+// changeSignal returns a channel that the next call of signalChange closes.
+func (d *Detector) changeSignal() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.changed
 }
 
-// broadcast wakes the campaign. d.mu is held.
-func (d *Detector) broadcast() {
+// signalChange wakes campaignLoop, so that it checks again whether to start an election. d.mu is held.
+func (d *Detector) signalChange() {
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
@@ -170,7 +171,8 @@ func (d *Detector) otherVoters(v View) []string {
 	return slices.DeleteFunc(slices.Clone(v.Voters), func(id string) bool { return id == d.cfg.Self })
 }
 
-// hasMajority reports whether counts holds for a majority of the voters. This server always counts.
+// hasMajority reports whether the function counts returns true for a majority of the voters. This server is always
+// included.
 func (d *Detector) hasMajority(v View, counts func(id string) bool) bool {
 	n := 0
 	for _, id := range v.Voters {

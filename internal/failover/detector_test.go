@@ -17,30 +17,30 @@ import (
 
 const timeout = time.Second
 
-// fakeServer is the Raft and the Peers of the detector "b", among the voters a, b and c. Its elections never
-// succeed. The tests set its fields between calls of synctest.Wait.
+// fakeServer implements Raft and Peers for the detector of server "b" in a cluster of the voters a, b and c. Its
+// elections never succeed. The tests set its fields between calls of synctest.Wait.
 type fakeServer struct {
 	*Detector
 
-	mu        sync.Mutex
-	view      View
-	delay     time.Duration // of the scheduler
-	roundTrip time.Duration
-	grants    bool // the other voters grant pre-votes
-	silent    bool // they do not respond to heartbeats
-	dropLarge bool
+	mu                 sync.Mutex
+	view               View
+	schedulingDelay    time.Duration // the simulated scheduling delay of this process
+	roundTrip          time.Duration
+	peersGrantPreVotes bool // the other voters grant pre-votes
+	peersSilent        bool // the other voters do not respond to heartbeats
+	dropLargeMessages  bool
 
-	campaigns  []time.Time
-	stepDowns  int
-	heartbeats int
-	changed    chan struct{}
+	campaignTimes []time.Time
+	stepDowns     int
+	heartbeats    int
+	changed       chan struct{}
 }
 
 func runDetector(t *testing.T, leads bool, f func(t *testing.T, s *fakeServer)) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := []string{"a", "b", "c"}
 		s := &fakeServer{view: View{Term: 5, Leads: leads, Voters: voters, Members: voters, Log: Position{5, 10}, Committed: 10}, changed: make(chan struct{})}
-		meter := lag.New(func() { time.Sleep(get(s, &s.delay)) })
+		meter := lag.New(func() { time.Sleep(getLocked(s, &s.schedulingDelay)) })
 		s.Detector = New(Config{Self: "b", Timeout: timeout, Raft: s, Peers: s, Lag: meter, Logger: hclog.NewNullLogger()})
 		if !leads {
 			s.RecordLeaderMessage("a", 5)
@@ -54,27 +54,27 @@ func runDetector(t *testing.T, leads bool, f func(t *testing.T, s *fakeServer)) 
 	})
 }
 
-func get[T any](s *fakeServer, field *T) T {
+func getLocked[T any](s *fakeServer, field *T) T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return *field
 }
 
-func set[T any](s *fakeServer, field *T, value T) {
+func setLocked[T any](s *fakeServer, field *T, value T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	*field = value
 }
 
-func (s *fakeServer) View() View              { return get(s, &s.view) }
-func (s *fakeServer) Change() <-chan struct{} { return get(s, &s.changed) }
+func (s *fakeServer) View() View              { return getLocked(s, &s.view) }
+func (s *fakeServer) Change() <-chan struct{} { return getLocked(s, &s.changed) }
 func (s *fakeServer) ForgetLeader(uint64)     {}
 
 func (s *fakeServer) Campaign(uint64, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.view.Term++
-	s.campaigns = append(s.campaigns, time.Now())
+	s.campaignTimes = append(s.campaignTimes, time.Now())
 }
 
 func (s *fakeServer) StepDown(uint64) {
@@ -90,7 +90,7 @@ func (s *fakeServer) Heartbeat(id string, term uint64) (uint64, error) {
 	s.mu.Lock()
 	s.heartbeats++
 	s.mu.Unlock()
-	if get(s, &s.silent) {
+	if getLocked(s, &s.peersSilent) {
 		return 0, errors.New("timeout")
 	}
 	s.RecordResponse(id)
@@ -98,12 +98,12 @@ func (s *fakeServer) Heartbeat(id string, term uint64) (uint64, error) {
 }
 
 func (s *fakeServer) PreVote(string, uint64) (bool, uint64, error) {
-	time.Sleep(get(s, &s.roundTrip))
-	return get(s, &s.grants), 5, nil
+	time.Sleep(getLocked(s, &s.roundTrip))
+	return getLocked(s, &s.peersGrantPreVotes), 5, nil
 }
 
 func (s *fakeServer) Send(_ string, padding int) error {
-	if padding > 0 && get(s, &s.dropLarge) {
+	if padding > 0 && getLocked(s, &s.dropLargeMessages) {
 		return errors.New("timeout")
 	}
 	return nil
@@ -111,7 +111,8 @@ func (s *fakeServer) Send(_ string, padding int) error {
 
 func (s *fakeServer) Ping(context.Context, string) error { return nil }
 
-// receivePreVote is a pre-vote request for term 6 from a candidate with the same log.
+// receivePreVote delivers a pre-vote request for term 6 from a candidate with the same log, and reports whether it is
+// granted.
 func (s *fakeServer) receivePreVote(candidate string) bool {
 	return s.Detector.PreVote(candidate, 6, Position{5, 10})
 }
@@ -124,10 +125,10 @@ func sleepPast(d time.Duration) {
 func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		began := time.Now()
-		set(s, &s.grants, true)
+		setLocked(s, &s.peersGrantPreVotes, true)
 		sleepPast(timeout*3/2 + campaignStagger)
-		// The second time, it does not know that a has failed and lets it go first.
-		if got, want := get(s, &s.campaigns), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + campaignStagger)}; !slices.EqualFunc(got, want, time.Time.Equal) {
+		// Before its second campaign, b no longer knows that a is the failed leader, and so lets a campaign first.
+		if got, want := getLocked(s, &s.campaignTimes), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + campaignStagger)}; !slices.EqualFunc(got, want, time.Time.Equal) {
 			t.Errorf("campaigned at %v, want %v", got, want)
 		}
 	})
@@ -136,12 +137,12 @@ func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) 
 func TestDetector_NeedsAMajority(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		sleepPast(time.Minute)
-		if got := get(s, &s.campaigns); len(got) > 0 {
+		if got := getLocked(s, &s.campaignTimes); len(got) > 0 {
 			t.Fatalf("campaigned at %v without a pre-vote", got)
 		}
-		set(s, &s.grants, true)
+		setLocked(s, &s.peersGrantPreVotes, true)
 		sleepPast(maxPreVotePause)
-		if len(get(s, &s.campaigns)) != 1 {
+		if len(getLocked(s, &s.campaignTimes)) != 1 {
 			t.Error("a voter that has refused is not asked again")
 		}
 	})
@@ -149,12 +150,12 @@ func TestDetector_NeedsAMajority(t *testing.T) {
 
 func TestDetector_AllowsForTheSchedulingDelayWhileItLasts(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
-		set(s, &s.delay, 500*time.Millisecond)
+		setLocked(s, &s.schedulingDelay, 500*time.Millisecond)
 		sleepPast(3 * timeout)
 		if s.Silent() {
 			t.Error("a starved follower suspects its leader")
 		}
-		set(s, &s.delay, 0)
+		setLocked(s, &s.schedulingDelay, 0)
 		sleepPast(timeout)
 		if !s.Silent() {
 			t.Error("a follower that has recovered still trusts its silent leader")
@@ -189,8 +190,8 @@ func TestDetector_PreVote(t *testing.T) {
 
 func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
-		set(s, &s.roundTrip, 600*time.Millisecond)
-		set(s, &s.grants, true)
+		setLocked(s, &s.roundTrip, 600*time.Millisecond)
+		setLocked(s, &s.peersGrantPreVotes, true)
 		sleepPast(timeout)
 		for range 2 {
 			if s.receivePreVote("c") {
@@ -201,7 +202,7 @@ func TestDetector_LowerIDWinsCrossingRequests(t *testing.T) {
 			t.Error("b refuses a")
 		}
 		sleepPast(600 * time.Millisecond)
-		if len(get(s, &s.campaigns)) > 0 {
+		if len(getLocked(s, &s.campaignTimes)) > 0 {
 			t.Error("b campaigns against a")
 		}
 	})
@@ -211,12 +212,12 @@ func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		sleepPast(timeout)
 		s.receivePreVote("c")
-		set(s, &s.grants, true)
+		setLocked(s, &s.peersGrantPreVotes, true)
 		for range 5 {
 			sleepPast(100 * time.Millisecond)
 			s.receivePreVote("c")
 		}
-		if len(get(s, &s.campaigns)) != 1 {
+		if len(getLocked(s, &s.campaignTimes)) != 1 {
 			t.Error("b keeps deferring to c")
 		}
 	})
@@ -224,13 +225,13 @@ func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
 
 func TestDetector_WaitsForASlowVote(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
-		set(s, &s.grants, true)
+		setLocked(s, &s.peersGrantPreVotes, true)
 		stored := s.BeginVote("c")
 		sleepPast(3 * timeout)
 		granted := s.receivePreVote("a")
 		stored(true)
 		sleepPast(timeout / 4)
-		if granted || s.receivePreVote("a") || len(get(s, &s.campaigns)) > 0 {
+		if granted || s.receivePreVote("a") || len(getLocked(s, &s.campaignTimes)) > 0 {
 			t.Error("an election that is making progress is restarted")
 		}
 	})
@@ -244,7 +245,7 @@ func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
 				time.Sleep(s.heartbeatInterval)
 			}
 		}
-		set(s, &s.dropLarge, true)
+		setLocked(s, &s.dropLargeMessages, true)
 		hear(time.Minute)
 		if s.UnreachableLeader() != "" {
 			t.Fatal("an idle follower has sent a large probe")
@@ -254,7 +255,7 @@ func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
 		if s.UnreachableLeader() != "a" || !s.receivePreVote("c") {
 			t.Fatal("the follower still trusts its leader")
 		}
-		set(s, &s.dropLarge, false)
+		setLocked(s, &s.dropLargeMessages, false)
 		hear(timeout)
 		if s.UnreachableLeader() != "" || s.receivePreVote("c") {
 			t.Error("the suspicion outlasts its cause")
@@ -265,12 +266,12 @@ func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
 func TestDetector_LeaderStepsDownWithoutAMajority(t *testing.T) {
 	runDetector(t, true, func(t *testing.T, s *fakeServer) {
 		sleepPast(time.Minute)
-		if n := get(s, &s.heartbeats); n != 60*3*2 || get(s, &s.stepDowns) > 0 {
+		if n := getLocked(s, &s.heartbeats); n != 60*3*2 || getLocked(s, &s.stepDowns) > 0 {
 			t.Fatalf("%d heartbeats in a minute, want 3 per second and follower", n)
 		}
-		set(s, &s.silent, true)
-		sleepPast(contactTimeouts*timeout + s.heartbeatInterval)
-		if get(s, &s.stepDowns) != 1 {
+		setLocked(s, &s.peersSilent, true)
+		sleepPast(timeoutsBeforeStepDown*timeout + s.heartbeatInterval)
+		if getLocked(s, &s.stepDowns) != 1 {
 			t.Error("an isolated leader keeps leading")
 		}
 	})
@@ -278,16 +279,16 @@ func TestDetector_LeaderStepsDownWithoutAMajority(t *testing.T) {
 
 func TestDetector_LeaderThatCannotCommitStepsDownAndHoldsOff(t *testing.T) {
 	runDetector(t, true, func(t *testing.T, s *fakeServer) {
-		set(s, &s.dropLarge, true)
-		set(s, &s.grants, true)
-		set(s, &s.view.Log.Index, 11)
+		setLocked(s, &s.dropLargeMessages, true)
+		setLocked(s, &s.peersGrantPreVotes, true)
+		setLocked(s, &s.view.Log.Index, 11)
 		sleepPast(6 * timeout)
-		if get(s, &s.stepDowns) != 1 || len(get(s, &s.campaigns)) > 0 {
-			t.Fatalf("stepped down %d times and campaigned at %v, want once and never", get(s, &s.stepDowns), get(s, &s.campaigns))
+		if getLocked(s, &s.stepDowns) != 1 || len(getLocked(s, &s.campaignTimes)) > 0 {
+			t.Fatalf("stepped down %d times and campaigned at %v, want once and never", getLocked(s, &s.stepDowns), getLocked(s, &s.campaignTimes))
 		}
-		set(s, &s.dropLarge, false)
+		setLocked(s, &s.dropLargeMessages, false)
 		sleepPast(s.heartbeatInterval + campaignStagger)
-		if len(get(s, &s.campaigns)) != 1 {
+		if len(getLocked(s, &s.campaignTimes)) != 1 {
 			t.Error("it holds off although its probes pass again")
 		}
 	})

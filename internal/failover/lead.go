@@ -7,18 +7,18 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// contactTimeouts is the number of timeouts for which a leader keeps leading without a majority. No
-// grant depends on it, and followers replace a silent leader regardless. It is long because a sudden
-// load delays its own measurement.
-const contactTimeouts = 2
+// timeoutsBeforeStepDown is how long a leader keeps leading without a majority, as a multiple of Config.Timeout. No
+// grant depends on this period, and followers replace a silent leader regardless. The period is long because a sudden
+// load also delays the measurement of that load.
+const timeoutsBeforeStepDown = 2
 
 // leaderLoop sends heartbeats in every term in which this server leads.
 func (d *Detector) leaderLoop(ctx context.Context) {
-	var ended uint64 // the latest term that leadTerm has given up
+	var ended uint64 // the latest term for which this server has stopped sending heartbeats
 	for ctx.Err() == nil {
 		change := d.cfg.Raft.Change()
 		if v := d.cfg.Raft.View(); v.Leads && v.Term > ended {
-			d.leadTerm(ctx, v.Term)
+			d.sendHeartbeatsForTerm(ctx, v.Term)
 			ended = v.Term
 			continue
 		}
@@ -29,10 +29,10 @@ func (d *Detector) leaderLoop(ctx context.Context) {
 	}
 }
 
-// leadTerm sends heartbeats until term ends, or until this server has lost its majority.
-func (d *Detector) leadTerm(ctx context.Context, term uint64) {
+// sendHeartbeatsForTerm sends heartbeats until term ends, or until this server has lost its majority.
+func (d *Detector) sendHeartbeatsForTerm(ctx context.Context, term uint64) {
 	elected := time.Now()
-	commits := commitProgress{since: elected}
+	commits := commitProgress{lastProgressAt: elected}
 	for sleep(ctx, d.untilHeartbeat()) {
 		v := d.cfg.Raft.View()
 		if !v.Leads || v.Term != term {
@@ -54,8 +54,8 @@ func (d *Detector) leadTerm(ctx context.Context, term uint64) {
 	}
 }
 
-// untilHeartbeat returns the time until the next heartbeat. Every second starts with one, on the tick
-// that the other periodic work of the process shares.
+// untilHeartbeat returns the time until the next heartbeat. One heartbeat in every second falls on the tick of package
+// clock, so that it shares a wake-up with the other periodic work of the process.
 func (d *Detector) untilHeartbeat() time.Duration {
 	since := clock.SinceTick(time.Now(), time.Second)
 	return min(d.heartbeatInterval-since%d.heartbeatInterval, time.Second-since)
@@ -63,12 +63,12 @@ func (d *Detector) untilHeartbeat() time.Duration {
 
 // keepsMajority reports whether a majority responds to heartbeats and passes its probes.
 func (d *Detector) keepsMajority(v View, elected time.Time) bool {
-	limit := contactTimeouts*d.cfg.Timeout + d.cfg.Lag.Extra()
+	limit := timeoutsBeforeStepDown*d.cfg.Timeout + d.cfg.Lag.Extra()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keeps := d.hasMajority(v, func(id string) bool {
 		silence := min(time.Since(elected), time.Since(d.peer(id).lastResponse))
-		return silence < limit+d.roundTrips(id, reconnectTrips) && !d.unreachable(id, v.Term)
+		return silence < limit+d.roundTripTime(id, roundTripsPerReconnect) && !d.isUnreachable(id, v.Term)
 	})
 	if !keeps {
 		d.steppedDownAt = time.Now()
@@ -117,13 +117,13 @@ func (d *Detector) LastResponse(id string) time.Time {
 
 // commitProgress tracks how long the commit index has lagged behind the log without moving.
 type commitProgress struct {
-	committed uint64
-	since     time.Time
+	commitIndex    uint64
+	lastProgressAt time.Time
 }
 
 func (c *commitProgress) stalledFor(v View) time.Duration {
-	if v.Committed != c.committed || v.Committed >= v.Log.Index {
-		c.committed, c.since = v.Committed, time.Now()
+	if v.Committed != c.commitIndex || v.Committed >= v.Log.Index {
+		c.commitIndex, c.lastProgressAt = v.Committed, time.Now()
 	}
-	return time.Since(c.since)
+	return time.Since(c.lastProgressAt)
 }

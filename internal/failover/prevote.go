@@ -6,21 +6,23 @@ import (
 	"time"
 )
 
-// PreVote decides whether this server would vote for a candidate in term, whose log ends at log.
+// PreVote reports whether this server would vote for candidate in term. log is the position of the candidate's last
+// entry.
 //
-// It grants the pre-vote if it has lost the leader too, and the candidate's log is at least as new as
-// its own. It then defers its own campaign. If two requests cross, the server with the lower ID wins, so
-// elections need no random timeouts. Each of these two rules holds for one short period per candidate
-// and term. Otherwise a candidate that cannot win could block one that can.
+// This server grants the pre-vote if it has lost the leader too, and the candidate's log is at least as new as its own.
+// Two rules make random election timeouts unnecessary. First, a server that grants a pre-vote postpones its own
+// campaign. Second, if two servers request pre-votes at the same time, the server with the lower ID wins. Each rule
+// holds for only one short period per candidate and term. Otherwise a candidate that cannot win could block one that
+// can.
 func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted bool) {
-	if term == 0 { // a message of Peers.Send
+	if term == 0 { // Peers.Send uses term 0 for its messages without effect
 		return false
 	}
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	// A leader that asks for votes has stepped down or restarted.
-	leaderless := d.lostLeader() || d.pendingVotes == 0 && (d.refused || candidate == d.leader && term > d.term)
+	leaderless := d.lostLeader() || d.pendingVotes == 0 && (d.leaderRefused || candidate == d.leader && term > d.term)
 	if v.Leads || !leaderless {
 		if term > v.Term && slices.Contains(v.Voters, candidate) {
 			d.probeSuspectedPaths(v)
@@ -36,8 +38,8 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 		return false
 	case p.deferredTerm != term:
 		p.deferredTerm = term
-		d.deferredUntil = time.Now().Add(d.heartbeatInterval + d.roundTrips(candidate, 1))
-		d.broadcast()
+		d.campaignDeferredUntil = time.Now().Add(d.heartbeatInterval + d.roundTripTime(candidate, 1))
+		d.signalChange()
 	}
 	return true
 }
@@ -46,12 +48,13 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 func (d *Detector) winsTie(candidate string, term uint64) bool {
 	p := d.peer(candidate)
 	if p.tieTerm != term {
-		p.tieTerm, p.tiedUntil = term, time.Now().Add(d.heartbeatInterval+d.roundTrips(candidate, 2))
+		p.tieTerm, p.winsTieUntil = term, time.Now().Add(d.heartbeatInterval+d.roundTripTime(candidate, 2))
 	}
-	return time.Now().Before(p.tiedUntil)
+	return time.Now().Before(p.winsTieUntil)
 }
 
-// probeSuspectedPaths tests the paths that another voter may have lost. d.mu is held.
+// probeSuspectedPaths checks this server's own connections after another voter has reported a lost leader. A leader
+// probes all voters, and a follower probes its leader. d.mu is held.
 func (d *Detector) probeSuspectedPaths(v View) {
 	switch {
 	case v.Leads:

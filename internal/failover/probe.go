@@ -10,18 +10,18 @@ import (
 // connection that carries lease calls and quorum checks. A probe tests the rest of the path to a peer
 // (rule 26). It runs only when calls or commits have stalled, or when another voter has lost the leader.
 const (
-	// probePadding exceeds a jumbo frame, so that a path that drops large packets fails the probe.
-	probePadding = 10 << 10
-	// probeTimeouts is the number of timeouts within which a probe must pass.
-	probeTimeouts = 2
-	// holdOffTimeouts is the number of timeouts for which failed probes keep a former leader from
-	// campaigning. Votes are small messages, so it could otherwise win again at once.
-	holdOffTimeouts = 10
+	// probePaddingBytes exceeds a jumbo frame, so that a path that drops large packets fails the probe.
+	probePaddingBytes = 10 << 10
+	// timeoutsPerProbe is the time within which a probe must pass, as a multiple of Config.Timeout.
+	timeoutsPerProbe = 2
+	// timeoutsBeforeNextCampaign is how long failing probes keep a former leader from campaigning, as a multiple of
+	// Config.Timeout. Vote requests are small enough to pass, so the former leader could otherwise win again at once.
+	timeoutsBeforeNextCampaign = 10
 	// maxProbeRequests is the capacity of the queue of probe requests. A dropped request will be repeated.
 	maxProbeRequests = 16
 )
 
-// probeRequest asks for a probe of a peer. Its result counts only in that term.
+// probeRequest asks for a probe of the peer id. The probe's result is valid only during term.
 type probeRequest struct {
 	id   string
 	term uint64
@@ -31,21 +31,21 @@ type probeRequest struct {
 // a quorum check. Calls that may wait for a lease must not be recorded.
 func (d *Detector) RecordCallSent() {
 	if d.oldestPendingCall.Load() == 0 {
-		d.oldestPendingCall.Store(int64(time.Since(d.created)) + 1)
+		d.oldestPendingCall.Store(int64(time.Since(d.createdAt)) + 1)
 	}
 }
 
-// RecordCallResponse records that such a call has received its response.
+// RecordCallResponse records that a call that was reported to RecordCallSent has received its response.
 func (d *Detector) RecordCallResponse() {
 	if d.oldestPendingCall.Load() != 0 {
 		d.oldestPendingCall.Store(0)
 	}
 }
 
-// callsStalled reports, once, that calls have had no response for the timeout.
+// callsStalled reports whether calls have had no response for Config.Timeout. It returns true only once for each stall.
 func (d *Detector) callsStalled() bool {
 	since := d.oldestPendingCall.Load()
-	return since != 0 && time.Since(d.created)-time.Duration(since) >= d.cfg.Timeout && d.oldestPendingCall.CompareAndSwap(since, 0)
+	return since != 0 && time.Since(d.createdAt)-time.Duration(since) >= d.cfg.Timeout && d.oldestPendingCall.CompareAndSwap(since, 0)
 }
 
 // requestProbe starts a probe of a peer, unless one is running.
@@ -81,14 +81,15 @@ func (d *Detector) startProbes(ctx context.Context) {
 	}
 }
 
-// probe marks a peer as unreachable from the time limit until the probe passes or stops mattering.
+// probe sends a large message and a ping to a peer until both succeed. If that takes longer than the time limit, the
+// peer is marked as unreachable until the probe passes or is no longer needed.
 func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer d.endProbe(id, term)
 	passed := make(chan struct{})
 	d.goroutines.Go(func() {
-		for d.cfg.Peers.Send(id, probePadding) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
+		for d.cfg.Peers.Send(id, probePaddingBytes) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
 			if !sleep(ctx, d.heartbeatInterval) {
 				return
 			}
@@ -96,9 +97,9 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 		close(passed)
 	})
 	d.mu.Lock()
-	deadline := time.Now().Add(probeTimeouts*d.cfg.Timeout + d.roundTrips(id, 1+reconnectTrips))
+	deadline := time.Now().Add(timeoutsPerProbe*d.cfg.Timeout + d.roundTripTime(id, 1+roundTripsPerReconnect))
 	d.mu.Unlock()
-	for d.probeMatters(id, term) {
+	for d.isProbeNeeded(id, term) {
 		select {
 		case <-passed:
 			d.setUnreachable(id, term, false)
@@ -114,12 +115,12 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 	}
 }
 
-// probeMatters reports whether a decision can still depend on the probe of a peer.
-func (d *Detector) probeMatters(id string, term uint64) bool {
+// isProbeNeeded reports whether a decision can still depend on the probe of a peer.
+func (d *Detector) isProbeNeeded(id string, term uint64) bool {
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	holdsOff := time.Since(d.steppedDownAt) < holdOffTimeouts*d.cfg.Timeout
+	holdsOff := time.Since(d.steppedDownAt) < timeoutsBeforeNextCampaign*d.cfg.Timeout
 	return v.Term <= term && (id == d.leader || slices.Contains(v.Voters, id) && (v.Leads || holdsOff))
 }
 
@@ -134,7 +135,7 @@ func (d *Detector) setUnreachable(id string, term uint64, unreachable bool) {
 	if unreachable {
 		p.unreachableTerm = term
 	}
-	d.broadcast()
+	d.signalChange()
 }
 
 func (d *Detector) endProbe(id string, term uint64) {
@@ -146,21 +147,21 @@ func (d *Detector) endProbe(id string, term uint64) {
 	}
 }
 
-// unreachable reports whether a peer is failing its probe in term. d.mu is held.
-func (d *Detector) unreachable(id string, term uint64) bool {
+// isUnreachable reports whether a peer is failing its probe in term. d.mu is held.
+func (d *Detector) isUnreachable(id string, term uint64) bool {
 	p := d.peers[id]
 	return p != nil && term > 0 && p.unreachableTerm == term
 }
 
 // leaderUnreachable reports whether the leader is failing its probe. d.mu is held.
-func (d *Detector) leaderUnreachable() bool { return d.unreachable(d.leader, d.term) }
+func (d *Detector) leaderUnreachable() bool { return d.isUnreachable(d.leader, d.term) }
 
 // UnreachableLeader returns the ID of the leader if its heartbeats arrive but it is failing its probe,
 // and "" otherwise.
 func (d *Detector) UnreachableLeader() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.silent || !d.leaderUnreachable() {
+	if d.leaderSilent || !d.leaderUnreachable() {
 		return ""
 	}
 	return d.leader

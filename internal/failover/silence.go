@@ -9,7 +9,7 @@ import (
 func (d *Detector) RecordLeaderMessage(leader string, term uint64) {
 	d.mu.Lock()
 	d.lastHeard = time.Now()
-	d.resetSuspicion(leader, term, d.cfg.Timeout+d.roundTrips(leader, 1))
+	d.resetSuspicion(leader, term, d.cfg.Timeout+d.roundTripTime(leader, 1))
 	d.mu.Unlock()
 	if d.callsStalled() {
 		d.requestProbe(leader, term)
@@ -23,8 +23,8 @@ func (d *Detector) LastHeard() time.Time {
 	return d.lastHeard
 }
 
-// BeginVote records that Raft has begun to handle a vote request. The caller reports the outcome to the
-// function that is returned. A granted vote gives the candidate half the timeout to win.
+// BeginVote records that Raft has begun to handle a vote request. The caller must call done with the outcome. If the
+// vote is granted, this server waits half of Config.Timeout for the candidate to win.
 //
 // That period starts when the vote is stored, so slow disks do not restart an election that is
 // making progress.
@@ -42,39 +42,39 @@ func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.pendingVotes--
-		if granted && d.term == term { // otherwise the winner has been heard already
-			d.resetSuspicion("", term, d.cfg.Timeout/2+d.roundTrips(candidate, 1))
+		if granted && d.term == term { // if the term has changed, this server has already heard from the election's winner
+			d.resetSuspicion("", term, d.cfg.Timeout/2+d.roundTripTime(candidate, 1))
 		}
-		d.broadcast()
+		d.signalChange()
 	}
 }
 
-// resetSuspicion ends every suspicion except that of a failed probe, and sets a new deadline for the next message
-// of a leader. d.mu is held.
+// resetSuspicion records the leader and its term, and clears the leader's silent, refused and crashed flags. A failing
+// probe stays in effect. The next message from a leader is then due within timeout. d.mu is held.
 func (d *Detector) resetSuspicion(leader string, term uint64, timeout time.Duration) {
 	newLeader := leader != d.leader || term != d.term
-	if d.silent || d.crashed || newLeader {
-		d.broadcast()
+	if d.leaderSilent || d.leaderCrashed || newLeader {
+		d.signalChange()
 	}
 	d.leader, d.term = leader, term
-	d.silent, d.refused, d.crashed = false, false, false
+	d.leaderSilent, d.leaderRefused, d.leaderCrashed = false, false, false
 	if newLeader {
-		d.deferredUntil = time.Time{} // the election that it waited for is over
+		d.campaignDeferredUntil = time.Time{} // the election for which this server postponed its campaign is over
 	}
-	d.setDeadline(time.Now().Add(timeout))
+	d.setSilenceDeadline(time.Now().Add(timeout))
 }
 
-// setDeadline moves the deadline. d.mu is held.
-func (d *Detector) setDeadline(at time.Time) {
-	d.deadline, d.timerDue = at, at
-	d.timer.Reset(time.Until(at))
+// setSilenceDeadline sets the time at which the leader counts as silent, and resets the timer. d.mu is held.
+func (d *Detector) setSilenceDeadline(at time.Time) {
+	d.silenceDeadline, d.silenceTimerDue = at, at
+	d.silenceTimer.Reset(time.Until(at))
 }
 
 // watchSilence suspects the leader when its deadline has passed.
 func (d *Detector) watchSilence(ctx context.Context) {
 	for {
 		select {
-		case <-d.timer.C:
+		case <-d.silenceTimer.C:
 		case <-ctx.Done():
 			return
 		}
@@ -86,25 +86,25 @@ func (d *Detector) watchSilence(ctx context.Context) {
 
 // checkSilence decides whether the leader is silent, or sets the timer to check again.
 //
-// Messages may be waiting for a process that is short of CPU or was paused, so the deadline is extended
-// by a multiple of the scheduling delay. Only the delay of this very moment counts: a remembered one
-// would make a server that has recovered hold up the next election (rule 22).
+// Messages may be waiting for a process that is short of CPU or was paused, so the deadline is extended by a multiple
+// of the scheduling delay. Only the current delay is used. With a past delay, a server that has recovered would hold up
+// the next election (rule 22).
 func (d *Detector) checkSilence() (term uint64, silent bool) {
 	d.mu.Lock()
-	timerDelay := time.Since(d.timerDue)
+	timerDelay := time.Since(d.silenceTimerDue)
 	d.mu.Unlock()
 	allowance := d.cfg.Lag.Allowance(timerDelay)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if left := time.Until(d.deadline) + allowance; left > 0 {
+	if left := time.Until(d.silenceDeadline) + allowance; left > 0 {
 		left = min(left, d.heartbeatInterval)
-		d.timerDue = time.Now().Add(left)
-		d.timer.Reset(left)
+		d.silenceTimerDue = time.Now().Add(left)
+		d.silenceTimer.Reset(left)
 		return 0, false
 	}
-	d.silent = true
-	d.broadcast()
+	d.leaderSilent = true
+	d.signalChange()
 	return d.term, true
 }
 
@@ -112,5 +112,5 @@ func (d *Detector) checkSilence() (term uint64, silent bool) {
 func (d *Detector) Silent() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.silent
+	return d.leaderSilent
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Logger is raftlease.Logger.
+// Logger has the same methods as raftlease.Logger.
 type Logger interface {
 	Debug(msg string, args ...any)
 	Info(msg string, args ...any)
@@ -33,7 +33,7 @@ type Queue struct {
 	mu       sync.Mutex
 	lines    []func()
 	dropping bool          // lines are dropped until the queue is half empty
-	done     chan struct{} // closed when the queue is empty; nil while no goroutine drains it
+	drained  chan struct{} // closed when the queue is empty; nil while no goroutine drains it
 }
 
 // New returns a logger for raft that writes to l through a Queue. A nil l means slog.Default().
@@ -59,8 +59,8 @@ func (q *Queue) Accept(name string, level hclog.Level, msg string, args ...any) 
 	}
 	q.dropping = len(q.lines) == maxLines-1
 	q.lines = append(q.lines, func() { q.write(name, level, msg, args...) })
-	if q.done == nil {
-		q.done = make(chan struct{})
+	if q.drained == nil {
+		q.drained = make(chan struct{})
 		go q.drain()
 	}
 }
@@ -69,8 +69,8 @@ func (q *Queue) drain() {
 	for {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
-			close(q.done)
-			q.done = nil
+			close(q.drained)
+			q.drained = nil
 			q.mu.Unlock()
 			return
 		}
@@ -111,7 +111,7 @@ func (q *Queue) write(name string, level hclog.Level, msg string, args ...any) {
 // Flush waits until the logger has taken all lines, for at most a second.
 func (q *Queue) Flush() {
 	q.mu.Lock()
-	done := q.done
+	done := q.drained
 	q.mu.Unlock()
 	if done == nil {
 		return

@@ -10,9 +10,9 @@ import (
 
 // Histogram counts values in buckets. It is safe for concurrent use.
 type Histogram struct {
-	bounds []float64
-	counts []atomic.Uint64 // one per bound, and a last one for larger values
-	sum    atomic.Uint64   // bits of a float64
+	bounds  []float64
+	counts  []atomic.Uint64 // one count per bound, and a last count for values above all bounds
+	sumBits atomic.Uint64   // the sum of all values, as the bits of a float64
 }
 
 // NewHistogram returns a histogram with these upper bounds, which must be in increasing order.
@@ -33,8 +33,8 @@ func NewDurationHistogram() *Histogram {
 func (h *Histogram) Observe(v float64) {
 	h.counts[sort.SearchFloat64s(h.bounds, v)].Add(1)
 	for {
-		old := h.sum.Load()
-		if h.sum.CompareAndSwap(old, math.Float64bits(math.Float64frombits(old)+v)) {
+		old := h.sumBits.Load()
+		if h.sumBits.CompareAndSwap(old, math.Float64bits(math.Float64frombits(old)+v)) {
 			return
 		}
 	}
@@ -52,5 +52,5 @@ func (h *Histogram) Snapshot() (upTo map[float64]uint64, count uint64, sum float
 			upTo[h.bounds[i]] = count
 		}
 	}
-	return upTo, count, math.Float64frombits(h.sum.Load())
+	return upTo, count, math.Float64frombits(h.sumBits.Load())
 }

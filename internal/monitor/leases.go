@@ -15,8 +15,9 @@ const (
 	viewMaxAge  = 1500 * time.Millisecond // how long a view is reused
 )
 
-// QueryLeader implements web.Node. Only one request to the leader is in flight, so that the views arrive
-// in order. Without names, a recent view is reused.
+// QueryLeader implements web.Node. It fetches the leader's view of the leases, and returns the remaining time of each
+// lease in names. Only one request is in flight at a time, so that the views arrive in order. If names is empty and the
+// last view is recent, no request is sent.
 func (o *Monitor) QueryLeader(ctx context.Context, names []string) (map[string]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
@@ -37,7 +38,7 @@ func (o *Monitor) QueryLeader(ctx context.Context, names []string) (map[string]t
 		return nil, err
 	}
 	o.mu.Lock()
-	term, number := o.viewTerm, o.viewNumber
+	term, number := o.viewTerm, o.viewSequence
 	o.viewRequestedAt = time.Now()
 	o.mu.Unlock()
 	p, err := r.LeaderView(ctx, term, number, names)
@@ -64,7 +65,7 @@ func (o *Monitor) Present() history.CurrentState {
 	}
 	view, past := o.cfg.View()
 	o.mu.Lock()
-	statuses := maps.Clone(o.statuses)
+	statuses := maps.Clone(o.leaseStatuses)
 	o.mu.Unlock()
 	return history.CurrentState{Snapshot: past, Index: view.Index(), Leases: func(yield func(history.Lease) bool) {
 		for l := range view.All("") {
@@ -87,7 +88,7 @@ func (o *Monitor) Present() history.CurrentState {
 func (o *Monitor) storeView(p granter.LeaderView) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.viewTerm, o.viewNumber, o.reportedMissing, o.reportedAt = p.Term, p.Sequence, p.Unresponsive, time.Now()
+	o.viewTerm, o.viewSequence, o.reportedMissing, o.missingReportedAt = p.Term, p.Sequence, p.Unresponsive, time.Now()
 	var events []history.Event
 	reported := make(map[string]bool, len(p.Leases))
 	for _, s := range p.Leases {
@@ -95,7 +96,7 @@ func (o *Monitor) storeView(p granter.LeaderView) {
 		events = append(events, o.updateStatus(s)...)
 	}
 	if p.Complete {
-		for _, name := range slices.Sorted(maps.Keys(o.statuses)) {
+		for _, name := range slices.Sorted(maps.Keys(o.leaseStatuses)) {
 			if !reported[name] {
 				events = append(events, o.updateStatus(granter.LeaseStatus{Name: name})...)
 			}
@@ -106,7 +107,7 @@ func (o *Monitor) storeView(p granter.LeaderView) {
 
 // updateStatus stores the status of one lease, and returns its changes as events. o.mu is held.
 func (o *Monitor) updateStatus(s granter.LeaseStatus) (events []history.Event) {
-	old := o.statuses[s.Name]
+	old := o.leaseStatuses[s.Name]
 	if !slices.Equal(old.Waiters, s.Waiters) {
 		events = append(events, history.Event{Kind: history.WaitersChanged, Name: s.Name, Waiters: s.Waiters})
 	}
@@ -121,9 +122,9 @@ func (o *Monitor) updateStatus(s granter.LeaseStatus) (events []history.Event) {
 		events = append(events, history.Event{Kind: kind, Name: s.Name, TTL: s.Remaining})
 	}
 	if len(s.Waiters) == 0 && s.WantedBy == "" && !s.Silent {
-		delete(o.statuses, s.Name)
+		delete(o.leaseStatuses, s.Name)
 	} else {
-		o.statuses[s.Name] = s
+		o.leaseStatuses[s.Name] = s
 	}
 	return events
 }

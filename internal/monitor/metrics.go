@@ -46,7 +46,7 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		if slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Kind == kind && w.Node == s.ID }) {
 			warning.Value = 1
 		}
-		all = append(all, labelled(warning, "kind", kind))
+		all = append(all, withLabel(warning, "kind", kind))
 	}
 	expiry := gauge("raftlease_certificate_expiry_timestamp_seconds", "When peers stop accepting this node's certificate, as Unix time; 0 without one.", 0)
 	if !s.CertificateExpiry.IsZero() {
@@ -55,8 +55,8 @@ func (o *Monitor) Metrics() []cluster.Metric {
 	all = append(all, expiry)
 	for _, l := range s.Limits {
 		all = append(all,
-			labelled(gauge("raftlease_limit_used", "Current use of a limited resource. Some are reported only by the leader.", float64(l.Used)), "of", l.Of),
-			labelled(gauge("raftlease_limit_most", "Maximum of a limited resource.", float64(l.Most)), "of", l.Of),
+			withLabel(gauge("raftlease_limit_used", "Current use of a limited resource. Some are reported only by the leader.", float64(l.Used)), "of", l.Of),
+			withLabel(gauge("raftlease_limit_most", "Maximum of a limited resource.", float64(l.Most)), "of", l.Of),
 		)
 	}
 	r := o.cfg.Calls.ReplicaIfJoined()
@@ -76,9 +76,9 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		gauge("raftlease_waiting", "Acquires that are waiting for a lease. Always 0 on a follower.", float64(use.Waiters)),
 		counter("raftlease_grants_total", "Leases granted while this node led.", float64(m.Granted.Load())),
 		counter("raftlease_refusals_total", "Acquires that were refused, because another owner had the lease.", float64(m.Refused.Load())),
-		labelled(counter(ended, endedHelp, float64(m.Released.Load())), "reason", "released"),
-		labelled(counter(ended, endedHelp, float64(m.Expired.Load())), "reason", "expired"),
-		labelled(counter(ended, endedHelp, float64(m.Broken.Load())), "reason", "broken"),
+		withLabel(counter(ended, endedHelp, float64(m.Released.Load())), "reason", "released"),
+		withLabel(counter(ended, endedHelp, float64(m.Expired.Load())), "reason", "expired"),
+		withLabel(counter(ended, endedHelp, float64(m.Broken.Load())), "reason", "broken"),
 		histogram("raftlease_renewal_seconds", "Duration of a renewal at the leader.", m.Renewal),
 		histogram("raftlease_renewal_left_ratio", "Fraction of the TTL that remained at a renewal; 0.67 is typical.", m.TTLLeft),
 		histogram("raftlease_confirm_seconds", "Duration of a quorum check, in which a majority confirms the leader.", m.QuorumCheck),
@@ -94,7 +94,7 @@ func counter(name, help string, v float64) cluster.Metric {
 	return cluster.Metric{Name: name, Help: help, Value: v, Counter: true}
 }
 
-func labelled(m cluster.Metric, label, of string) cluster.Metric {
+func withLabel(m cluster.Metric, label, of string) cluster.Metric {
 	m.Label, m.Of = label, of
 	return m
 }

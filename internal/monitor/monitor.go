@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	checkInterval       = time.Second     // between two checks of the members
-	missingThreshold    = 2 * time.Second // of silence before a member counts as missing; allows for a start
+	memberCheckInterval = time.Second     // time between two checks of the members
+	missingThreshold    = 2 * time.Second // how long a member must be silent to count as missing; long enough for a member to start
 	missingReportMaxAge = 3 * time.Second // how long the leader's list of missing members stays valid
 )
 
@@ -64,21 +64,21 @@ type Monitor struct {
 	cfg             Config
 	viewRequestSlot chan struct{} // held during a request for the leader's view
 
-	mu              sync.Mutex
-	viewTerm        uint64 // term and number identify the latest leader view
-	viewNumber      uint64
-	viewRequestedAt time.Time                      // when that view was requested
-	statuses        map[string]granter.LeaseStatus // leases with waiters, a handover or a silent holder, by name
-	reportedMissing []string                       // server IDs that do not respond to the leader
-	reportedAt      time.Time                      // when the leader reported them
-	missingSince    map[string]time.Time           // since when each missing server has been silent
+	mu                sync.Mutex
+	viewTerm          uint64 // viewTerm and viewSequence identify the latest leader view
+	viewSequence      uint64
+	viewRequestedAt   time.Time                      // when that view was requested
+	leaseStatuses     map[string]granter.LeaseStatus // leases with waiters, a handover or a silent holder, by name
+	reportedMissing   []string                       // server IDs that do not respond to the leader
+	missingReportedAt time.Time                      // when the leader sent reportedMissing
+	missingSince      map[string]time.Time           // since when each missing server has been silent
 }
 
 // New returns a Monitor. It records changes of leader and members only while Run runs.
 func New(cfg Config) *Monitor {
 	return &Monitor{
 		Node: cfg.Node, cfg: cfg, viewRequestSlot: make(chan struct{}, 1),
-		statuses: map[string]granter.LeaseStatus{}, missingSince: map[string]time.Time{},
+		leaseStatuses: map[string]granter.LeaseStatus{}, missingSince: map[string]time.Time{},
 	}
 }
 
@@ -86,7 +86,7 @@ func New(cfg Config) *Monitor {
 func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 	var leader, lastLeader string
 	leaderLostAt := time.Now()
-	ledUntil := map[string]time.Time{} // until when each former leader was heard, by server ID
+	ledUntil := map[string]time.Time{} // when each former leader was last heard from, by server ID
 	for ctx.Err() == nil {
 		change := r.Change()
 		if id := r.Leader(); id != leader {
@@ -113,14 +113,14 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 		o.checkMembers(ledUntil)
 		select {
 		case <-change:
-		case <-time.After(clock.UntilTick(checkInterval)):
+		case <-time.After(clock.UntilTick(memberCheckInterval)):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // checkMembers records which members are missing, and which have returned. Followers probe each other only every few
-// seconds, so for a former leader, ledUntil gives a more exact time of its loss.
+// seconds. For a former leader, ledUntil therefore gives a more exact time at which it went missing.
 func (o *Monitor) checkMembers(ledUntil map[string]time.Time) {
 	members, now := o.cfg.Members.Members(), time.Now()
 	o.mu.Lock()
@@ -129,8 +129,8 @@ func (o *Monitor) checkMembers(ledUntil map[string]time.Time) {
 	for _, m := range members {
 		isMember[m.ID] = true
 		silent := o.cfg.Members.SilentFor(m.ID)
-		if silent == 0 && now.Sub(o.reportedAt) < missingReportMaxAge && slices.Contains(o.reportedMissing, m.ID) && m.ID != o.cfg.Members.ServerID() {
-			silent = missingThreshold + now.Sub(o.reportedAt)
+		if silent == 0 && now.Sub(o.missingReportedAt) < missingReportMaxAge && slices.Contains(o.reportedMissing, m.ID) && m.ID != o.cfg.Members.ServerID() {
+			silent = missingThreshold + now.Sub(o.missingReportedAt)
 		}
 		_, lost := o.missingSince[m.ID]
 		switch {
@@ -151,7 +151,8 @@ func (o *Monitor) checkMembers(ledUntil map[string]time.Time) {
 	maps.DeleteFunc(ledUntil, removed)
 }
 
-// Status implements web.Node. It marks members as silent exactly when the events do.
+// Status implements web.Node. It marks a member as silent only between the member's MemberLost and MemberBack events,
+// so that the status and the events agree.
 func (o *Monitor) Status() cluster.Status {
 	s := o.Node.Status()
 	o.mu.Lock()

@@ -27,7 +27,7 @@ type Credentials struct {
 	TLSName, TLSCert, TLSKey, TLSCA string
 }
 
-// A Namer returns the name by which errors refer to a setting: its flag or its variable.
+// A Namer returns the name to use for a setting in error messages: either its flag or its environment variable.
 type Namer func(setting string) string
 
 // Settings returns the settings that are stored in c.
@@ -35,7 +35,7 @@ func (c *Credentials) Settings() []Setting {
 	return []Setting{
 		{"secret-file", &c.SecretFile, Path, "file with the secret, reloaded when it changes; or set " + SecretVariable},
 		{"insecure", &c.Insecure, input.Bool, "allow unauthenticated, unencrypted connections beyond loopback"},
-		{"tls-name", &c.TLSName, plainValue, "use certificates instead of a secret: the DNS `name` in every node's certificate"},
+		{"tls-name", &c.TLSName, normalizeString, "use certificates instead of a secret: the DNS `name` in every node's certificate"},
 		{"tls-cert", &c.TLSCert, Path, "PEM file with this process's certificate"},
 		{"tls-key", &c.TLSKey, Path, "PEM file with its private key"},
 		{"tls-ca", &c.TLSCA, Path, "PEM file of trusted CA certificates"},
@@ -44,7 +44,7 @@ func (c *Credentials) Settings() []Setting {
 
 func (c *Credentials) hasTLS() bool { return c.TLSName+c.TLSCert+c.TLSKey+c.TLSCA != "" }
 
-// TLS returns the source of certificates, or nil if no setting asks for them.
+// TLS returns a function that loads the certificates, or nil if none of the TLS settings is set.
 func (c *Credentials) TLS(name Namer) func() (*tls.Config, error) {
 	if !c.hasTLS() {
 		return nil
@@ -58,14 +58,15 @@ func (c *Credentials) TLS(name Namer) func() (*tls.Config, error) {
 	return secure.Files(c.TLSName, c.TLSCert, c.TLSKey, c.TLSCA)
 }
 
-// ReadSecret returns the secret in the file or else in SecretVariable, or "" if there is none. A file or a
-// variable that was meant to hold a secret never results in unencrypted connections.
+// ReadSecret returns the secret from c.SecretFile or, if no file is named, from SecretVariable. It returns "" if there
+// is no secret. So that a missing secret cannot disable encryption by accident, an empty file is an error, and so is an
+// empty variable together with Insecure and no TLS.
 func (c *Credentials) ReadSecret(env func(string) (string, bool), name Namer) (string, error) {
 	if c.SecretFile != "" {
 		return c.readSecretFile(name)
 	}
 	text, set := env(SecretVariable)
-	text = cmp.Or(secretsIn(text), input.Value(text))
+	text = cmp.Or(normalizeSecrets(text), input.Value(text))
 	if set && text == "" && c.Insecure && !c.hasTLS() {
 		return "", fmt.Errorf("variable %s is set but empty, so %s would allow unencrypted connections: "+
 			"set it to the secret, or unset it to run without one", SecretVariable, name("insecure"))
@@ -78,19 +79,19 @@ func (c *Credentials) readSecretFile(name Namer) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name("secret-file"), err)
 	}
-	secrets := secretsIn(string(text))
+	secrets := normalizeSecrets(string(text))
 	if secrets == "" {
 		return "", fmt.Errorf(`%s: %s contains no secret; generate one with "raftlease secret"`, name("secret-file"), c.SecretFile)
 	}
 	return secrets, nil
 }
 
-// secretsIn returns the secrets in a file or variable, separated by single spaces.
-func secretsIn(text string) string { return strings.Join(input.List(text), " ") }
+// normalizeSecrets returns the secrets in a file or variable, separated by single spaces.
+func normalizeSecrets(text string) string { return strings.Join(input.List(text), " ") }
 
-// WatchSecret calls set whenever the file holds a secret other than current, until ctx ends. It reports each failure to
-// read or to set once, and keeps trying. It returns at once if there is no file, or if the file is a pipe, which can be
-// read only once.
+// WatchSecret calls set whenever the secret file holds a secret other than current, until ctx ends. If reading the file
+// or set fails, WatchSecret passes the error to report once, and keeps trying. It returns at once if no file is named,
+// or if the file is a pipe, which can be read only once.
 func (c *Credentials) WatchSecret(ctx context.Context, name Namer, current string, set func(string) error, report func(error)) {
 	if s, err := os.Stat(c.SecretFile); c.SecretFile == "" || err == nil && !s.Mode().IsRegular() {
 		return

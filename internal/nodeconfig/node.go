@@ -15,30 +15,30 @@ const DefaultListen = "127.0.0.1:7400"
 // Node holds the settings of a node, except for its credentials.
 type Node struct {
 	Config   raftlease.Config
-	Cluster  string // for ParseCluster
-	LogStore string // for ParseLogStore
+	Cluster  string // the unparsed value, to be passed to ParseCluster
+	LogStore string // the unparsed value, to be passed to ParseLogStore
 }
 
 // Settings returns the settings that are stored in n.
 func (n *Node) Settings() []Setting {
 	c := &n.Config
 	return []Setting{
-		{"id", &c.ID, plainValue, "name of the node in output and certificates (default: the host name)"},
+		{"id", &c.ID, normalizeString, "name of the node in output and certificates (default: the host name)"},
 		{"dir", &c.Dir, Path, "data directory; each node needs its own"},
-		{"listen", &c.Listen, plainValue, "host:port for Raft and clients"},
-		{"cluster", &n.Cluster, plainValue, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
+		{"listen", &c.Listen, normalizeString, "host:port for Raft and clients"},
+		{"cluster", &n.Cluster, normalizeString, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
 		{"voters", &c.Voters, input.Integer, "number of voters with kube:NAME or DATABASE#NAME; must be odd (default 3)"},
 		{"first-token", &c.FirstToken, input.Integer, "lowest fencing token of a new cluster; no effect on one that has started (default: derived from the clock)"},
 		{"max-names", &c.Quota.Names, input.Integer, "maximum number of names with a lease or data; the same on all nodes (default 100000)"},
 		{"max-data", &c.Quota.Data, input.Size, "maximum size of the data of all names, in bytes; the same on all nodes (default 16777216)"},
-		{"log-store", &n.LogStore, plainValue, "where this node keeps the Raft log, `journal|boltdb`; the directory is converted at start"},
+		{"log-store", &n.LogStore, normalizeString, "where this node keeps the Raft log, `journal|boltdb`; the directory is converted at start"},
 		{"rules", &c.Rules, Path, "`file` of access rules (default: every client may use every lease)"},
 	}
 }
 
-// wantCluster lists the forms of the setting "cluster". It has no default, because a node cannot know by itself whether
-// a cluster already exists.
-const wantCluster = `founders:host:port,… (the addresses of all voters), kube:NAME (in Kubernetes), ` +
+// allowedClusterForms lists the forms of the setting "cluster", for error messages. The setting has no default, because
+// a node cannot know by itself whether a cluster already exists.
+const allowedClusterForms = `founders:host:port,… (the addresses of all voters), kube:NAME (in Kubernetes), ` +
 	`DATABASE#NAME (a cluster record in a database, such as postgres://app@db/app#orders) ` +
 	`or alone (a single process); use the same value on all nodes`
 
@@ -60,7 +60,7 @@ func ParseCluster(text string, inDatabase func(database, name string) (raftlease
 		text = "…"
 	}
 	var f lease.Faults
-	f.Add("cluster", text, wantCluster)
+	f.Add("cluster", text, allowedClusterForms)
 	return raftlease.Cluster{}, f.Err()
 }
 

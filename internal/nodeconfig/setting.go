@@ -21,8 +21,8 @@ type Setting struct {
 	Name   string
 	Target any // the *string, *bool, *int or *uint64 that holds the value
 
-	// Normalize rewrites the value as a person typed it into the spelling that package strconv reads.
-	// Its errors begin with "want".
+	// Normalize converts a value as a person typed it into text that package strconv can parse. Its errors begin with
+	// "want".
 	Normalize func(text string) (string, error)
 
 	Usage string // the help text of the flag
@@ -61,12 +61,13 @@ func (s Setting) Set(text string) error {
 	return nil
 }
 
-func plainValue(text string) (string, error) { return input.Value(text), nil }
+func normalizeString(text string) (string, error) { return input.Value(text), nil }
 
-// Path expands ~ and ~user, which no shell does in --dir=~/data or in a unit file.
+// Path normalizes a file path. It expands ~ and ~user, because no shell expands them in --dir=~/data or in a systemd
+// unit file.
 //
-// A path that exists exactly as it was typed is kept. Otherwise a node whose data directory has
-// quotes or a ~ in its name would start with an empty one.
+// A path that exists exactly as it was typed is kept. Otherwise a node whose data directory has quotes or a ~ in its
+// name would start with a new, empty directory.
 func Path(text string) (string, error) {
 	if _, err := os.Lstat(text); err == nil {
 		return text, nil

@@ -19,9 +19,9 @@ const (
 
 // AppendEntries implements raft.Transport.
 //
-// raft's backoff grows with each consecutive failure, up to 10 s, and continues after the follower has returned. That
-// follower would count as a voter but receive none of the entries that need its acknowledgement. A failed append
-// therefore returns only when the follower responds again, so that an outage counts as one failure.
+// A failed append returns only when the follower responds again, so that raft counts a whole outage as one failure.
+// Otherwise raft's backoff would grow with each failure, up to 10 s, and continue after the follower has returned. That
+// follower would count as a voter but receive none of the entries that need its acknowledgement.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	<-t.started
 	if len(req.Entries) > 0 {
@@ -58,8 +58,8 @@ func (t *raftTransport) sendAppend(id raft.ServerID, at raft.ServerAddress, req 
 	return err
 }
 
-// waitUntilSendable waits until the server id may receive the entries of req. A voter may at once. A non-voter may when
-// they are committed, or when they promote it.
+// waitUntilSendable waits until the server id may receive the entries of req. A voter may receive them at once. A
+// non-voter may receive them once they are committed, or if they contain its own promotion.
 //
 // Otherwise a voter that is being demoted could store that change before a majority has it. It would never campaign
 // again, and would refuse its vote to every candidate that lacks the change. Sending only the committed entries is not
@@ -67,7 +67,7 @@ func (t *raftTransport) sendAppend(id raft.ServerID, at raft.ServerAddress, req 
 func (t *raftTransport) waitUntilSendable(id string, req *raft.AppendEntriesRequest) error {
 	last := req.Entries[len(req.Entries)-1].Index
 	for {
-		sendable := t.isVoter(id, req) || last <= t.raft.CommitIndex() && !t.isAdding(id)
+		sendable := t.isVoter(id, req) || last <= t.raft.CommitIndex() && !t.isAdditionPending(id)
 		// Check the term last: a later leader may have changed the members, or committed another entry at that index.
 		if !t.leadsIn(req.Term) {
 			return raft.ErrLeadershipLost
@@ -79,10 +79,11 @@ func (t *raftTransport) waitUntilSendable(id string, req *raft.AppendEntriesRequ
 	}
 }
 
-// isAdding reports whether the addition of a server has yet to commit. Until then the server gets neither entries nor a
-// snapshot. If the leader had just lost its majority permanently, the server would be left with an old configuration,
-// and would wait for those voters instead of letting a new cluster form.
-func (t *raftTransport) isAdding(id string) bool {
+// isAdditionPending reports whether the change that adds the server id is still uncommitted. Until that change commits,
+// the server gets neither entries nor a snapshot. Otherwise, if the leader had just lost its majority permanently, the
+// server would be left with an old configuration. It would then wait for those voters instead of letting a new cluster
+// form.
+func (t *raftTransport) isAdditionPending(id string) bool {
 	adding := t.pendingAddition.Load()
 	return adding != nil && *adding == id
 }
@@ -90,7 +91,7 @@ func (t *raftTransport) isAdding(id string) bool {
 // InstallSnapshot implements raft.Transport.
 func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, res *raft.InstallSnapshotResponse, data io.Reader) error {
 	<-t.started
-	for t.isAdding(string(id)) && t.leadsIn(req.Term) {
+	for t.isAdditionPending(string(id)) && t.leadsIn(req.Term) {
 		time.Sleep(commitPollInterval)
 	}
 	if !t.leadsIn(req.Term) {
@@ -104,8 +105,8 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 }
 
 // isVoter reports whether a server has a vote in the latest configuration. raft sends a configuration change before it
-// adopts the change itself, so the latest one may be in req. An uncommitted change of this term is always the latest,
-// because raft allows only one at a time.
+// adopts the change itself, so the latest configuration may be among the entries of req. An uncommitted change of this
+// term is always the latest, because raft allows only one change at a time.
 func (t *raftTransport) isVoter(id string, req *raft.AppendEntriesRequest) bool {
 	latest := t.servers()
 	for _, e := range req.Entries {

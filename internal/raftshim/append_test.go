@@ -25,7 +25,7 @@ func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 		name      string
 		to        string
 		entry     raft.Log // the first uncommitted entry
-		committed bool     // send the last committed index instead
+		committed bool     // send the entry at the commit index instead of the first uncommitted entry
 		atOnce    bool
 	}{
 		{name: "a voter gets everything", to: "a", atOnce: true},
@@ -76,7 +76,8 @@ func TestTransport_NonVotersWaitForTheCommit(t *testing.T) {
 	}
 }
 
-// A waiting append does not block the shutdown. A deposed leader does not send it, because its entry may be replaced.
+// A waiting append does not block the shutdown. A deposed leader drops the append, because the next leader may replace
+// its entry.
 func TestTransport_DropsAWaitingAppendAfterItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans := startLeader(t)
@@ -99,7 +100,7 @@ func TestTransport_DropsAWaitingAppendAfterItsTerm(t *testing.T) {
 	})
 }
 
-// snapshotPeer is a recordingPeer that also responds to snapshots, with err.
+// snapshotPeer is a recordingPeer that also handles InstallSnapshot, by returning its err field.
 type snapshotPeer struct{ *recordingPeer }
 
 func (p snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {

@@ -6,9 +6,9 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// Bootstrap writes founders as the first configuration, unless it is empty or the store already has a log or a
-// snapshot. All founders must write the same configuration. Unlike raft.BootstrapCluster, Bootstrap can be repeated
-// after a crash.
+// Bootstrap writes founders as the first configuration. It does nothing if founders is empty, or if the store already
+// has a log or a snapshot. All founders must write the same configuration. Unlike raft.BootstrapCluster, Bootstrap can
+// be repeated after a crash.
 func Bootstrap(conf *raft.Config, disk *raftstore.Store, trans raft.Transport, founders raft.Configuration) error {
 	last, err := disk.Logs.LastIndex()
 	if err != nil || len(founders.Servers) == 0 || last > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// raft.BootstrapCluster stores the term first and the configuration second.
+// raft.BootstrapCluster stores the term before the configuration, so a crash can leave a term without a configuration.
 func TestBootstrap_ResumesAfterACrash(t *testing.T) {
 	store, err := raftstore.Open(&memoryDisk{}, raftstore.Options{Node: "a"})
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 func (t *raftTransport) deliverLoop() {
 	for {
 		select {
-		case rpc := <-t.toDeliver:
+		case rpc := <-t.toDeliverLoop:
 			if !t.deliverOne(rpc) {
 				return
 			}
@@ -105,10 +105,12 @@ func (t *raftTransport) hasEntry(index, term uint64) bool {
 	return t.cfg.Store.Logs.GetLog(index, &e) == nil && e.Term == term || index <= t.snapshotIndex()
 }
 
-// discardSnapshot acknowledges a snapshot whose entries this server already has, which is correct in any term. The
-// sender has missed a response, or abandoned this request long ago. raft would roll back to the snapshot: it would take
-// its configuration although the log may have a later one (G1), and take its index and then panic over entries that the
-// log no longer has.
+// discardSnapshot acknowledges a snapshot without installing it, because this server already has its entries. That is
+// correct in any term. Such a snapshot arrives when its sender has missed a response, or abandoned this request long
+// ago.
+//
+// raft would roll back to the snapshot. It would adopt the snapshot's configuration although the log may have a later
+// one (G1). It would also adopt the snapshot's index, and then panic over entries that the log no longer has.
 func (t *raftTransport) discardSnapshot(snapshot raft.RPC) {
 	_, err := io.Copy(io.Discard, snapshot.Reader)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}

@@ -25,7 +25,7 @@ func TestTransport_ContinuesAfterASnapshot(t *testing.T) {
 			if !leader.sendAppend(2, 1, 1, end)() || !leader.sendSnapshot(3, snapshot)() {
 				t.Fatal("the entries of term 2 or the snapshot were refused")
 			}
-			leader.commit = snapshot + 2
+			leader.commitIndex = snapshot + 2
 			switch {
 			case leader.sendAppend(2, snapshot, 3, snapshot+2)():
 				t.Error("the follower accepted an append of a former leader")
@@ -70,7 +70,7 @@ func TestTransport_IgnoresARedundantSnapshot(t *testing.T) {
 			if !script(leader) {
 				t.Error("the follower rejected a message")
 			}
-			leader.commit = fourthVoterIndex + 1
+			leader.commitIndex = fourthVoterIndex + 1
 			if !leader.sendAppend(3, fourthVoterIndex-1, 3, fourthVoterIndex+1)() || trans.raft.AppliedIndex() != fourthVoterIndex+1 {
 				t.Errorf("applied up to %d, want %d", trans.raft.AppliedIndex(), fourthVoterIndex+1)
 			}
@@ -96,8 +96,8 @@ func TestTransport_StopsWhenASnapshotIsNotRestored(t *testing.T) {
 			if leader.sendSnapshot(3, 20)() {
 				t.Error("the follower accepted the snapshot")
 			}
-			leader.commit = 21
-			leader.sendAppend(3, 20, 3, 21) // raft would panic
+			leader.commitIndex = 21
+			leader.sendAppend(3, 20, 3, 21) // raft would panic if this append reached it
 			synctest.Wait()
 			if (len(leader.failures) == 0) != closes {
 				t.Fatalf("closing: %t; got %d failures", closes, len(leader.failures))
@@ -126,7 +126,7 @@ func TestTransport_RedundantSnapshotDoesNotBlockAppends(t *testing.T) {
 	})
 }
 
-// A former leader learns of the later term even from the response to a snapshot that raft does not see.
+// A redundant snapshot never reaches raft, but the response must still report the later term to a former leader.
 func TestTransport_ReportsItsTermForARedundantSnapshot(t *testing.T) {
 	_, leader := startFollower(t, noopFSM{})
 	leader.sendAppend(3, 1, 1, 20)()

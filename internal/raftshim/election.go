@@ -23,7 +23,7 @@ var anonymousHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 // localCommand runs on deliverLoop's goroutine, in order with the incoming messages.
 type localCommand struct {
 	run            func()
-	startsElection bool // the command starts an election
+	startsElection bool // if true, a snapshot transfer in progress is aborted first
 }
 
 // localRaft implements failover.Raft.
@@ -32,7 +32,8 @@ type localRaft struct{ t *raftTransport }
 func (l localRaft) View() failover.View {
 	t := l.t
 	servers := t.servers()
-	// raft raises its term before it is elected, so a term that is read later is never too old for Leads.
+	// Read the state before the term. raft raises its term before it is elected, so the term is then at least as new as
+	// the leadership.
 	leads := t.raft.State() == raft.Leader
 	v := failover.View{
 		Term: t.raft.CurrentTerm(), Stopping: t.cfg.Operating.Err() != nil,
@@ -90,12 +91,13 @@ func (t *raftTransport) submitCommand(command localCommand) {
 	}
 }
 
-// becomeFollower makes raft a follower in term that knows no leader. raft ignores an earlier term.
+// becomeFollower makes raft a follower in term, with no known leader. If term is earlier than raft's current term,
+// nothing changes.
 func (t *raftTransport) becomeFollower(term uint64) {
 	t.callRaft(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: anonymousHeader, Term: term}})
 }
 
-// campaign starts an election in a term above both arguments, and waits until raft has stored its vote.
+// campaign starts an election in a term higher than both term and above, and waits until raft has stored its own vote.
 func (t *raftTransport) campaign(term, above uint64) {
 	state := t.raft.State()
 	if state == raft.Leader || t.raft.CurrentTerm() != term {
@@ -111,8 +113,8 @@ func (t *raftTransport) campaign(term, above uint64) {
 	t.becomeFollower(0) // has no effect, but raft responds only after it has stored its vote
 }
 
-// acceptTransfer turns a TimeoutNow into a command that starts the election. The message names no term, so the command
-// ignores a late or repeated one by checking that its sender is still the leader.
+// acceptTransfer turns a TimeoutNow request into a command that starts the election. The request carries no term, so it
+// may be late or repeated. The command therefore does nothing unless the sender is still the leader.
 func (t *raftTransport) acceptTransfer(rpc raft.RPC, req *raft.TimeoutNowRequest) raft.RPC {
 	return raft.RPC{Command: localCommand{run: func() {
 		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: anonymousHeader}, nil)
@@ -133,9 +135,10 @@ func (t *raftTransport) respondToPreVote(rpc raft.RPC, req *raft.RequestPreVoteR
 
 // deliverVote passes a vote request to raft, and reports whether raft can continue.
 //
-// raft rejects a candidate that has no vote in its own latest configuration. That configuration may never have been
-// committed, and two servers could reject each other forever. In Raft a vote depends on term and log alone (Ongaro's
-// dissertation, 4.2.2), so the request reaches raft without the candidate's ID. raft remembers its vote by the address.
+// raft rejects a candidate that is not a voter in the receiver's latest configuration. That configuration may never
+// have been committed, and two servers could reject each other forever. In Raft a vote depends on term and log alone
+// (Ongaro's dissertation, 4.2.2), so deliverVote removes the candidate's ID from the request. raft still records its
+// vote, because it identifies the candidate by address.
 func (t *raftTransport) deliverVote(rpc raft.RPC, req raft.RequestVoteRequest) bool {
 	endVote := t.detector.BeginVote(string(req.ID))
 	req.ID = nil

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft ignores TimeoutNow while it is a candidate, and its own election timeout never comes.
+// A candidate can campaign again, although raft ignores TimeoutNow in that state and its own election timer is
+// disabled.
 func TestTransport_CampaignsAgainAfterASplitVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans, leader := startFollower(t, noopFSM{})
@@ -29,7 +30,7 @@ func TestTransport_CampaignsAgainAfterASplitVote(t *testing.T) {
 func TestTransport_ForgettingTheLeaderCommitsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans, leader := startFollower(t, noopFSM{})
-		leader.commit = 5
+		leader.commitIndex = 5
 		leader.sendAppend(3, 1, 1, 20)()
 		trans.submitCommand(localCommand{run: func() { trans.becomeFollower(3) }})
 		synctest.Wait()

@@ -50,30 +50,30 @@ func runHistory(seed uint64) error {
 			return fmt.Errorf("step %d: %w", step, err)
 		}
 		synctest.Wait()
-		if committed, _ := h.stateAt(h.commit); !bytes.HasPrefix(committed, f.fsm.read()) {
+		if committed, _ := h.stateAt(h.commitIndex); !bytes.HasPrefix(committed, f.fsm.read()) {
 			return fmt.Errorf("step %d: the follower has applied\n%s\nbut the committed entries are\n%s", step, f.fsm.read(), committed)
 		}
 	}
 	f.disk.cancelCrash()
-	h.add(raft.LogCommand)
-	h.commit = h.last()
+	h.addEntry(raft.LogCommand)
+	h.commitIndex = h.lastIndex()
 	if err := f.catchUp(h); err != nil {
 		return err
 	}
-	if err := f.checkMatches(h); err != nil {
+	if err := f.checkMatchesLeader(h); err != nil {
 		return err
 	}
 	if err := f.restart(); err != nil {
 		return err
 	}
-	return f.checkMatches(h)
+	return f.checkMatchesLeader(h)
 }
 
-// randomFollower is the server "a". It never starts an election.
+// randomFollower is the follower "a", which receives random messages. It never starts an election.
 type randomFollower struct {
 	rng       *rand.Rand
 	disk      *memoryDisk
-	transport *raftTransport // nil while it is stopped
+	transport *raftTransport // nil while the follower is stopped
 	leader    *scriptedLeader
 	fsm       *concatFSM
 	snapshots sync.WaitGroup
@@ -92,14 +92,14 @@ func (f *randomFollower) stop() {
 // restart starts the follower from its disk, or from the disk's contents at the time of a crash.
 func (f *randomFollower) restart() error {
 	f.stop()
-	if f.disk.crashed != nil {
-		f.disk = f.disk.crashed
+	if f.disk.contentsAtCrash != nil {
+		f.disk = f.disk.contentsAtCrash
 	}
 	store, err := raftstore.Open(f.disk, raftstore.Options{Node: "a"})
 	if err != nil {
 		return err
 	}
-	f.leader, f.fsm = &scriptedLeader{incoming: make(chan raft.RPC)}, &concatFSM{pause: time.Duration(f.rng.IntN(20)) * time.Millisecond}
+	f.leader, f.fsm = &scriptedLeader{incoming: make(chan raft.RPC)}, &concatFSM{persistDuration: time.Duration(f.rng.IntN(20)) * time.Millisecond}
 	_, f.leader.InmemTransport = raft.NewInmemTransport("a")
 	r := newRaftTransport(Config{
 		Self: "a", Store: store, Transport: f.leader, Logger: hclog.NewNullLogger(), SilenceTimeout: time.Hour,
@@ -120,37 +120,37 @@ func (f *randomFollower) restart() error {
 // deliver sends a message and reports whether the follower accepted it.
 func (f *randomFollower) deliver(m leaderMessage) bool { return f.leader.send(m())() }
 
-// step lets one random event happen to the leaders or to the follower.
+// step applies one random event to the simulated leaders or to the follower.
 func (f *randomFollower) step(h *leaderHistory) error {
 	rng, node := f.rng, f.transport.raft
 	send := func(m leaderMessage) {
-		h.sent = append(h.sent, m)
+		h.sentMessages = append(h.sentMessages, m)
 		if rng.IntN(4) > 0 { // otherwise the message is delayed or lost
 			f.deliver(m)
 		}
 	}
 	switch n := rng.IntN(100); {
 	case n < 7:
-		h.elect()
+		h.electLeader()
 	case n < 27:
 		for range 1 + rng.IntN(4) {
-			h.add(raft.LogCommand)
+			h.addEntry(raft.LogCommand)
 		}
 	case n < 32:
-		if _, members := h.stateAt(h.last()); members.Index <= h.commit && h.log()[h.commit].Term == h.term {
-			h.add(raft.LogConfiguration)
+		if _, members := h.stateAt(h.lastIndex()); members.Index <= h.commitIndex && h.log()[h.commitIndex].Term == h.term {
+			h.addEntry(raft.LogConfiguration)
 		}
 	case n < 42:
-		if to := h.commit + rng.Uint64N(h.last()-h.commit+1); h.log()[to].Term == h.term {
-			h.commit = to
+		if to := h.commitIndex + rng.Uint64N(h.lastIndex()-h.commitIndex+1); h.log()[to].Term == h.term {
+			h.commitIndex = to
 		}
 	case n < 70:
-		end := min(h.last(), node.LastIndex())
+		end := min(h.lastIndex(), node.LastIndex())
 		send(h.appendEntries(end-min(rng.Uint64N(6), end), rng.Uint64N(maxAppendEntries+1)))
 	case n < 80:
-		send(h.installSnapshot(h.commit - rng.Uint64N(min(4, h.commit))))
-	case n < 90 && len(h.sent) > 0:
-		f.deliver(h.sent[len(h.sent)-1-rng.IntN(min(12, len(h.sent)))])
+		send(h.installSnapshot(h.commitIndex - rng.Uint64N(min(4, h.commitIndex))))
+	case n < 90 && len(h.sentMessages) > 0:
+		f.deliver(h.sentMessages[len(h.sentMessages)-1-rng.IntN(min(12, len(h.sentMessages)))])
 	case n < 97:
 		f.snapshots.Go(func() { _ = node.Snapshot().Error() })
 	default:
@@ -162,10 +162,10 @@ func (f *randomFollower) step(h *leaderHistory) error {
 	return nil
 }
 
-// catchUp replicates as raft's leader does, from a log that is compacted up to a random index.
+// catchUp brings the follower up to date as raft's leader would. The leader's log is compacted up to a random index.
 func (f *randomFollower) catchUp(h *leaderHistory) error {
-	compacted := f.rng.Uint64N(h.commit)
-	for next, tries := h.commit, 0; next <= h.commit; tries++ {
+	compacted := f.rng.Uint64N(h.commitIndex)
+	for next, tries := h.commitIndex, 0; next <= h.commitIndex; tries++ {
 		switch {
 		case tries > 1000:
 			return fmt.Errorf("the follower does not catch up: the next entry is %d, and the leader's snapshot is at %d", next, compacted)
@@ -182,11 +182,11 @@ func (f *randomFollower) catchUp(h *leaderHistory) error {
 	return nil
 }
 
-// checkMatches sends the commit index, and compares the follower's state and members with the leader's.
-func (f *randomFollower) checkMatches(h *leaderHistory) error {
-	f.deliver(h.appendEntries(h.commit, 0))
+// checkMatchesLeader sends the commit index, and compares the follower's state and members with the leader's.
+func (f *randomFollower) checkMatchesLeader(h *leaderHistory) error {
+	f.deliver(h.appendEntries(h.commitIndex, 0))
 	synctest.Wait()
-	state, members := h.stateAt(h.commit)
+	state, members := h.stateAt(h.commitIndex)
 	got, want := f.transport.servers(), raft.DecodeConfiguration(members.Data).Servers
 	if !bytes.Equal(f.fsm.read(), state) || !slices.Equal(got, want) {
 		return fmt.Errorf("the follower ends with %v and\n%s\nwant %v and\n%s", got, f.fsm.read(), want, state)
@@ -194,13 +194,13 @@ func (f *randomFollower) checkMatches(h *leaderHistory) error {
 	return nil
 }
 
-// leaderHistory models the other servers. They are a majority, so a new leader may have any log
-// that contains all committed entries.
+// leaderHistory models the logs and messages of successive leaders. The servers other than the follower form a
+// majority, so a new leader may have any log that contains all committed entries.
 type leaderHistory struct {
-	rng          *rand.Rand
-	term, commit uint64
-	logs         [][]*raft.Log // the logs of all leaders, the current one last; entry i is at position i
-	sent         []leaderMessage
+	rng               *rand.Rand
+	term, commitIndex uint64
+	logs              [][]*raft.Log // the logs of all leaders, the current one last; entry i is at position i
+	sentMessages      []leaderMessage
 }
 
 // leaderMessage returns a fresh copy of a message, so that it can be delivered several times.
@@ -208,13 +208,13 @@ type leaderMessage func() raft.RPC
 
 func newLeaderHistory(rng *rand.Rand) *leaderHistory {
 	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(voters("a", "b", "c"))}
-	h := &leaderHistory{rng: rng, term: 1, commit: 1, logs: [][]*raft.Log{{{}, first}}}
-	h.elect()
+	h := &leaderHistory{rng: rng, term: 1, commitIndex: 1, logs: [][]*raft.Log{{{}, first}}}
+	h.electLeader()
 	return h
 }
 
-func (h *leaderHistory) log() []*raft.Log { return h.logs[len(h.logs)-1] }
-func (h *leaderHistory) last() uint64     { return uint64(len(h.log()) - 1) }
+func (h *leaderHistory) log() []*raft.Log  { return h.logs[len(h.logs)-1] }
+func (h *leaderHistory) lastIndex() uint64 { return uint64(len(h.log()) - 1) }
 
 // stateAt returns the state and the latest configuration entry at an index of the current leader's log.
 func (h *leaderHistory) stateAt(index uint64) (state []byte, members *raft.Log) {
@@ -228,9 +228,9 @@ func (h *leaderHistory) stateAt(index uint64) (state []byte, members *raft.Log) 
 	return state, members
 }
 
-// add appends an entry whose data is unique to its index and term.
-func (h *leaderHistory) add(kind raft.LogType) {
-	e := &raft.Log{Index: h.last() + 1, Term: h.term, Type: kind}
+// addEntry appends an entry whose data is unique to its index and term.
+func (h *leaderHistory) addEntry(kind raft.LogType) {
+	e := &raft.Log{Index: h.lastIndex() + 1, Term: h.term, Type: kind}
 	switch kind {
 	case raft.LogCommand:
 		e.Data = fmt.Appendf(nil, "%d/%d ", e.Index, e.Term)
@@ -240,21 +240,21 @@ func (h *leaderHistory) add(kind raft.LogType) {
 	h.logs[len(h.logs)-1] = append(h.log(), e)
 }
 
-// elect starts a term whose leader has a prefix of an earlier leader's log.
-func (h *leaderHistory) elect() {
+// electLeader starts a term whose leader has a prefix of an earlier leader's log.
+func (h *leaderHistory) electLeader() {
 	from := h.logs[h.rng.IntN(len(h.logs))]
-	if uint64(len(from)) <= h.commit || from[h.commit] != h.log()[h.commit] {
+	if uint64(len(from)) <= h.commitIndex || from[h.commitIndex] != h.log()[h.commitIndex] {
 		from = h.log()
 	}
-	h.logs = append(h.logs, slices.Clone(from[:h.commit+1+h.rng.Uint64N(uint64(len(from))-h.commit)]))
+	h.logs = append(h.logs, slices.Clone(from[:h.commitIndex+1+h.rng.Uint64N(uint64(len(from))-h.commitIndex)]))
 	h.term++
-	h.add(raft.LogNoop)
+	h.addEntry(raft.LogNoop)
 }
 
 func (h *leaderHistory) appendEntries(prev, count uint64) leaderMessage {
 	q := raft.AppendEntriesRequest{
-		RPCHeader: leaderHeader, Term: h.term, PrevLogEntry: prev, PrevLogTerm: h.log()[prev].Term, LeaderCommitIndex: h.commit,
-		Entries: h.log()[prev+1 : min(prev+count, h.last())+1],
+		RPCHeader: leaderHeader, Term: h.term, PrevLogEntry: prev, PrevLogTerm: h.log()[prev].Term, LeaderCommitIndex: h.commitIndex,
+		Entries: h.log()[prev+1 : min(prev+count, h.lastIndex())+1],
 	}
 	return func() raft.RPC { return raft.RPC{Command: new(q)} }
 }
@@ -270,7 +270,7 @@ func (h *leaderHistory) installSnapshot(index uint64) leaderMessage {
 
 // concatFSM is a state machine whose state is the concatenation of all applied entries.
 type concatFSM struct {
-	pause time.Duration // how long it takes to persist a snapshot
+	persistDuration time.Duration // how long it takes to persist a snapshot
 
 	mu    sync.Mutex
 	state []byte
@@ -297,11 +297,11 @@ func (f *concatFSM) Restore(r io.ReadCloser) (err error) {
 }
 
 func (f *concatFSM) Snapshot() (raft.FSMSnapshot, error) {
-	return &concatFSM{state: f.read(), pause: f.pause}, nil
+	return &concatFSM{state: f.read(), persistDuration: f.persistDuration}, nil
 }
 
 func (f *concatFSM) Persist(sink raft.SnapshotSink) error {
-	time.Sleep(f.pause)
+	time.Sleep(f.persistDuration)
 	if _, err := sink.Write(f.state); err != nil {
 		return err
 	}

@@ -64,8 +64,8 @@ func raftConfig() *raft.Config {
 	return c
 }
 
-// startLeader returns the transport of the server "a", which is the only voter and leads the non-voter "n1". Its raft
-// runs on another transport, so that the test alone calls this one.
+// startLeader returns the transport of the leader "a", which is the only voter; "n1" is a non-voter. raft itself uses a
+// separate in-memory transport, so only the test calls the returned one.
 func startLeader(t *testing.T) *raftTransport {
 	t.Helper()
 	c := raft.DefaultConfig()
@@ -95,13 +95,13 @@ const trailingLogs = 16
 // scriptedLeader is the transport of the follower "a", through which a test acts as the leader "b".
 type scriptedLeader struct {
 	*raft.InmemTransport
-	incoming chan raft.RPC
-	commit   uint64
-	diskBusy chan struct{} // a test fills it to block the follower's writes
-	failures chan error
+	incoming    chan raft.RPC
+	commitIndex uint64
+	diskBusy    chan struct{} // a test sends a value on this channel to block the follower's disk writes
+	failures    chan error
 
 	closeNode   context.CancelFunc // ends the follower's Config.Running
-	grantsVotes func() bool        // whether a vote request of the follower succeeds; nil for never
+	grantsVotes func() bool        // reports whether a vote request from the follower succeeds; if nil, none does
 }
 
 func (l *scriptedLeader) Consumer() <-chan raft.RPC { return l.incoming }
@@ -134,9 +134,9 @@ func (l *scriptedLeader) send(rpc raft.RPC) (accepted func() bool) {
 // fourthVoterIndex is the index of the entry that adds a fourth voter.
 const fourthVoterIndex = 121
 
-// sendAppend sends the entries of term after prev, up to last.
+// sendAppend sends the entries with the indexes prev+1 to last, all in the given term.
 func (l *scriptedLeader) sendAppend(term, prev, prevTerm, last uint64) (accepted func() bool) {
-	req := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: l.commit}
+	req := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: l.commitIndex}
 	for i := prev + 1; i <= last; i++ {
 		e := &raft.Log{Index: i, Term: term}
 		if i == fourthVoterIndex {

@@ -9,8 +9,8 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 )
 
-// maxIdleHold is the longest time that an idle append is held. It is then sent on a tick of package clock, and repairs
-// a commit index that the follower has lost unnoticed.
+// maxIdleHold is the longest time that an idle append is held back. The append is then sent on a tick of package clock,
+// in case the follower has lost its commit index without the leader noticing.
 const maxIdleHold = 10 * time.Second
 
 // holdIdleAppend holds back an append that carries nothing new for f, and reports whether to skip it.
@@ -23,7 +23,7 @@ const maxIdleHold = 10 * time.Second
 // VerifyLeader and the leader lease, and neither is in use.
 func (t *raftTransport) holdIdleAppend(f *followerState, req *raft.AppendEntriesRequest) (skip bool, err error) {
 	t.mu.Lock()
-	if len(req.Entries) > 0 || t.lastStoredIndex > req.PrevLogEntry || f.settledIndex == 0 || f.settledIndex != req.PrevLogEntry {
+	if len(req.Entries) > 0 || t.lastStoredIndex > req.PrevLogEntry || f.committedLastIndex == 0 || f.committedLastIndex != req.PrevLogEntry {
 		t.mu.Unlock()
 		return false, nil
 	}
@@ -44,7 +44,7 @@ func (t *raftTransport) holdIdleAppend(f *followerState, req *raft.AppendEntries
 	return skip, nil
 }
 
-// releaseIdleAppend ends the hold of f's idle append, if there is one. raftTransport.mu is held.
+// releaseIdleAppend stops holding back the idle append to f, if there is one. raftTransport.mu is held.
 func (f *followerState) releaseIdleAppend(skip bool) {
 	if f.idleRelease != nil {
 		f.idleRelease <- skip
@@ -52,8 +52,8 @@ func (f *followerState) releaseIdleAppend(skip bool) {
 	}
 }
 
-// releaseIdleAppends releases every held append. If stored is 0, they are sent. Otherwise it is the index of a new last
-// entry, which makes them obsolete, and they are skipped.
+// releaseIdleAppends releases every held append. stored is the index of the leader's new last entry, or 0 if there is
+// no new entry. A new entry makes the held appends obsolete, so they are skipped. Otherwise they are sent.
 func (t *raftTransport) releaseIdleAppends(stored uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,10 +63,11 @@ func (t *raftTransport) releaseIdleAppends(stored uint64) {
 	}
 }
 
-// resendCommitIndex makes raft send the commit index to f again. A server loses it when it restarts.
+// resendCommitIndex makes raft send the commit index to f again, because a server forgets the commit index when it
+// restarts.
 func (t *raftTransport) resendCommitIndex(f *followerState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f.settledIndex = 0
+	f.committedLastIndex = 0
 	f.releaseIdleAppend(false)
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// withIdleFollower calls f with the transport of a leader whose follower has acknowledged the commit index 10. send
-// sends an append with that many entries after index 10, and reports whether raft saw a success.
+// withIdleFollower calls f with the transport of a leader whose follower has acknowledged the commit index 10. f also
+// receives the function send, which sends an append with the given number of entries after index 10, and reports
+// whether raft saw a success.
 func withIdleFollower(t *testing.T, f func(trans *raftTransport, remote *recordingPeer, send func(entries int) bool)) {
 	synctest.Test(t, func(t *testing.T) {
 		trans, remote := startLeader(t), &recordingPeer{}
@@ -26,7 +27,7 @@ func withIdleFollower(t *testing.T, f func(trans *raftTransport, remote *recordi
 			return trans.AppendEntries("a", "a", req, &res) == nil && res.Success
 		}
 		send(0)
-		remote.sent = nil
+		remote.sentAppends = nil
 		f(trans, remote, send)
 	})
 }
@@ -36,8 +37,8 @@ func TestTransport_SkipsOnlyAppendsWithoutEntries(t *testing.T) {
 	for entries, want := range [][]string{nil, {"10+1"}} {
 		withIdleFollower(t, func(trans *raftTransport, remote *recordingPeer, send func(int) bool) {
 			time.AfterFunc(time.Second, func() { trans.releaseIdleAppends(12) })
-			if !send(entries) || !slices.Equal(remote.sent, want) {
-				t.Errorf("%d entries: sent %v, want a success after %v", entries, remote.sent, want)
+			if !send(entries) || !slices.Equal(remote.sentAppends, want) {
+				t.Errorf("%d entries: sent %v, want a success after %v", entries, remote.sentAppends, want)
 			}
 			time.Sleep(time.Second)
 		})
@@ -47,8 +48,8 @@ func TestTransport_SkipsOnlyAppendsWithoutEntries(t *testing.T) {
 func TestTransport_RepeatsTheCommitIndexRarely(t *testing.T) {
 	withIdleFollower(t, func(_ *raftTransport, remote *recordingPeer, send func(int) bool) {
 		began := time.Now()
-		if !send(0) || len(remote.sent) != 1 || time.Since(began) < maxIdleHold-time.Second || time.Since(began) > maxIdleHold {
-			t.Errorf("sent %v after %v, want one append after about %v", remote.sent, time.Since(began), maxIdleHold)
+		if !send(0) || len(remote.sentAppends) != 1 || time.Since(began) < maxIdleHold-time.Second || time.Since(began) > maxIdleHold {
+			t.Errorf("sent %v after %v, want one append after about %v", remote.sentAppends, time.Since(began), maxIdleHold)
 		}
 	})
 }
@@ -57,8 +58,8 @@ func TestTransport_ResendsTheCommitIndexToARestartedFollower(t *testing.T) {
 	withIdleFollower(t, func(trans *raftTransport, remote *recordingPeer, send func(int) bool) {
 		began := time.Now()
 		time.AfterFunc(time.Second, func() { trans.resendCommitIndex(trans.follower("a", trans.raft.CurrentTerm())) })
-		if !send(0) || len(remote.sent) != 1 || time.Since(began) != time.Second {
-			t.Errorf("sent %v after %v, want one append after 1s", remote.sent, time.Since(began))
+		if !send(0) || len(remote.sentAppends) != 1 || time.Since(began) != time.Second {
+			t.Errorf("sent %v after %v, want one append after 1s", remote.sentAppends, time.Since(began))
 		}
 	})
 }

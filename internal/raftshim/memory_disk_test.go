@@ -12,35 +12,35 @@ import (
 	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
-// memoryDisk is a raftstore.Disk and its Volume. Writes take time, so that the follower's own
+// memoryDisk implements raftstore.Disk and raftstore.Volume in memory. Writes take time, so that the follower's own
 // snapshots overlap with the messages that it receives.
 type memoryDisk struct {
-	mu      sync.Mutex
-	records raftstore.Records
-	files   map[string][]byte
-	crashIn int         // operations until the crash
-	crashed *memoryDisk // the contents at the time of the crash
+	mu                   sync.Mutex
+	records              raftstore.Records
+	files                map[string][]byte
+	operationsUntilCrash int         // the crash happens when this count reaches 0
+	contentsAtCrash      *memoryDisk // nil until the crash has happened
 }
 
 func (d *memoryDisk) crashAfter(operations int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.crashIn = operations
+	d.operationsUntilCrash = operations
 }
 
 func (d *memoryDisk) cancelCrash() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.crashIn, d.crashed = 0, nil
+	d.operationsUntilCrash, d.contentsAtCrash = 0, nil
 }
 
-// do runs one operation.
-func (d *memoryDisk) do(operation func()) {
+// runOperation runs one disk operation. If a crash is due, it first saves the disk's contents in contentsAtCrash.
+func (d *memoryDisk) runOperation(operation func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.crashIn--
-	if d.crashIn == 0 {
-		d.crashed = &memoryDisk{records: maps.Clone(d.records), files: maps.Clone(d.files)}
+	d.operationsUntilCrash--
+	if d.operationsUntilCrash == 0 {
+		d.contentsAtCrash = &memoryDisk{records: maps.Clone(d.records), files: maps.Clone(d.files)}
 	}
 	operation()
 }
@@ -54,7 +54,7 @@ func (d *memoryDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.
 
 func (d *memoryDisk) Write(changes raftstore.Records) error {
 	time.Sleep(time.Millisecond)
-	d.do(func() {
+	d.runOperation(func() {
 		maps.Copy(d.records, changes)
 		maps.DeleteFunc(d.records, func(_ string, v []byte) bool { return v == nil })
 	})
@@ -63,24 +63,24 @@ func (d *memoryDisk) Write(changes raftstore.Records) error {
 
 func (d *memoryDisk) Append(file string, data []byte) error {
 	time.Sleep(time.Millisecond)
-	d.do(func() { d.files[file] = slices.Concat(d.files[file], data) })
+	d.runOperation(func() { d.files[file] = slices.Concat(d.files[file], data) })
 	return nil
 }
 
 func (d *memoryDisk) Remove(file string) error {
-	d.do(func() { delete(d.files, file) })
+	d.runOperation(func() { delete(d.files, file) })
 	return nil
 }
 
 func (d *memoryDisk) Files() (names []string, _ error) {
-	d.do(func() { names = slices.Collect(maps.Keys(d.files)) })
+	d.runOperation(func() { names = slices.Collect(maps.Keys(d.files)) })
 	return names, nil
 }
 
 func (d *memoryDisk) Read(file string) (io.ReadCloser, error) {
 	var data []byte
 	var ok bool
-	d.do(func() { data, ok = d.files[file] })
+	d.runOperation(func() { data, ok = d.files[file] })
 	if !ok {
 		return nil, fs.ErrNotExist
 	}

@@ -33,21 +33,21 @@ func (l earlySendLog) StoreLogs(entries []*raft.Log) error {
 }
 
 // followerState is the state of the replication to one server in one term. raftTransport.mu guards the fields after
-// sendSlot.
+// sendSemaphore.
 type followerState struct {
 	id   raft.ServerID
 	term uint64
-	// sendSlot is held by the append in flight. A second append would take the connection that is kept open for
-	// heartbeats, and if the follower's disk stalls, a heartbeat may have no time to dial another.
-	sendSlot   chan struct{}
-	nextAppend *raft.AppendEntriesRequest // template of the next early append; nil while none may be sent
-	early      *earlyAppend               // the early append that raft has not sent itself yet, or nil
+	// sendSemaphore allows only one append in flight. A second append would take the connection that is kept open for
+	// heartbeats. If the follower's disk then stalled, a heartbeat might not have time to open another connection.
+	sendSemaphore       chan struct{}
+	earlyAppendTemplate *raft.AppendEntriesRequest // template of the next early append; nil while none may be sent
+	pendingEarlyAppend  *earlyAppend               // the early append that raft has not sent itself yet, or nil
 
-	matchIndex uint64    // the last index that the follower has accepted near the end of the log
-	acceptedAt time.Time // when it accepted that index
+	matchIndex uint64    // the last index that the follower has accepted; updated only while the follower is nearly caught up
+	acceptedAt time.Time // when the follower accepted matchIndex
 
-	settledIndex uint64    // the follower's last index, if it is known to have committed that; otherwise 0
-	idleRelease  chan bool // capacity 1: releases the append that holdIdleAppend holds; may be nil
+	committedLastIndex uint64    // the follower's last index, if the follower knows that this entry is committed; otherwise 0
+	idleRelease        chan bool // capacity 1: releases the append that holdIdleAppend holds; may be nil
 }
 
 // earlyAppend is an append that was sent before raft asked for it.
@@ -65,7 +65,7 @@ func (t *raftTransport) follower(id raft.ServerID, term uint64) *followerState {
 	defer t.mu.Unlock()
 	f := t.followers[id]
 	if f == nil || f.term != term {
-		f = &followerState{id: id, term: term, sendSlot: make(chan struct{}, 1)}
+		f = &followerState{id: id, term: term, sendSemaphore: make(chan struct{}, 1)}
 		t.followers[id] = f
 	}
 	return f
@@ -79,10 +79,11 @@ func (t *raftTransport) recordAccepted(f *followerState, req *raft.AppendEntries
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f.nextAppend, f.matchIndex, f.acceptedAt = &next, next.PrevLogEntry, time.Now()
+	f.earlyAppendTemplate, f.matchIndex, f.acceptedAt = &next, next.PrevLogEntry, time.Now()
 }
 
-// replicationProgress returns the last index that a server has accepted near the end of the log in term, and when.
+// replicationProgress returns the last index that the server id has accepted in term, and the time at which it did.
+// Appends count only if they left the server nearly caught up.
 func (t *raftTransport) replicationProgress(id string, term uint64) (matched uint64, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,7 +93,7 @@ func (t *raftTransport) replicationProgress(id string, term uint64) (matched uin
 	return 0, time.Time{}
 }
 
-// sendEarly sends a leader's new entries to the voters that have accepted all earlier ones in its term. It sends no
+// sendEarly sends a leader's new entries to each voter that has accepted all earlier entries in this term. It sends no
 // configuration changes, and nothing to non-voters; see waitUntilSendable.
 func (t *raftTransport) sendEarly(entries []*raft.Log) {
 	if len(entries) == 0 || len(entries) > maxAppendEntries ||
@@ -101,17 +102,17 @@ func (t *raftTransport) sendEarly(entries []*raft.Log) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.followers) == 0 || !t.leadsIn(entries[0].Term) { // there are no followers until t.raft is set
+	if len(t.followers) == 0 || !t.leadsIn(entries[0].Term) { // this order matters: t.raft may still be nil while there are no followers
 		return
 	}
 	for _, s := range t.servers() {
 		f := t.followers[s.ID]
-		if f == nil || f.nextAppend == nil || s.Suffrage != raft.Voter || f.term != entries[0].Term || f.nextAppend.PrevLogEntry+1 != entries[0].Index {
+		if f == nil || f.earlyAppendTemplate == nil || s.Suffrage != raft.Voter || f.term != entries[0].Term || f.earlyAppendTemplate.PrevLogEntry+1 != entries[0].Index {
 			continue
 		}
-		e := &earlyAppend{req: f.nextAppend, done: make(chan struct{})}
+		e := &earlyAppend{req: f.earlyAppendTemplate, done: make(chan struct{})}
 		e.req.Entries, e.req.LeaderCommitIndex = entries, t.raft.CommitIndex()
-		f.nextAppend, f.early = nil, e
+		f.earlyAppendTemplate, f.pendingEarlyAppend = nil, e
 		t.goroutines.Go(func() {
 			defer close(e.done)
 			e.err = t.sendSerialized(f, e.req, &e.res)
@@ -124,7 +125,7 @@ func (t *raftTransport) sendUnlessSentEarly(f *followerState, req *raft.AppendEn
 	var e *earlyAppend
 	if len(req.Entries) > 0 {
 		t.mu.Lock()
-		e, f.early = f.early, nil
+		e, f.pendingEarlyAppend = f.pendingEarlyAppend, nil
 		t.mu.Unlock()
 	}
 	// Within a term, an index identifies one entry and all entries before it.
@@ -138,16 +139,16 @@ func (t *raftTransport) sendUnlessSentEarly(f *followerState, req *raft.AppendEn
 
 // sendSerialized sends req once no other append to f is in flight, and records the duration of an append with entries.
 func (t *raftTransport) sendSerialized(f *followerState, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
-	f.sendSlot <- struct{}{}
-	defer func() { <-f.sendSlot }()
+	f.sendSemaphore <- struct{}{}
+	defer func() { <-f.sendSemaphore }()
 	began := time.Now()
 	err := t.sendAppend(f.id, raft.ServerAddress(f.id), req, res)
 	t.mu.Lock()
-	f.settledIndex = 0
+	f.committedLastIndex = 0
 	if err != nil { // an early append would hang in a dial, and block raft's append after the follower has returned
-		f.nextAppend = nil
+		f.earlyAppendTemplate = nil
 	} else if res.Success && len(req.Entries) == 0 && req.LeaderCommitIndex == req.PrevLogEntry {
-		f.settledIndex = req.PrevLogEntry
+		f.committedLastIndex = req.PrevLogEntry
 	}
 	t.mu.Unlock()
 	if len(req.Entries) > 0 {

@@ -17,14 +17,14 @@ type recordingPeer struct {
 	Transport
 	err error
 
-	mu   sync.Mutex
-	sent []string
+	mu          sync.Mutex
+	sentAppends []string
 }
 
 func (p *recordingPeer) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.sent = append(p.sent, fmt.Sprint(req.PrevLogEntry, "+", len(req.Entries)))
+	p.sentAppends = append(p.sentAppends, fmt.Sprint(req.PrevLogEntry, "+", len(req.Entries)))
 	err := p.err
 	res.Success, p.err = err == nil, nil
 	return err
@@ -37,7 +37,7 @@ func TestTransport_SendsEarly(t *testing.T) {
 	for name, c := range map[string]struct {
 		to       raft.ServerID
 		accepted uint64 // the last index that the follower has accepted
-		termsAgo uint64 // how many terms ago it did so
+		termsAgo uint64 // how many terms ago the follower accepted that index
 		kind     raft.LogType
 		resent   int // number of entries after index 10 that raft then sends
 		err      error
@@ -62,13 +62,13 @@ func TestTransport_SendsEarly(t *testing.T) {
 				trans.recordAccepted(trans.follower(c.to, term-c.termsAgo), &raft.AppendEntriesRequest{Term: term - c.termsAgo, PrevLogEntry: c.accepted})
 				trans.sendEarly(entries[:1])
 				synctest.Wait()
-				if (len(remote.sent) > 0) != c.early {
-					t.Errorf("sent %v before raft did", remote.sent)
+				if (len(remote.sentAppends) > 0) != c.early {
+					t.Errorf("sent %v before raft did", remote.sentAppends)
 				}
 				var res raft.AppendEntriesResponse
 				err := trans.sendUnlessSentEarly(trans.follower(c.to, term), &raft.AppendEntriesRequest{Term: term, PrevLogEntry: 10, Entries: entries[:c.resent]}, &res)
-				if !errors.Is(err, c.err) || res.Success != (c.err == nil) || !slices.Equal(remote.sent, c.want) {
-					t.Errorf("got %v, %v after %v, want %v after %v", res.Success, err, remote.sent, c.err, c.want)
+				if !errors.Is(err, c.err) || res.Success != (c.err == nil) || !slices.Equal(remote.sentAppends, c.want) {
+					t.Errorf("got %v, %v after %v, want %v after %v", res.Success, err, remote.sentAppends, c.err, c.want)
 				}
 			})
 		})
@@ -86,8 +86,8 @@ func TestTransport_SendsNothingEarlyAfterAFailure(t *testing.T) {
 		_ = trans.sendUnlessSentEarly(f, empty, &raft.AppendEntriesResponse{})
 		trans.sendEarly([]*raft.Log{{Index: 11, Term: term}})
 		synctest.Wait()
-		if len(remote.sent) != 1 {
-			t.Errorf("sent %v, want only the append that failed", remote.sent)
+		if len(remote.sentAppends) != 1 {
+			t.Errorf("sent %v, want only the append that failed", remote.sentAppends)
 		}
 	})
 }
@@ -100,8 +100,9 @@ func (slowPeer) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEnt
 	return nil
 }
 
-// An early append and an empty one never overlap, whichever comes first. If they did and the follower's disk stalled,
-// the heartbeat would have to dial, and a distant leader would step down meanwhile.
+// An early append and an append without entries are never in flight together, whichever starts first. If they were and
+// the follower's disk stalled, the heartbeat would have to open a new connection, and a distant leader would step down
+// meanwhile.
 func TestTransport_OneAppendAtATime(t *testing.T) {
 	for _, order := range [][]int{{0, 1}, {1, 0}} {
 		synctest.Test(t, func(t *testing.T) {

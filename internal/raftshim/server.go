@@ -17,8 +17,9 @@ import (
 // slow network. An entry is a batch of commands of up to 64 KiB.
 const maxAppendEntries = 16
 
-// never disables a timer of raft. Package failover makes these decisions instead.
-const never = 100 * 365 * 24 * time.Hour
+// disabledTimeout is so long that raft's timers never fire. Package failover starts elections and makes leaders step
+// down instead.
+const disabledTimeout = 100 * 365 * 24 * time.Hour
 
 // Host is the node that runs a [Server]. Its methods are called concurrently, also before [Start] has returned.
 type Host interface {
@@ -51,8 +52,8 @@ type Config struct {
 
 	// Operating ends when the node begins to shut down. The server starts no election of its own after that.
 	Operating context.Context
-	// Running ends later, and must end before [Server.Shutdown]. Held appends, repeated vote requests and leadership
-	// transfers stop waiting then.
+	// Running ends after Operating, and must end before [Server.Shutdown] is called. When it ends, held appends,
+	// repeated vote requests and leadership transfers stop waiting.
 	Running context.Context
 }
 
@@ -73,7 +74,7 @@ func Start(cfg Config, conf *raft.Config, fsm raft.FSM) (*Server, error) {
 
 // startRaft runs raft on top of t, with its timers disabled.
 func (t *raftTransport) startRaft(conf raft.Config, fsm raft.FSM, logs raft.LogStore) (err error) {
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = never, never, never
+	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = disabledTimeout, disabledTimeout, disabledTimeout
 	conf.MaxAppendEntries = maxAppendEntries
 	t.raft, err = raft.NewRaft(&conf, fsm, logs, t.cfg.Store.Stable, t.cfg.Store.Snapshots, t)
 	if err != nil {
@@ -93,7 +94,7 @@ func (s *Server) Shutdown() error {
 }
 
 // Raft returns the library's server. Do not use its VerifyLeader and LeadershipTransfer methods, which depend on the
-// disabled timers and trust synthetic responses. Call [Server.AddNonvoter] instead of its method of that name.
+// disabled timers and trust synthetic responses. Call [Server.AddNonvoter] instead of raft's AddNonvoter.
 func (s *Server) Raft() *raft.Raft { return s.t.raft }
 
 // Detector returns the server's failure detector.
@@ -119,13 +120,13 @@ func (s *Server) Role() raft.RaftState {
 	return state
 }
 
-// AddNonvoter is like raft's method, but returns only when the future is resolved. The new server receives neither
-// entries nor a snapshot until then. Calls must not overlap.
+// AddNonvoter is like raft's AddNonvoter, but returns only when the change has committed or failed. The new server
+// receives neither entries nor a snapshot until then. Calls must not overlap.
 func (s *Server) AddNonvoter(id string, prevIndex uint64, timeout time.Duration) raft.IndexFuture {
 	s.t.pendingAddition.Store(&id)
 	defer s.t.pendingAddition.Store(nil)
 	added := s.t.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), prevIndex, timeout)
-	_ = added.Error() // the caller reads the outcome again
+	_ = added.Error() // only waits; the caller reads the error from the future
 	return added
 }
 
@@ -137,11 +138,11 @@ func (s *Server) LastAppendDuration(id string) (took time.Duration, ok bool) {
 	return took, ok
 }
 
-// BeginProposal reports whether an entry may be proposed now, which is not so during a leadership transfer. After
-// true, the caller must call [Server.EndProposal] once the entry's outcome is known.
+// BeginProposal reports whether an entry may be proposed now. It returns false during a leadership transfer. If it
+// returns true, the caller must call [Server.EndProposal] once the entry's outcome is known.
 func (s *Server) BeginProposal() bool { return s.t.proposals.enter() }
 
-// EndProposal ends what [Server.BeginProposal] began.
+// EndProposal records that the outcome of an entry that [Server.BeginProposal] allowed is known.
 func (s *Server) EndProposal() { s.t.proposals.leave() }
 
 // TransferLeadership hands the leadership of term to the first of voters that is replicating. It returns nil once

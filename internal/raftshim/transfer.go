@@ -10,8 +10,8 @@ import (
 // No lease is granted while a transfer waits for its target, so these timeouts add up to less than the bound on a
 // failover (G9).
 const (
-	catchUpTimeout        = 500 * time.Millisecond  // for the target to respond, and again for it to catch up
-	targetElectionTimeout = 1500 * time.Millisecond // for the target's election
+	catchUpTimeout        = 500 * time.Millisecond  // how long the target may take to respond, and then again to catch up
+	targetElectionTimeout = 1500 * time.Millisecond // how long the target may take to win its election
 	transferPollInterval  = 2 * time.Millisecond
 )
 
@@ -30,7 +30,7 @@ func (t *raftTransport) transferLeadership(ctx context.Context, term uint64, vot
 	if !t.transferring.CompareAndSwap(false, true) {
 		return ErrTransferNotStarted
 	}
-	to := t.firstReplicating(ctx, term, voters)
+	to := t.firstReplicatingServer(ctx, term, voters)
 	if to == "" {
 		t.transferring.Store(false)
 		return ErrTransferNotStarted
@@ -51,10 +51,11 @@ func (t *raftTransport) transferLeadership(ctx context.Context, term uint64, vot
 	return ErrTransferUnconfirmed
 }
 
-// transferTo asks the voter to for an election, and reports whether term has ended on this server.
+// transferTo asks the target voter to start an election, and reports whether term has ended on this server.
 //
-// raft's own transfer ends at its election timeout, which never comes. This function therefore follows section 3.10 of
-// Ongaro's dissertation itself: stop proposing, let the target catch up, and send TimeoutNow.
+// raft's own transfer relies on the election timeout to give up, and that timeout is disabled. This function therefore
+// implements section 3.10 of Ongaro's dissertation itself: stop proposing, let the target catch up, and send
+// TimeoutNow.
 func (t *raftTransport) transferTo(to string, term uint64) bool {
 	reopen := t.proposals.close()
 	defer reopen()
@@ -63,8 +64,8 @@ func (t *raftTransport) transferTo(to string, term uint64) bool {
 		matched, _ := t.replicationProgress(to, term)
 		return ended() || t.proposals.idle() && matched >= t.raft.LastIndex()
 	})
-	// If proposals are still in flight, the leader's own disk is probably the slow one. The target has then received
-	// them regardless (see sendEarly). If it has not, it merely loses the election.
+	// Continue if proposals are still in flight, because the cause is probably the leader's own slow disk. The target
+	// has then already received those entries (see sendEarly). If the target lacks them, it merely loses the election.
 	if ended() || !caughtUp && t.proposals.idle() {
 		return ended()
 	}
@@ -78,9 +79,9 @@ func (t *raftTransport) transferTo(to string, term uint64) bool {
 	return false
 }
 
-// firstReplicating returns the first of servers that accepts an append at the end of the log, or "" if none does in
-// time. A ping would not do: a server that responds to it may have to install a snapshot first.
-func (t *raftTransport) firstReplicating(ctx context.Context, term uint64, servers []string) (first string) {
+// firstReplicatingServer returns the first of servers that accepts an append at the end of the log, or "" if none does
+// in time. A ping is not enough, because a server that responds to a ping may still have to install a snapshot.
+func (t *raftTransport) firstReplicatingServer(ctx context.Context, term uint64, servers []string) (first string) {
 	began := time.Now()
 	pollUntil(ctx, catchUpTimeout+t.cfg.Lag.Extra(), func() bool {
 		for _, id := range servers {

@@ -14,11 +14,11 @@ import (
 // unresponsiveTarget is a transfer target that accepts appends and TimeoutNow, but never starts its election.
 type unresponsiveTarget struct {
 	*recordingPeer
-	timeoutNows atomic.Int32
+	timeoutNowCount atomic.Int32
 }
 
 func (u *unresponsiveTarget) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
-	u.timeoutNows.Add(1)
+	u.timeoutNowCount.Add(1)
 	return nil
 }
 
@@ -42,7 +42,7 @@ func TestServer_FailedTransferResumesProposals(t *testing.T) {
 		if took := time.Since(began); !errors.Is(err, ErrTransferUnconfirmed) || took > catchUpTimeout+targetElectionTimeout {
 			t.Errorf("got %v after %v, want %v after about %v", err, took, ErrTransferUnconfirmed, targetElectionTimeout)
 		}
-		if n := target.timeoutNows.Load(); n != 1 {
+		if n := target.timeoutNowCount.Load(); n != 1 {
 			t.Errorf("sent TimeoutNow %d times, want once", n)
 		}
 		if !s.BeginProposal() {

@@ -27,7 +27,7 @@ type raftTransport struct {
 	detector *failover.Detector
 
 	localCommands chan localCommand     // from the failure detector to receiveLoop
-	toDeliver     chan raft.RPC         // from receiveLoop to deliverLoop
+	toDeliverLoop chan raft.RPC         // from receiveLoop to deliverLoop
 	toRaft        chan raft.RPC         // from deliverLoop to raft
 	fromRaft      chan raft.RPCResponse // from raft to deliverLoop
 	started       chan struct{}         // closed when t.raft is set
@@ -48,7 +48,7 @@ type raftTransport struct {
 func newRaftTransport(cfg Config) *raftTransport {
 	t := &raftTransport{
 		Transport: cfg.Transport, cfg: cfg, localCommands: make(chan localCommand),
-		toDeliver: make(chan raft.RPC), toRaft: make(chan raft.RPC), fromRaft: make(chan raft.RPCResponse, 1),
+		toDeliverLoop: make(chan raft.RPC), toRaft: make(chan raft.RPC), fromRaft: make(chan raft.RPCResponse, 1),
 		started: make(chan struct{}), followers: map[raft.ServerID]*followerState{},
 	}
 	t.detector = failover.New(failover.Config{
@@ -78,9 +78,9 @@ func (t *raftTransport) Consumer() <-chan raft.RPC { return t.toRaft }
 // receiveLoop queues messages for raft. It responds to heartbeats and pre-vote requests itself, because raft responds
 // to nothing while it writes to disk.
 func (t *raftTransport) receiveLoop() {
-	var queue []raft.RPC   // at most one per connection, since each sender waits for its response
+	var queue []raft.RPC   // at most one message per connection, since each sender waits for its response
 	var highestTerm uint64 // the highest term in which a leader has been heard
-	var snapshot io.Closer // aborts the transfer of the latest snapshot
+	var snapshot io.Closer // closing it aborts the transfer of the latest snapshot
 	// raft does nothing else while it waits for the rest of a snapshot, so an election aborts the transfer.
 	abortSnapshot := func() {
 		if snapshot != nil {
@@ -101,7 +101,7 @@ func (t *raftTransport) receiveLoop() {
 		var next raft.RPC
 		var toDeliver chan raft.RPC // nil while the queue is empty
 		if len(queue) > 0 {
-			next, toDeliver = queue[0], t.toDeliver
+			next, toDeliver = queue[0], t.toDeliverLoop
 		}
 		select {
 		case rpc := <-t.Transport.Consumer():

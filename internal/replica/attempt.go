@@ -11,11 +11,11 @@ import (
 // StartIfLeader executes req if this server serves as the leader, and otherwise fails with granter.ErrNotExecuted. It
 // follows the rules of package async.
 func (r *Replica) StartIfLeader(t *async.Task, req granter.Request, done func(granter.Response, error)) {
-	r.startAt(t, r.cfg.Self, req, done)
+	r.startOnServer(t, r.cfg.Self, req, done)
 }
 
-// startAt makes one attempt to execute req on the server id.
-func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done func(granter.Response, error)) {
+// startOnServer makes one attempt to execute req on the server id.
+func (r *Replica) startOnServer(t *async.Task, id string, req granter.Request, done func(granter.Response, error)) {
 	var g *granter.Granter
 	if id == r.cfg.Self {
 		g = r.servingGranter()
@@ -24,15 +24,15 @@ func (r *Replica) startAt(t *async.Task, id string, req granter.Request, done fu
 	case id == "", id == r.cfg.Self && g == nil:
 		done(granter.Response{}, granter.ErrNotExecuted)
 	case g != nil && r.cfg.TTLBound.Raise != nil && req.TTL > r.cfg.TTLBound.Exempt:
-		r.raiseBoundAndSend(t, g, req, done)
+		r.raiseTTLBoundAndSend(t, g, req, done)
 	default:
 		r.checkFormatAndSend(t, id, g, req, done)
 	}
 }
 
-// raiseBoundAndSend passes req to g once the cluster record allows its TTL.
-func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
-	c := r.ceiling.Load()
+// raiseTTLBoundAndSend passes req to g once the cluster record allows its TTL.
+func (r *Replica) raiseTTLBoundAndSend(t *async.Task, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
+	c := r.ttlCeiling.Load()
 	if c.term != g.Term() {
 		done(granter.Response{}, granter.ErrNotExecuted)
 		return
@@ -55,13 +55,14 @@ func (r *Replica) raiseBoundAndSend(t *async.Task, g *granter.Granter, req grant
 	})
 }
 
-// checkFormatAndSend is send, but for an AcquireAll it first checks that all members can read the entry.
+// checkFormatAndSend calls send. For an AcquireAll request, it first checks that all members can read the resulting log
+// entry.
 func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
 	if req.Verb != granter.AcquireAll {
 		r.send(t, id, g, req, done)
 		return
 	}
-	reqCopy := req // only this copy moves to the heap
+	reqCopy := req // copy req here, so that only AcquireAll requests move to the heap
 	t.Go(func(ctx context.Context) {
 		if err := r.cfg.RequireFormatLevel(ctx, raftstore.LevelTogether); err != nil {
 			done(granter.Response{}, err)
@@ -71,7 +72,7 @@ func (r *Replica) checkFormatAndSend(t *async.Task, id string, g *granter.Grante
 	})
 }
 
-// send passes req to g, or to the server id if g is nil.
+// send passes req to the local granter g, or forwards it to the server id if g is nil.
 func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter.Request, done func(granter.Response, error)) {
 	if g != nil {
 		g.Start(t, req, done)
@@ -80,7 +81,7 @@ func (r *Replica) send(t *async.Task, id string, g *granter.Granter, req granter
 	r.cfg.Peers.Start(t, id, req, done)
 }
 
-// NextToken returns the token that the next grant takes.
+// NextToken returns the token that the next grant will get.
 func (r *Replica) NextToken() uint64 { return r.cfg.Machine.NextToken() }
 
 // LeaderView fetches the leader's view of the leases; see Granter.LeaderView. It does not retry.

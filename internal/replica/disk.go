@@ -10,7 +10,7 @@ import (
 
 const (
 	slowDiskTransferPause = time.Minute            // minimum time between two transfers because of a slow disk
-	maxFastAppend         = 250 * time.Millisecond // a voter whose last append took longer has a slow disk too
+	slowAppendThreshold   = 250 * time.Millisecond // a voter whose last append took longer has a slow disk too
 )
 
 // TransferFromSlowDisk transfers leadership if this server leads and another voter has a fast disk. On a leader with a
@@ -18,7 +18,7 @@ const (
 func (r *Replica) TransferFromSlowDisk() {
 	fastVoters := slices.DeleteFunc(r.Members().otherVoters(r.cfg.Self), func(id string) bool {
 		took, ok := r.shim.LastAppendDuration(id)
-		return !ok || took > maxFastAppend
+		return !ok || took > slowAppendThreshold
 	})
 	if r.raft.State() != raft.Leader || len(fastVoters) == 0 {
 		return
@@ -35,8 +35,8 @@ func (r *Replica) TransferFromSlowDisk() {
 	}
 }
 
-// Snapshot takes a snapshot and keeps trailing entries in the log. The store calls it to limit the log by size, which
-// raft can only do by the number of entries.
+// Snapshot takes a snapshot, and compacts the log to its last trailing entries. The store calls Snapshot to limit the
+// log's size in bytes, because raft can limit only the number of entries.
 func (r *Replica) Snapshot(trailing uint64) {
 	conf := r.raft.ReloadableConfig()
 	conf.TrailingLogs = trailing

@@ -15,20 +15,21 @@ import (
 
 // leaderState is this server's knowledge of the leader. Replica.mu guards it.
 type leaderState struct {
-	id     string          // empty if no leader is known
-	last   string          // the latest leader that was known
-	ctx    context.Context // ends when id changes
-	cancel context.CancelFunc
+	id          string          // empty if no leader is known
+	lastKnownID string          // the latest leader that was known
+	ctx         context.Context // ends when id changes
+	cancel      context.CancelFunc
 
 	leaderless      bool        // no leader has been known for leaderlessTimeout
 	leaderlessTimer *time.Timer // calls markLeaderless
 }
 
-// currentOrLast returns the leader, or else the last known one. A server with a slow disk can lose contact with a
-// leader that still leads.
-func (l leaderState) currentOrLast() string { return cmp.Or(l.id, l.last) }
+// currentOrLast returns the ID of the current leader or, if none is known, of the last known leader. The last one is
+// worth trying, because a server with a slow disk can lose contact with a leader that still leads.
+func (l leaderState) currentOrLast() string { return cmp.Or(l.id, l.lastKnownID) }
 
-// leaderlessTimeout is longer than an election takes.
+// leaderlessTimeout is how long no leader must be known before this server counts as leaderless. It is longer than an
+// election takes.
 const leaderlessTimeout = 3 * time.Second
 
 // Leaderless reports whether this server has known no leader for longer than an election takes.
@@ -42,7 +43,7 @@ func (r *Replica) Leaderless() bool {
 func (r *Replica) markLeaderless() {
 	r.mu.Lock()
 	r.leader.leaderless = r.leader.id == ""
-	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task {
+	r.cancelOperationsAndUnlock(context.Canceled, func(o *operation) *async.Task {
 		if r.leader.leaderless && o.caller == Remote {
 			return o.task
 		}
@@ -50,8 +51,8 @@ func (r *Replica) markLeaderless() {
 	})
 }
 
-// trackLeader keeps r.leader up to date. raft drops observations while the channel is full, so an observation is only a
-// signal to read the leader again.
+// trackLeader keeps r.leader up to date. raft drops its notifications while the channel is full, so trackLeader ignores
+// their content and reads the current leader after each one.
 func (r *Replica) trackLeader() {
 	observations := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
@@ -87,11 +88,11 @@ func (r *Replica) setLeader(id string) bool {
 	if id == "" {
 		r.leader.leaderlessTimer.Reset(leaderlessTimeout + r.cfg.Lag.Extra())
 	} else {
-		r.leader.last, r.leader.leaderless = id, false
+		r.leader.lastKnownID, r.leader.leaderless = id, false
 	}
 	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
-	r.broadcast()
-	r.cancelAndUnlock(context.Canceled, func(o *operation) *async.Task { return o.attempt })
+	r.signalChange()
+	r.cancelOperationsAndUnlock(context.Canceled, func(o *operation) *async.Task { return o.attempt })
 	return true
 }
 
@@ -126,8 +127,8 @@ func (r *Replica) LastResponse(id string) time.Time { return r.detector.LastResp
 // otherwise.
 func (r *Replica) UnreachableLeader() string { return r.detector.UnreachableLeader() }
 
-// Ready waits until this server is a member, knows a leader, and has a vote unless standby reports that it needs none.
-// If it is the leader itself, it must also be serving.
+// Ready waits until this server is a member, knows a leader, and is a voter. If standby returns true, the server need
+// not be a voter. If this server is the leader, Ready also waits until it is serving.
 func (r *Replica) Ready(ctx context.Context, standby func() bool) error {
 	for {
 		change := r.Change()

@@ -3,8 +3,8 @@ package replica
 import "github.com/hashicorp/go-hclog"
 
 // RaftLogger returns a logger for hashicorp/raft that writes every line to log at Debug level. raft logs an error for
-// each failed request to another member, many times per second. The node logs leader changes, silent members and
-// snapshots itself, and also failures of its disk, which cause all other errors that raft logs.
+// each failed request to another member, many times per second. All its other errors come from disk failures. Nothing
+// important is lost, because the node itself logs disk failures, leader changes, silent members and snapshots.
 func RaftLogger(log hclog.Logger) hclog.Logger { return raftLogger{log} }
 
 type raftLogger struct{ hclog.Logger }

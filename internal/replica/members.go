@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// changeTimeout limits the wait for room in raft's queue for a configuration change.
-const changeTimeout = 5 * time.Second
+// configChangeTimeout limits how long a configuration change waits to enter raft's queue.
+const configChangeTimeout = 5 * time.Second
 
 // Members are the servers of one configuration.
 type Members struct {
@@ -95,9 +95,9 @@ func (r *Replica) Members() Members {
 	return Members{servers: f.Configuration().Servers}
 }
 
-// cachedServers returns a function with which the leader of term reads the latest configuration (rule 14). The function
-// is not safe for concurrent use. Reading from raft allocates, so it does that only if the configuration may have
-// changed.
+// cachedServers returns a function that gives the leader of term the latest configuration (rule 14). The function is
+// not safe for concurrent use. It caches the configuration, because reading it from raft allocates, and reads again
+// only if the configuration may have changed.
 //
 // While a server leads, only Replica.changeConfiguration alters its configuration, and raft adopts the change before it
 // reports the outcome, or else after it has stepped down. A server that still leads in term has led without
@@ -106,7 +106,7 @@ func (r *Replica) cachedServers(term uint64) func() []raft.Server {
 	var servers []raft.Server
 	var seen uint64
 	return func() []raft.Server {
-		if n := r.configChanges.Load(); servers == nil || n != seen || n%2 == 1 || !r.shim.LeadsIn(term) {
+		if n := r.configChangeSequence.Load(); servers == nil || n != seen || n%2 == 1 || !r.shim.LeadsIn(term) {
 			servers, seen = r.Members().servers, n
 		}
 		return servers
@@ -116,7 +116,7 @@ func (r *Replica) cachedServers(term uint64) func() []raft.Server {
 // Committed returns the last configuration that is known to be committed.
 func (r *Replica) Committed() (Members, error) {
 	r.mu.Lock()
-	m := r.committed
+	m := r.committedMembers
 	r.mu.Unlock()
 	snapshots, err := r.cfg.Store.Snapshots.List()
 	if err != nil {
@@ -128,12 +128,12 @@ func (r *Replica) Committed() (Members, error) {
 	return m, nil
 }
 
-// Settled returns the committed configuration, and reports whether it is the latest one and no change is in flight,
-// including a change whose caller has stopped waiting. Otherwise a leader could base a decision on a configuration that
-// is about to change.
+// Settled returns the committed configuration. It also reports whether that configuration is the latest one and no
+// change is in flight, not even a change whose caller has stopped waiting. Without this check, a leader could base a
+// decision on a configuration that is about to change.
 func (r *Replica) Settled() (Members, bool) {
 	committed, err := r.Committed()
-	return committed, err == nil && r.configChanges.Load()%2 == 0 && slices.Equal(committed.servers, r.Members().servers)
+	return committed, err == nil && r.configChangeSequence.Load()%2 == 0 && slices.Equal(committed.servers, r.Members().servers)
 }
 
 // configObserver wraps the state machine to record the committed configuration and its index, which raft reports only
@@ -147,8 +147,8 @@ type configObserver struct {
 func (o configObserver) StoreConfiguration(index uint64, c raft.Configuration) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	o.r.committed = Members{index, c.Servers}
-	o.r.broadcast()
+	o.r.committedMembers = Members{index, c.Servers}
+	o.r.signalChange()
 }
 
 // The following methods change the configuration. Only the leader executes a change, and only if basis is still the
@@ -158,45 +158,45 @@ func (o configObserver) StoreConfiguration(index uint64, c raft.Configuration) {
 // Add adds the server id as a non-voter.
 func (r *Replica) Add(ctx context.Context, id string, basis Members) error {
 	return r.changeConfiguration(ctx, func() raft.IndexFuture {
-		return r.shim.AddNonvoter(id, basis.Index, changeTimeout)
+		return r.shim.AddNonvoter(id, basis.Index, configChangeTimeout)
 	})
 }
 
 // Promote makes a member a voter.
 func (r *Replica) Promote(ctx context.Context, id string, basis Members) error {
 	return r.changeConfiguration(ctx, func() raft.IndexFuture {
-		return r.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, changeTimeout)
+		return r.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), basis.Index, configChangeTimeout)
 	})
 }
 
 // Demote makes a voter a non-voter.
 func (r *Replica) Demote(ctx context.Context, id string, basis Members) error {
 	return r.changeConfiguration(ctx, func() raft.IndexFuture {
-		return r.raft.DemoteVoter(raft.ServerID(id), basis.Index, changeTimeout)
+		return r.raft.DemoteVoter(raft.ServerID(id), basis.Index, configChangeTimeout)
 	})
 }
 
 // Remove removes a member from the cluster.
 func (r *Replica) Remove(ctx context.Context, id string, basis Members) error {
 	return r.changeConfiguration(ctx, func() raft.IndexFuture {
-		return r.raft.RemoveServer(raft.ServerID(id), basis.Index, changeTimeout)
+		return r.raft.RemoveServer(raft.ServerID(id), basis.Index, configChangeTimeout)
 	})
 }
 
-// changeConfiguration proposes a change, and waits for its outcome until ctx ends. Every change must go through it; see
-// cachedServers.
+// changeConfiguration proposes a change, and waits for its outcome until ctx ends. Every configuration change must use
+// this method, because cachedServers relies on it.
 func (r *Replica) changeConfiguration(ctx context.Context, propose func() raft.IndexFuture) error {
 	if !r.Serves() || !r.shim.BeginProposal() {
 		return granter.ErrNotExecuted
 	}
-	if n := r.configChanges.Load(); n%2 == 1 || !r.configChanges.CompareAndSwap(n, n+1) {
+	if n := r.configChangeSequence.Load(); n%2 == 1 || !r.configChangeSequence.CompareAndSwap(n, n+1) {
 		r.shim.EndProposal()
 		return granter.ErrNotExecuted
 	}
 	done := make(chan error, 1)
 	r.wg.Go(func() {
 		err := propose().Error() // also returns when this server stops leading
-		r.configChanges.Add(1)
+		r.configChangeSequence.Add(1)
 		r.shim.EndProposal()
 		done <- err
 	})

@@ -15,13 +15,14 @@ import (
 // Result is the result of an operation.
 type Result struct {
 	granter.Response
-	// Sent is the send time of the attempt that produced the result. The holder's lease time starts there (rule 6). It
-	// is zero for a Remote caller, which records its own.
+	// Sent is the send time of the attempt that produced the result. The holder counts its TTL from that time (rule 6).
+	// Sent is zero for a Remote caller, which records its own send time.
 	Sent lease.Anchor
 }
 
 // ReadIndexRequest returns a request that serves as a read barrier: the leader runs a quorum check, and responds with
-// its log index and no records. On the wire it is a list of a prefix that no name has, which every release understands.
+// its log index and no records. The request is a List with a prefix that matches no name, so every release understands
+// it.
 func ReadIndexRequest() granter.Request { return granter.Request{Verb: granter.List, Name: "\x00"} }
 
 // Caller identifies the origin of an operation.
@@ -43,20 +44,20 @@ type operation struct {
 	caller Caller
 	done   func(Result, error)
 
-	sent            lease.Anchor
-	started         time.Duration   // when a Remote operation started, on Config.Granter
-	attemptDelay    time.Duration   // from started to the start of the latest attempt
-	change          <-chan struct{} // Replica.changed when the attempt began
-	retryPause      time.Duration   // before the next attempt
+	sendTime        lease.Anchor
+	startedAt       time.Duration   // when a Remote operation started, by the clock Config.Granter
+	attemptDelay    time.Duration   // time from startedAt to the start of the latest attempt
+	changeSignal    <-chan struct{} // the result of Replica.Change when the latest attempt began
+	retryPause      time.Duration   // how long to wait before the next attempt
 	failedAt        time.Time       // when an attempt last failed; zero if none has
 	forwarded       bool            // the latest attempt went to another server
 	outcomeUnknown  bool            // an attempt may have taken effect
 	leaderlessTimer *time.Timer     // cancels a Remote operation that began while there was no leader
 
 	// Guarded by Replica.mu.
-	operationsEntry *list.Element // in Replica.operations
-	waitersEntry    *list.Element // in Replica.waiters; nil while it is not queued
-	attempt         *async.Task   // the latest attempt; cancelled when the leader changes
+	operationsElement *list.Element // this operation's element of Replica.operations
+	waitersElement    *list.Element // this operation's element of Replica.waiters; nil while it is not queued
+	attempt           *async.Task   // the latest attempt; cancelled when the leader changes
 }
 
 // Start executes req at the leader, and retries until there is a result, t is cancelled or Config.Operating ends. It
@@ -64,15 +65,15 @@ type operation struct {
 func (r *Replica) Start(t *async.Task, req granter.Request, caller Caller, done func(Result, error)) {
 	o := &operation{r: r, task: t, req: req, caller: caller, done: done, retryPause: minRetryPause}
 	if caller == Remote && req.Verb == granter.Acquire {
-		o.started = r.cfg.Granter()
+		o.startedAt = r.cfg.Granter()
 	}
 	r.mu.Lock()
-	o.operationsEntry = r.operations.PushBack(o)
+	o.operationsElement = r.operations.PushBack(o)
 	if caller == Remote && r.leader.leaderless {
 		o.leaderlessTimer = time.AfterFunc(leaderlessTimeout, func() { t.Cancel(context.DeadlineExceeded) })
 	}
 	r.mu.Unlock()
-	if r.cfg.Operating.Err() != nil { // if it ends later, cancelOperationsOnClose finds o
+	if r.cfg.Operating.Err() != nil { // if the context ends after this check, cancelOperationsOnClose cancels o
 		t.Cancel(context.Cause(r.cfg.Operating))
 	}
 	if req.Wait {
@@ -91,23 +92,23 @@ func (o *operation) startAttempt() {
 	}
 	r.mu.Lock()
 	id := r.leader.currentOrLast()
-	o.attempt, o.change = attempt, r.changed
+	o.attempt, o.changeSignal = attempt, r.changed
 	r.mu.Unlock()
 	switch {
 	case o.caller == Local:
-		o.sent = lease.AnchorOn(r.cfg.Holder)
+		o.sendTime = lease.AnchorOn(r.cfg.Holder)
 	case o.req.Verb == granter.Acquire && (o.req.Wait || !o.failedAt.IsZero()):
-		o.attemptDelay = r.cfg.Granter() - o.started
+		o.attemptDelay = r.cfg.Granter() - o.startedAt
 	}
 	o.forwarded = id != r.cfg.Self
 	if o.forwarded && !o.req.Wait {
 		r.detector.RecordCallSent()
 	}
-	r.startAt(attempt, id, o.req, o.handleAttempt)
+	r.startOnServer(attempt, id, o.req, o.handleAttemptResult)
 }
 
-// handleAttempt retries or finishes the operation, depending on the outcome of an attempt.
-func (o *operation) handleAttempt(a granter.Response, err error) {
+// handleAttemptResult retries or finishes the operation, depending on the outcome of an attempt.
+func (o *operation) handleAttemptResult(a granter.Response, err error) {
 	switch verb := o.req.Verb; {
 	case errors.Is(err, granter.ErrNotExecuted):
 		o.retry()
@@ -115,8 +116,8 @@ func (o *operation) handleAttempt(a granter.Response, err error) {
 		o.outcomeUnknown = true
 		o.retry()
 	case err != nil && o.outcomeUnknown && (verb == granter.Put || verb == granter.Handover || !verb.ReadOnly() && errors.Is(err, lease.ErrUnavailable)):
-		// The refusal may be the effect of an earlier attempt, or may not apply to it: that attempt may have written
-		// the data, handed over a lease that was released since, or fitted within the quota (G6).
+		// The refusal does not prove that the operation had no effect (G6). An earlier attempt may have written the
+		// data, handed over a lease that was released since, or fitted within the quota.
 		o.finish(Result{}, fmt.Errorf("%w: an earlier attempt may have taken effect, and the last one was refused: %v", lease.ErrUnknownOutcome, err))
 	default:
 		// A client counts from the moment it sent its request, but the leader reports only the queue time of the last
@@ -126,12 +127,12 @@ func (o *operation) handleAttempt(a granter.Response, err error) {
 		if o.forwarded {
 			o.r.detector.RecordCallResponse()
 		}
-		o.finish(Result{a, o.sent}, err)
+		o.finish(Result{a, o.sendTime}, err)
 	}
 }
 
-// retry schedules another attempt. A blocking acquire normally just returns to the queue of admitWaiters. It needs its
-// own pause, and a goroutine for that, only if it keeps failing although a leader serves.
+// retry schedules another attempt. A blocking acquire normally just returns to the queue of admitWaiters. Only if that
+// acquire keeps failing although a leader serves does it get its own goroutine and pause.
 func (o *operation) retry() {
 	keepsFailing := time.Since(o.failedAt) < 4*maxRetryPause
 	o.failedAt = time.Now()
@@ -142,7 +143,7 @@ func (o *operation) retry() {
 		o.enqueue()
 	default:
 		o.task.Go(func(ctx context.Context) {
-			o.retryPause = waitToRetry(ctx, o.change, o.retryPause)
+			o.retryPause = waitToRetry(ctx, o.changeSignal, o.retryPause)
 			if o.req.Wait {
 				o.enqueue()
 			} else {
@@ -166,16 +167,16 @@ func (o *operation) finish(result Result, err error) {
 		o.leaderlessTimer.Stop()
 	}
 	o.r.mu.Lock()
-	o.r.operations.Remove(o.operationsEntry)
+	o.r.operations.Remove(o.operationsElement)
 	o.r.mu.Unlock()
 	o.done(result, err)
 }
 
-// cancelAndUnlock cancels the task that pick returns for each operation, if any, the oldest first. It is called with
-// r.mu held and returns without it.
+// cancelOperationsAndUnlock calls pick for each operation, oldest first, and cancels each non-nil task that pick
+// returns. The caller must hold r.mu, which this method unlocks.
 //
 // Blocking acquires are cancelled last, because the leader refuses a handover whose waiter leaves first.
-func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task) {
+func (r *Replica) cancelOperationsAndUnlock(cause error, pick func(*operation) *async.Task) {
 	var tasks, waiters []*async.Task
 	for e := r.operations.Front(); e != nil; e = e.Next() {
 		o := e.Value.(*operation)
@@ -197,5 +198,5 @@ func (r *Replica) cancelAndUnlock(cause error, pick func(*operation) *async.Task
 func (r *Replica) cancelOperationsOnClose() {
 	<-r.cfg.Operating.Done()
 	r.mu.Lock()
-	r.cancelAndUnlock(context.Cause(r.cfg.Operating), func(o *operation) *async.Task { return o.task })
+	r.cancelOperationsAndUnlock(context.Cause(r.cfg.Operating), func(o *operation) *async.Task { return o.task })
 }

@@ -18,7 +18,7 @@ import (
 type fakeLeader struct {
 	Peers
 	errs     []error
-	latency  time.Duration // of each response
+	latency  time.Duration // how long each response takes
 	attempts int
 }
 
@@ -45,8 +45,8 @@ func newFollower(leader *fakeLeader) *Replica {
 	return r
 }
 
-// G6: an operation is retried until it has a result. One that may have taken effect is not reported as refused, and one
-// that must not run twice is not retried.
+// G6: an operation is retried until it has a result. An operation that may have taken effect is not reported as
+// refused. An operation that must not run twice is not retried.
 func TestReplica_RetriesOperations(t *testing.T) {
 	lost := &lease.LostError{Name: "x", Reason: lease.ReasonGone}
 	notExecuted, unknown := granter.ErrNotExecuted, lease.ErrUnknownOutcome
@@ -87,7 +87,8 @@ func TestReplica_RetriesOperations(t *testing.T) {
 	}
 }
 
-// G6: without a response, a read is reported as not executed. A write is only if no attempt may have taken effect.
+// G6: a read that gets no response is reported as not executed. A write is reported as not executed only if none of its
+// attempts can have taken effect.
 func TestReplica_OperationWithoutAResponse(t *testing.T) {
 	for verb, want := range map[granter.Verb]error{granter.Get: lease.ErrUnavailable, granter.Release: lease.ErrUnknownOutcome} {
 		synctest.Test(t, func(t *testing.T) {

@@ -29,26 +29,26 @@ var errNoMajority = errors.New("no majority of the voters confirmed the term")
 // quorumCheck asks the voters whether a term is still the highest one that they have promised; see "The quorum check"
 // in docs/DESIGN.md. It is not safe for concurrent use.
 type quorumCheck struct {
-	self         string                                              // this server's ID
-	servers      func() []raft.Server                                // returns the latest configuration
-	ownPromise   func() uint64                                       // returns this server's highest term
-	newRequester func(func(uint64, error)) func(*async.Task, string) // Peers.Confirmer
-	spawn        func(func())                                        // starts a goroutine that Close waits for
-	lag          *lag.Meter
+	self            string                                              // this server's ID
+	servers         func() []raft.Server                                // returns the latest configuration
+	ownPromisedTerm func() uint64                                       // returns the highest term that this server has promised
+	newRequester    func(func(uint64, error)) func(*async.Task, string) // Peers.Confirmer
+	spawn           func(func())                                        // starts a goroutine that Close waits for
+	lag             *lag.Meter
 
-	fastest       string      // the first voter to confirm when all were last contacted
-	fastestUntil  time.Time   // until then, only that voter is contacted at first
-	fastestTimer  *time.Timer // limits the wait for that voter
-	fastestResult chan uint64 // capacity 1: the term that it reports, or 0 after an error
+	fastestVoter  string      // the voter that confirmed first the last time that all voters were contacted
+	fastestUntil  time.Time   // until this time, a check contacts fastestVoter before any other voter
+	fastestTimer  *time.Timer // limits the wait for fastestVoter
+	fastestResult chan uint64 // capacity 1: the term that fastestVoter reports, or 0 after an error
 
-	fastestTask    *async.Task               // shared by the requests to that voter, until one is cancelled
-	requestFastest func(*async.Task, string) // sends such a request; the result goes to fastestResult
+	fastestTask    *async.Task               // shared by the requests to fastestVoter, until one is cancelled
+	requestFastest func(*async.Task, string) // sends a request to fastestVoter; the result goes to fastestResult
 }
 
 // newQuorumCheck returns a function that confirms that no term after term has begun.
 func (r *Replica) newQuorumCheck(term uint64) func(context.Context) error {
 	q := &quorumCheck{
-		self: r.cfg.Self, ownPromise: r.Promised, servers: r.cachedServers(term),
+		self: r.cfg.Self, ownPromisedTerm: r.Promised, servers: r.cachedServers(term),
 		newRequester: r.cfg.Peers.Confirmer, spawn: r.wg.Go, lag: r.cfg.Lag,
 		fastestTimer: time.NewTimer(fastestVoterTimeout), fastestResult: make(chan uint64, 1),
 	}
@@ -62,32 +62,32 @@ func (r *Replica) newQuorumCheck(term uint64) func(context.Context) error {
 	}
 }
 
-// confirm returns nil if a majority of the voters confirms term. It reads one configuration, after it was called, and
-// counts each voter of that configuration once and no other server (rule 14). This server too counts only if it is a
-// voter.
+// confirm returns nil if a majority of the voters confirms term. It reads the configuration once, at the start of the
+// check. It counts each voter of that configuration once, and counts no other server (rule 14). This server counts
+// itself only if it is a voter.
 func (q *quorumCheck) confirm(ctx context.Context, term uint64) error {
 	m := Members{servers: q.servers()}
-	missing := m.Voters()/2 + 1
+	needed := m.Voters()/2 + 1
 	others := make([]string, 0, 8)
 	for _, s := range m.servers {
 		switch {
 		case s.Suffrage != raft.Voter:
 		case string(s.ID) != q.self:
 			others = append(others, string(s.ID))
-		case q.ownPromise() == term:
-			missing--
+		case q.ownPromisedTerm() == term:
+			needed--
 		}
 	}
-	if missing == 0 || missing == 1 && slices.Contains(others, q.fastest) && q.askFastest(ctx, term) {
+	if needed == 0 || needed == 1 && slices.Contains(others, q.fastestVoter) && q.askFastestVoter(ctx, term) {
 		return nil
 	}
-	return q.askAll(ctx, term, others, missing)
+	return q.askAllVoters(ctx, term, others, needed)
 }
 
-// askFastest reports whether the fastest voter confirms term. With three voters, one confirmation besides the leader's
-// is enough, and this path takes half the messages, no goroutine and no allocation. It does not matter which majority
-// confirms.
-func (q *quorumCheck) askFastest(ctx context.Context, term uint64) bool {
+// askFastestVoter reports whether the fastest voter confirms term. With three voters, one confirmation besides the
+// leader's is enough, and this path takes half the messages, no goroutine and no allocation. It does not matter which
+// majority confirms.
+func (q *quorumCheck) askFastestVoter(ctx context.Context, term uint64) bool {
 	if !time.Now().Before(q.fastestUntil) {
 		return false
 	}
@@ -101,7 +101,7 @@ func (q *quorumCheck) askFastest(ctx context.Context, term uint64) bool {
 		})
 	}
 	q.fastestTimer.Reset(fastestVoterTimeout)
-	q.requestFastest(q.fastestTask, q.fastest)
+	q.requestFastest(q.fastestTask, q.fastestVoter)
 	select {
 	case promised := <-q.fastestResult:
 		return promised == term
@@ -111,8 +111,9 @@ func (q *quorumCheck) askFastest(ctx context.Context, term uint64) bool {
 	}
 }
 
-// askAll contacts all voters, and waits until missing of them have confirmed term or too many have failed.
-func (q *quorumCheck) askAll(ctx context.Context, term uint64, voters []string, missing int) error {
+// askAllVoters contacts all voters, and waits until the needed number of them have confirmed term or too many have
+// failed.
+func (q *quorumCheck) askAllVoters(ctx context.Context, term uint64, voters []string, needed int) error {
 	ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout+q.lag.Extra())
 	defer cancel() // cancels the requests that are no longer needed
 	type result struct {
@@ -123,22 +124,22 @@ func (q *quorumCheck) askAll(ctx context.Context, term uint64, voters []string, 
 	for _, id := range voters {
 		q.spawn(func() { results <- result{id, q.askVoter(ctx, id, term)} })
 	}
-	q.fastest = ""
+	q.fastestVoter = ""
 	var lastErr error
-	for pending := len(voters); missing > 0 && pending >= missing; pending-- {
+	for pending := len(voters); needed > 0 && pending >= needed; pending-- {
 		res := <-results
 		if res.err != nil {
 			lastErr = res.err
 			continue
 		}
-		missing--
+		needed--
 		// A distant voter would often miss fastestVoterTimeout, so it never counts as the fastest.
-		if q.fastest == "" && time.Since(began) < fastestVoterTimeout/2 {
-			q.fastest, q.fastestUntil = res.voter, began.Add(fastestVoterValidity)
+		if q.fastestVoter == "" && time.Since(began) < fastestVoterTimeout/2 {
+			q.fastestVoter, q.fastestUntil = res.voter, began.Add(fastestVoterValidity)
 		}
 	}
-	if missing > 0 {
-		return fmt.Errorf("%w %d: %d more needed, last error: %v", errNoMajority, term, missing, lastErr)
+	if needed > 0 {
+		return fmt.Errorf("%w %d: %d more needed, last error: %v", errNoMajority, term, needed, lastErr)
 	}
 	return nil
 }

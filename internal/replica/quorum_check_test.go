@@ -15,26 +15,26 @@ import (
 
 // fakeCluster is a set of servers that respond to quorum checks.
 type fakeCluster struct {
-	servers    []raft.Server
-	promised   map[string]uint64 // by ID; a missing server returns an error
-	requests   map[string]int
-	mu         sync.Mutex
-	check      quorumCheck
-	hungServer string // the ID of a server that never responds
+	servers       []raft.Server
+	promisedTerms map[string]uint64 // by server ID; a server that is not in the map returns an error
+	requestCounts map[string]int
+	mu            sync.Mutex
+	check         quorumCheck
+	hungServer    string // the ID of a server that never responds
 }
 
 func (e *fakeCluster) confirm(t *testing.T, self string, term uint64) error {
 	t.Helper()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	e.requests = map[string]int{}
+	e.requestCounts = map[string]int{}
 	e.check = quorumCheck{
-		fastest: e.check.fastest, fastestUntil: e.check.fastestUntil,
-		self:         self,
-		servers:      func() []raft.Server { return e.servers },
-		ownPromise:   func() uint64 { return e.promised[self] },
-		spawn:        wg.Go,
-		fastestTimer: time.NewTimer(0), fastestResult: make(chan uint64, 1),
+		fastestVoter: e.check.fastestVoter, fastestUntil: e.check.fastestUntil,
+		self:            self,
+		servers:         func() []raft.Server { return e.servers },
+		ownPromisedTerm: func() uint64 { return e.promisedTerms[self] },
+		spawn:           wg.Go,
+		fastestTimer:    time.NewTimer(0), fastestResult: make(chan uint64, 1),
 		newRequester: func(done func(uint64, error)) func(*async.Task, string) {
 			return func(t *async.Task, id string) {
 				t.Go(func(ctx context.Context) { done(e.respond(ctx, id)) })
@@ -51,11 +51,11 @@ func (e *fakeCluster) respond(ctx context.Context, id string) (uint64, error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.requests[id]++
-	if e.promised[id] == 0 {
+	e.requestCounts[id]++
+	if e.promisedTerms[id] == 0 {
 		return 0, errors.New("no response")
 	}
-	return e.promised[id], nil
+	return e.promisedTerms[id], nil
 }
 
 // members returns servers with these IDs. An ID that begins with n is a non-voter.
@@ -110,7 +110,7 @@ func TestQuorumCheck_Confirm(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &fakeCluster{servers: c.servers, promised: c.promised}
+				e := &fakeCluster{servers: c.servers, promisedTerms: c.promised}
 				err := e.confirm(t, c.self, term)
 				if (err == nil) != c.ok {
 					t.Errorf("confirmed: %v (%v), want %v", err == nil, err, c.ok)
@@ -118,7 +118,7 @@ func TestQuorumCheck_Confirm(t *testing.T) {
 				if err != nil && !errors.Is(err, errNoMajority) {
 					t.Errorf("error %v, want %v", err, errNoMajority)
 				}
-				for id := range e.requests {
+				for id := range e.requestCounts {
 					if id[0] == 'n' || id == c.self {
 						t.Errorf("asked %s", id)
 					}
@@ -130,12 +130,12 @@ func TestQuorumCheck_Confirm(t *testing.T) {
 
 func TestQuorumCheck_RetriesAFailedVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
+		e := &fakeCluster{servers: members("a", "b", "c"), promisedTerms: map[string]uint64{"a": 3}}
 		go func() {
 			time.Sleep(quorumCheckTimeout / 2)
 			e.mu.Lock()
 			defer e.mu.Unlock()
-			e.promised["b"] = 3
+			e.promisedTerms["b"] = 3
 		}()
 		if err := e.confirm(t, "a", 3); err != nil {
 			t.Error(err)
@@ -146,20 +146,21 @@ func TestQuorumCheck_RetriesAFailedVoter(t *testing.T) {
 func TestQuorumCheck_TimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3}}
+		e := &fakeCluster{servers: members("a", "b", "c"), promisedTerms: map[string]uint64{"a": 3}}
 		if err := e.confirm(t, "a", 3); !errors.Is(err, errNoMajority) {
 			t.Errorf("error %v", err)
 		}
 		if got := time.Since(start); got != quorumCheckTimeout {
 			t.Errorf("ended after %v, want %v", got, quorumCheckTimeout)
 		}
-		if e.requests["b"] < 2 {
-			t.Errorf("asked b %d times", e.requests["b"])
+		if e.requestCounts["b"] < 2 {
+			t.Errorf("asked b %d times", e.requestCounts["b"])
 		}
 	})
 }
 
-// G3: only the fastest voter is contacted if, and only if, its confirmation completes a majority.
+// G3: a check contacts just the fastest voter when that voter's confirmation completes a majority. In every other case
+// it contacts all voters.
 func TestQuorumCheck_AsksTheFastestVoterFirst(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*fakeCluster)
@@ -168,23 +169,23 @@ func TestQuorumCheck_AsksTheFastestVoterFirst(t *testing.T) {
 	}{
 		"nothing has changed":              {func(*fakeCluster) {}, true, 1},
 		"its validity has ended":           {func(*fakeCluster) { time.Sleep(fastestVoterValidity) }, true, 2},
-		"it hangs":                         {func(e *fakeCluster) { e.hungServer, e.promised["c"] = "b", 3 }, true, 1},
-		"it promised a later term":         {func(e *fakeCluster) { e.promised["b"] = 4 }, false, 2},
-		"the leader promised a later term": {func(e *fakeCluster) { e.promised["a"] = 4 }, false, 2},
+		"it hangs":                         {func(e *fakeCluster) { e.hungServer, e.promisedTerms["c"] = "b", 3 }, true, 1},
+		"it promised a later term":         {func(e *fakeCluster) { e.promisedTerms["b"] = 4 }, false, 2},
+		"the leader promised a later term": {func(e *fakeCluster) { e.promisedTerms["a"] = 4 }, false, 2},
 		"rule 14: it has no vote":          {func(e *fakeCluster) { e.servers[1].Suffrage = raft.Nonvoter }, false, 1},
 		"rule 14: a voter was added":       {func(e *fakeCluster) { e.servers = members("a", "b", "c", "d") }, false, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &fakeCluster{servers: members("a", "b", "c"), promised: map[string]uint64{"a": 3, "b": 3}}
+				e := &fakeCluster{servers: members("a", "b", "c"), promisedTerms: map[string]uint64{"a": 3, "b": 3}}
 				if err := e.confirm(t, "a", 3); err != nil {
 					t.Fatal(err)
 				}
 				c.change(e)
 				began := time.Now()
 				err := e.confirm(t, "a", 3)
-				if (err == nil) != c.ok || len(e.requests) != c.asked || c.ok && time.Since(began) > fastestVoterTimeout {
-					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.requests, c.ok, c.asked)
+				if (err == nil) != c.ok || len(e.requestCounts) != c.asked || c.ok && time.Since(began) > fastestVoterTimeout {
+					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.requestCounts, c.ok, c.asked)
 				}
 			})
 		})
@@ -204,14 +205,14 @@ func TestQuorumCheck_DoesNotAllocateAfterACancelledRequest(t *testing.T) {
 				done(1, t.Err())
 			}
 		}
-		if q.askFastest(t.Context(), 1) {
+		if q.askFastestVoter(t.Context(), 1) {
 			t.Error("a silent voter has confirmed")
 		}
 		silent = false
 		latest := r.cachedServers(r.raft.CurrentTerm())
 		if got := testing.AllocsPerRun(1000, func() {
 			latest()
-			if !q.askFastest(t.Context(), 1) {
+			if !q.askFastestVoter(t.Context(), 1) {
 				t.Fatal("not confirmed")
 			}
 		}); got > 0 {

@@ -15,12 +15,13 @@ import (
 const (
 	minRetryPause = 10 * time.Millisecond
 	maxRetryPause = 250 * time.Millisecond
-	// pauseAfterChange is the first pause after such a change, because a new leader serves a moment after it is known.
+	// pauseAfterChange is the first retry pause after the leader or the members have changed. It is short, because a
+	// new leader starts serving a moment after it becomes known.
 	pauseAfterChange = 2 * time.Millisecond
 )
 
-// AtLeader calls try with the leader's ID until try reports that it is done. The context of try ends when the leader
-// changes, and its errors must be those of Peers.
+// AtLeader calls try with the leader's ID until try reports that it is done. The context passed to try ends when the
+// leader changes. try must classify its errors as the methods of Peers do.
 //
 // If ctx ends first, AtLeader returns lease.ErrUnavailable, or lease.ErrUnknownOutcome if an attempt may have taken
 // effect. The error includes the likely reason.
@@ -67,7 +68,7 @@ func waitToRetry(ctx context.Context, change <-chan struct{}, length time.Durati
 	return length
 }
 
-// tryWhileLeader calls try with a context that also ends with leadership.
+// tryWhileLeader calls try with a context that ends when either ctx or leadership ends.
 func tryWhileLeader(ctx, leadership context.Context, id string, try func(context.Context, string) bool) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -14,13 +14,13 @@ import (
 
 const (
 	quorumCheckTimeout = time.Second           // limits one quorum check
-	epochTimeout       = time.Second           // limits the wait for room in raft's queue for the Epoch entry
-	granterRetryPause  = 50 * time.Millisecond // between two attempts to start a granter
+	epochTimeout       = time.Second           // limits how long the Epoch entry waits to enter raft's queue
+	granterRetryPause  = 50 * time.Millisecond // time between two attempts to start a granter
 )
 
-// serveTerms runs a granter while raft leads, a new one for every term. raft's LeaderCh keeps only its latest value, so
+// runGranters runs a granter while raft leads, a new one for every term. raft's LeaderCh keeps only its latest value, so
 // it can hide that leadership was lost and won again. The loop therefore compares terms (case 27).
-func (r *Replica) serveTerms() {
+func (r *Replica) runGranters() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 	var g *granter.Granter
@@ -73,8 +73,8 @@ func (r *Replica) startGranter() (*granter.Granter, error) {
 		Logger:      r.log.Named("granter"),
 	})
 	r.cfg.Machine.AttachGranter(g)
-	r.ceiling.Store(&ttlCeiling{term: term, ttl: r.cfg.Machine.LongestTTL(), pending: map[time.Duration]int{}})
-	r.setServing(g)
+	r.ttlCeiling.Store(&ttlCeiling{term: term, ttl: r.cfg.Machine.LongestTTL(), pendingByTTL: map[time.Duration]int{}})
+	r.setActiveGranter(g)
 	r.log.Info("serving as leader", "term", term)
 	return g, nil
 }
@@ -126,12 +126,12 @@ func (r *Replica) stopGranter(g *granter.Granter) {
 	if g == nil {
 		return
 	}
-	r.setServing(nil)
+	r.setActiveGranter(nil)
 	g.Close()
 	r.log.Info("no longer serving as leader", "term", g.Term())
 }
 
-func (r *Replica) setServing(g *granter.Granter) {
+func (r *Replica) setActiveGranter(g *granter.Granter) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.activeGranter.Store(g)
@@ -139,7 +139,7 @@ func (r *Replica) setServing(g *granter.Granter) {
 	if g != nil {
 		r.servingSince = time.Now()
 	}
-	r.broadcast()
+	r.signalChange()
 }
 
 // servingGranter returns the granter while this server serves as the leader, and otherwise nil.
@@ -150,7 +150,8 @@ func (r *Replica) servingGranter() *granter.Granter {
 	return nil
 }
 
-// Usage returns the use of the resources that a leader limits. leads is false if this server is not serving.
+// Usage returns the current use of the resources that the leader limits, such as waiters. leads is false if this server
+// is not serving.
 func (r *Replica) Usage() (use granter.Usage, leads bool) {
 	if g := r.servingGranter(); g != nil {
 		return g.Usage(), true
@@ -163,7 +164,7 @@ type raftLog struct{ shim *raftshim.Server }
 
 var errTransferring = errors.New("leadership transfer in progress")
 
-// appendTimeout limits the wait for room in raft's queue.
+// appendTimeout limits how long an entry waits to enter raft's queue.
 const appendTimeout = 2 * time.Second
 
 // Append implements granter.Log. Of raft's errors, only ErrNotLeader and ErrEnqueueTimeout guarantee that the entry was

@@ -20,7 +20,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// pausableMachine is a Machine whose Apply and AttachGranter block while their gates are full.
+// pausableMachine is a Machine that a test can pause: Apply blocks while applyGate holds a value, and AttachGranter
+// blocks while attachGate does.
 type pausableMachine struct {
 	noopFSM
 	state                 *state.Machine
@@ -61,9 +62,9 @@ func (m *pausableMachine) NextToken() uint64                   { return m.state.
 func (*pausableMachine) LongestTTL() time.Duration             { return 0 }
 func (*pausableMachine) EndReason(uint64) (lease.Reason, bool) { return "", false }
 
-// openAlone opens the only voter "a" of a cluster. It also returns a transport that reaches "a", and an idempotent
+// openSingleVoter opens the only voter "a" of a cluster. It also returns a transport that reaches "a", and an idempotent
 // function that closes the replica.
-func openAlone(t *testing.T, m Machine) (r *Replica, remote raft.Transport, closeReplica func() error) {
+func openSingleVoter(t *testing.T, m Machine) (r *Replica, remote raft.Transport, closeReplica func() error) {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Directory(t.TempDir()), raftstore.Options{Node: "a"})
 	if err != nil {
@@ -91,13 +92,13 @@ func openAlone(t *testing.T, m Machine) (r *Replica, remote raft.Transport, clos
 	return r, other, closeReplica
 }
 
-// Case 27, rule 3: if leadership is lost and won again before serveTerms reads LeaderCh, the old granter must not keep
+// Case 27, rule 3: if leadership is lost and won again before runGranters reads LeaderCh, the old granter must not keep
 // serving.
 func TestReplica_NewGranterAfterAnUnnoticedTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newPausableMachine()
 		m.attachGate <- struct{}{}
-		r, remote, _ := openAlone(t, m)
+		r, remote, _ := openSingleVoter(t, m)
 		first := r.raft.CurrentTerm()
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("b"), Addr: []byte("b")}
 		heartbeat := &raft.AppendEntriesRequest{RPCHeader: header, Term: first + 1}
@@ -114,11 +115,12 @@ func TestReplica_NewGranterAfterAnUnnoticedTerm(t *testing.T) {
 	})
 }
 
-// raft never resolves an entry that is committed but unapplied when it stops, and the granter would wait forever.
+// Close must stop the granter before raft. A stopping raft never reports the outcome of an entry that is committed but
+// unapplied, so the granter would wait forever.
 func TestReplica_CloseStopsTheGranterBeforeRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newPausableMachine()
-		r, _, closeReplica := openAlone(t, m)
+		r, _, closeReplica := openSingleVoter(t, m)
 		m.applyGate <- struct{}{}
 		acquire := granter.Request{Verb: granter.Acquire, Name: "x", Owner: "a", TTL: time.Minute}
 		r.Start(async.New(t.Context()), acquire, Local, func(Result, error) {})

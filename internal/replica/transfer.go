@@ -13,8 +13,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Transfer moves leadership to the voter to, or to any other voter if to is empty, and returns the new leader. Each
-// request names the term that is to end, so a repeated or late request does not move leadership again.
+// Transfer moves leadership to the voter whose ID is to, or to any other voter if to is empty, and returns the new
+// leader. Each request to the leader names the term that should end, so a repeated or late request does not move
+// leadership again.
 func (r *Replica) Transfer(ctx context.Context, to string) (newLeader string, err error) {
 	from, term := "", uint64(0)
 	ctxErr := r.AtLeader(ctx, func(ctx context.Context, id string) (bool, error) {
@@ -38,8 +39,9 @@ func (r *Replica) Transfer(ctx context.Context, to string) (newLeader string, er
 	return newLeader, err
 }
 
-// Yield transfers this server's leadership of term to the voter to or, if to is empty, to the first voter that is
-// replicating. It returns nil once this server no longer leads in that term. The errors are those of Peers.
+// Yield transfers this server's leadership of term to the voter whose ID is to. If to is empty, the target is the first
+// voter that is replicating. Yield returns nil once this server no longer leads in that term. It classifies errors as
+// the methods of Peers do.
 func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
 		return nil
@@ -56,7 +58,8 @@ func (r *Replica) Yield(ctx context.Context, term uint64, to string) error {
 	return r.transferToAny(ctx, term, voters)
 }
 
-// transferToAny transfers leadership to the first of voters that is replicating. The errors are those of Peers.
+// transferToAny transfers leadership to the first of voters that is replicating. It classifies errors as the methods of
+// Peers do.
 func (r *Replica) transferToAny(ctx context.Context, term uint64, voters []string) error {
 	switch err := r.shim.TransferLeadership(ctx, term, voters); {
 	case err == nil:

@@ -9,10 +9,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// TTLBound connects a leader to the longest TTL in the cluster record, which determines how long a replacement cluster
-// waits for the grants of this one. The zero value is for a cluster without a record.
+// TTLBound lets a leader raise the longest TTL that is stored in the cluster record. A replacement cluster waits that
+// long for this cluster's grants to expire. The zero value is for a cluster without a cluster record.
 type TTLBound struct {
-	Exempt time.Duration // a TTL up to this needs no call of Raise
+	Exempt time.Duration // the leader may grant a TTL up to this value without calling Raise
 	// Raise returns nil once the cluster record allows the leader of term to grant ttl.
 	Raise func(ctx context.Context, term uint64, ttl time.Duration) error
 }
@@ -22,16 +22,16 @@ type TTLBound struct {
 type ttlCeiling struct {
 	term uint64
 
-	mu      sync.Mutex
-	ttl     time.Duration
-	pending map[time.Duration]int // number of requests that may still grant or extend a lease, by TTL
+	mu           sync.Mutex
+	ttl          time.Duration
+	pendingByTTL map[time.Duration]int // number of requests that may still grant or extend a lease, by TTL
 }
 
 // register records a pending request, and reports whether its TTL is above the ceiling.
 func (c *ttlCeiling) register(ttl time.Duration) (uncovered bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pending[ttl]++
+	c.pendingByTTL[ttl]++
 	return ttl > c.ttl
 }
 
@@ -43,9 +43,9 @@ func (c *ttlCeiling) unregister(ttl time.Duration, outcome error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pending[ttl]--
-	if c.pending[ttl] == 0 {
-		delete(c.pending, ttl)
+	c.pendingByTTL[ttl]--
+	if c.pendingByTTL[ttl] == 0 {
+		delete(c.pendingByTTL, ttl)
 	}
 }
 
@@ -55,32 +55,34 @@ func (c *ttlCeiling) raise(ttl time.Duration) {
 	c.ttl = max(c.ttl, ttl)
 }
 
-// lower reduces the ceiling to the longest TTL in use. A request is unregistered only after its entry was applied, so
-// it is either pending or visible to longest.
+// lower reduces the ceiling to the longest TTL in use. longest must return the longest TTL of the live grants. No TTL
+// is missed: a request is unregistered only after its entry was applied, so it is either still pending or among the
+// live grants.
 func (c *ttlCeiling) lower(longest func() time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ttl = min(c.ttl, c.withPending(longest()))
+	c.ttl = min(c.ttl, c.maxWithPendingTTLs(longest()))
 }
 
 // get returns a TTL that no live or pending grant exceeds.
 func (c *ttlCeiling) get() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.withPending(c.ttl)
+	return c.maxWithPendingTTLs(c.ttl)
 }
 
-func (c *ttlCeiling) withPending(ttl time.Duration) time.Duration {
-	for pending := range c.pending {
+func (c *ttlCeiling) maxWithPendingTTLs(ttl time.Duration) time.Duration {
+	for pending := range c.pendingByTTL {
 		ttl = max(ttl, pending)
 	}
 	return ttl
 }
 
-// TTLCeiling returns a TTL that no grant exceeds, except for those up to TTLBound.Exempt, until TTLBound.Raise is
-// called again. Unless this server serves as the leader of term, leads is false and the TTL may be too short.
+// TTLCeiling returns an upper bound on the TTLs of all grants, except for TTLs up to TTLBound.Exempt. The bound holds
+// until TTLBound.Raise is called again. If this server is not serving as the leader of term, leads is false and the
+// bound may be too low.
 func (r *Replica) TTLCeiling(term uint64) (ttl time.Duration, leads bool) {
-	g, c := r.servingGranter(), r.ceiling.Load()
+	g, c := r.servingGranter(), r.ttlCeiling.Load()
 	if c == nil {
 		return 0, false
 	}
@@ -89,15 +91,15 @@ func (r *Replica) TTLCeiling(term uint64) (ttl time.Duration, leads bool) {
 
 // LowerTTLCeiling reduces TTLCeiling to the longest TTL in use. It reads every lease.
 func (r *Replica) LowerTTLCeiling() {
-	if c := r.ceiling.Load(); c != nil && r.cfg.TTLBound.Raise != nil && r.Serves() && c.get() > r.cfg.TTLBound.Exempt {
+	if c := r.ttlCeiling.Load(); c != nil && r.cfg.TTLBound.Raise != nil && r.Serves() && c.get() > r.cfg.TTLBound.Exempt {
 		c.lower(r.cfg.Machine.LongestTTL)
 	}
 }
 
-// FinalState returns the longest TTL of the live grants and the next token. After Close they are final if this server
-// was the only voter. current is false if the state may lack acknowledged entries, because this process has not served
-// as the leader of the last term that it knows.
+// FinalState returns the longest TTL of the live grants and the next token. After Close, these values are final if this
+// server was the only voter. current is false if the state may lack acknowledged entries, which is the case unless this
+// process has served as the leader in its latest known term.
 func (r *Replica) FinalState() (longest time.Duration, next uint64, current bool) {
-	c := r.ceiling.Load()
+	c := r.ttlCeiling.Load()
 	return r.cfg.Machine.LongestTTL(), r.cfg.Machine.NextToken(), c != nil && c.term == r.raft.CurrentTerm()
 }

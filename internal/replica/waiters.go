@@ -8,8 +8,8 @@ import (
 	"github.com/raftlease/raftlease/internal/granter"
 )
 
-// admitBatch is the number of blocking acquires that are sent to the leader at a time.
-const admitBatch = 64
+// waitersPerBatch is the number of blocking acquires that are sent to the leader at a time.
+const waitersPerBatch = 64
 
 // enqueue queues a blocking acquire for admitWaiters, which starts its next attempt.
 func (o *operation) enqueue() {
@@ -20,7 +20,7 @@ func (o *operation) enqueue() {
 		o.finishCancelled()
 		return
 	}
-	o.waitersEntry = r.waiters.PushBack(o)
+	o.waitersElement = r.waiters.PushBack(o)
 	r.waiterFailed = r.waiterFailed || !o.failedAt.IsZero()
 	r.mu.Unlock()
 	select {
@@ -29,13 +29,13 @@ func (o *operation) enqueue() {
 	}
 }
 
-// cancelQueued finishes o as cancelled, unless admitWaiters has already taken it.
+// cancelQueued finishes o as cancelled, unless admitWaiters has already removed o from the queue.
 func (o *operation) cancelQueued(error) {
 	o.r.mu.Lock()
-	queued := o.waitersEntry != nil
+	queued := o.waitersElement != nil
 	if queued {
-		o.r.waiters.Remove(o.waitersEntry)
-		o.waitersEntry = nil
+		o.r.waiters.Remove(o.waitersElement)
+		o.waitersElement = nil
 	}
 	o.r.mu.Unlock()
 	if queued {
@@ -46,8 +46,9 @@ func (o *operation) cancelQueued(error) {
 // admitWaiters sends the queued acquires to the leader in order, and sleeps after each batch. Renewals, quorum checks
 // and raft therefore wait behind one batch at most, however many acquires are queued and however busy the host is.
 //
-// After a failure, it waits for a serving leader once, on behalf of all waiters. If thousands of them retried on their
-// own after a leader change, they would overload the leader and its voters until the next election.
+// After an attempt has failed, admitWaiters waits for a serving leader once, on behalf of all waiters. If thousands of
+// waiters retried on their own after a leader change, they would overload the leader and its voters until the next
+// election.
 func (r *Replica) admitWaiters() {
 	for sent := 0; r.ctx.Err() == nil; {
 		switch o, failed := r.nextWaiter(); {
@@ -61,33 +62,36 @@ func (r *Replica) admitWaiters() {
 		default:
 			o.startAttempt()
 			sent++
-			if sent%admitBatch == 0 {
+			if sent%waitersPerBatch == 0 {
 				time.Sleep(time.Millisecond)
 			}
 		}
 	}
 }
 
-// nextWaiter takes the first acquire out of the queue, unless an attempt has failed since the last call.
+// nextWaiter removes the first acquire from the queue and returns it, or nil if the queue is empty. If an attempt has
+// failed since the last call, nextWaiter removes nothing and reports the failure instead.
 func (r *Replica) nextWaiter() (o *operation, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	failed, r.waiterFailed = r.waiterFailed, false
 	if r.waiters.Len() > 0 && !failed {
 		o = r.waiters.Remove(r.waiters.Front()).(*operation)
-		o.waitersEntry = nil
+		o.waitersElement = nil
 	}
 	return o, failed
 }
 
 // awaitLeader waits until a leader serves, or r closes.
 func (r *Replica) awaitLeader() {
-	waitToRetry(r.ctx, r.Change(), minRetryPause) // in case a leader serves but the attempts still fail
+	waitToRetry(r.ctx, r.Change(), minRetryPause) // always pause, to avoid a busy loop if a leader serves but the attempts still fail
 	_ = r.retryUntilDone(r.ctx, leaderState.currentOrLast, func(ctx context.Context, id string) bool {
 		ctx, cancel := context.WithTimeout(ctx, quorumCheckTimeout+2*r.cfg.Lag.Extra())
 		defer cancel()
 		r.detector.RecordCallSent()
-		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Response, error)) { r.startAt(t, id, ReadIndexRequest(), done) })
+		_, err := async.Wait(ctx, func(t *async.Task, done func(granter.Response, error)) {
+			r.startOnServer(t, id, ReadIndexRequest(), done)
+		})
 		if err == nil {
 			r.detector.RecordCallResponse()
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// startAdmitting returns a follower that runs admitWaiters until the test ends.
-func startAdmitting(t *testing.T, peers Peers) *Replica {
+// startFollowerWithWaiterQueue returns a follower that runs admitWaiters until the test ends.
+func startFollowerWithWaiterQueue(t *testing.T, peers Peers) *Replica {
 	r := newFollower(nil)
 	r.cfg.Peers, r.ctx, r.waiterQueued, r.leader.leaderlessTimer = peers, t.Context(), make(chan struct{}, 1), time.NewTimer(leaderlessTimeout)
 	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
@@ -37,7 +37,8 @@ func (l instantLeader) Start(_ *async.Task, _ string, r granter.Request, done fu
 
 var blockingAcquire = granter.Request{Verb: granter.Acquire, Name: "x", Owner: "next", Wait: true}
 
-// G6: a waiter that moves to the next leader has not left, so a handover to it is not refused.
+// G6: when the leader changes, a waiter is sent to the new leader and still counts as waiting, so a handover to that
+// waiter is not refused.
 func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := state.New("c")
@@ -46,8 +47,8 @@ func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
 		g := granter.New(granter.Config{Term: 1, Clock: clock.Monotonic()})
 		defer g.Close()
 		g.TakeOver(m)
-		r := startAdmitting(t, instantLeader{respond: func(granter.Request) error { return nil }})
-		r.setServing(g)
+		r := startFollowerWithWaiterQueue(t, instantLeader{respond: func(granter.Request) error { return nil }})
+		r.setActiveGranter(g)
 		r.setLeader("a")
 		go r.do(t.Context(), blockingAcquire)
 		synctest.Wait()
@@ -58,12 +59,12 @@ func TestReplica_AHandoverMovesWithItsWaiter(t *testing.T) {
 	})
 }
 
-// A leader may serve and still fail every attempt of one waiter: it cannot record a long TTL while the registry is
-// unavailable.
+// A waiter whose attempts keep failing backs off, even while a leader serves. This happens when the registry is
+// unavailable, so that the leader cannot store a long TTL in the cluster record.
 func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int64
-		r := startAdmitting(t, instantLeader{respond: func(r granter.Request) error {
+		r := startFollowerWithWaiterQueue(t, instantLeader{respond: func(r granter.Request) error {
 			if !r.Wait {
 				return nil
 			}
@@ -78,12 +79,13 @@ func TestReplica_AWaiterThatKeepsFailingSlowsDown(t *testing.T) {
 	})
 }
 
-// A follower learns of a new leader a moment before that leader serves, and gets no notice when it does.
+// Waiters retry soon after a long election. A follower learns of a new leader a moment before that leader serves, and
+// is not notified when it starts serving.
 func TestReplica_WaitersReturnSoonAfterALongElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const election = 2 * time.Second
 		serves := time.Now().Add(election + time.Millisecond)
-		r := startAdmitting(t, instantLeader{respond: func(granter.Request) error {
+		r := startFollowerWithWaiterQueue(t, instantLeader{respond: func(granter.Request) error {
 			if time.Now().Before(serves) {
 				return granter.ErrNotExecuted
 			}

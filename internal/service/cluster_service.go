@@ -21,7 +21,7 @@ type clusterService struct {
 func (s clusterService) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	st := s.backend.Node.Status()
 	if st.RulesFault != "" && !rpc.Caller(ctx).Operates() {
-		// The details contain lease names.
+		// Hide the details from callers that are not operators, because the details contain lease names.
 		st.RulesFault = "the access rules file is invalid; only operators can see the details"
 	}
 	res := &pb.StatusResponse{

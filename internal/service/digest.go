@@ -13,7 +13,8 @@ import (
 // digestMaxAge is how long a digest is cached. Thousands of clients may be polling it.
 const digestMaxAge = time.Second / 2
 
-// membersDigest is a hash of the members' addresses, which changes when they do. It is safe for concurrent use.
+// membersDigest computes a hash of the members' addresses, so that clients can detect a change of the members. It is
+// safe for concurrent use.
 type membersDigest struct {
 	members func() []cluster.Member
 	closing <-chan struct{}
@@ -21,8 +22,8 @@ type membersDigest struct {
 }
 
 type cachedDigest struct {
-	text string
-	at   time.Time
+	text       string
+	computedAt time.Time
 }
 
 // awaitChange returns the digest once it differs from known. It returns known if ctx ends or the node closes first.
@@ -44,7 +45,7 @@ func (d *membersDigest) awaitChange(ctx context.Context, known string) string {
 // current returns the digest. Concurrent callers may each recompute it, which is harmless.
 func (d *membersDigest) current() string {
 	now := time.Now()
-	if l := d.latest.Load(); l != nil && now.Sub(l.at) < digestMaxAge {
+	if l := d.latest.Load(); l != nil && now.Sub(l.computedAt) < digestMaxAge {
 		return l.text
 	}
 	h := fnv.New64a()

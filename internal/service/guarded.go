@@ -23,7 +23,7 @@ func (s *guardedBackend) start(t *async.Task, r granter.Request, done func(grant
 		return
 	}
 	if r.Verb == granter.Acquire && r.Wait {
-		done = s.Guard.CancelIfRevoked(t, r.Name, done) // before the check, so that no change of the rules is missed
+		done = s.Guard.CancelIfRevoked(t, r.Name, done) // register before the access check, so that no change of the rules is missed
 	}
 	if err := s.Guard.CheckRequest(t.Context(), r); err != nil {
 		done(granter.Response{}, err)
@@ -53,8 +53,8 @@ func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Recor
 	return s.Node.GetStale(ctx, name)
 }
 
-// pageStale returns a page of this node's own state.
-func (s *guardedBackend) pageStale(ctx context.Context, prefix, after string) (granter.Response, error) {
+// listStalePage returns one page of the leases that the caller may read, from this node's own state.
+func (s *guardedBackend) listStalePage(ctx context.Context, prefix, after string) (granter.Response, error) {
 	if err := lease.CheckPrefix(prefix); err != nil {
 		return granter.Response{}, err
 	}
@@ -68,7 +68,7 @@ func (s *guardedBackend) pageStale(ctx context.Context, prefix, after string) (g
 	})
 }
 
-// history omits the leases that the caller may not read.
+// history returns past and live grants, except for those of leases that the caller may not read.
 func (s *guardedBackend) history(ctx context.Context, name string, within time.Duration) ([]lease.Holding, error) {
 	if name != "" {
 		if err := s.Guard.Check(ctx, access.Read, name); err != nil {
@@ -78,7 +78,7 @@ func (s *guardedBackend) history(ctx context.Context, name string, within time.D
 	return s.History(ctx, name, within, func(name string) bool { return s.Guard.Allows(ctx, access.Read, name) })
 }
 
-// watch omits the leases that the caller may not read.
+// watch passes events to fn, except for those of leases that the caller may not read.
 func (s *guardedBackend) watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
 	return s.Node.Watch(ctx, prefix, after, func(e lease.Event) error {
 		if e.Kind != lease.EventSynced && !s.Guard.Allows(ctx, access.Read, e.Record.Name) {

@@ -23,8 +23,8 @@ func (p *Peers) LeaderView(ctx context.Context, server string, term, after uint6
 	return got, nil
 }
 
-// leaderView is the receiver's side of Peers.LeaderView.
-func (a *peerHandler) leaderView(c *pb.Picture) (*pb.PeerAnswer, error) {
+// handleLeaderView responds to a request that another member sent with Peers.LeaderView.
+func (a *peerHandler) handleLeaderView(c *pb.Picture) (*pb.PeerAnswer, error) {
 	p, err := a.replica.LeaderViewIfLeader(c.Term, c.After, c.Names)
 	if err != nil {
 		return nil, err

@@ -52,7 +52,7 @@ func (s leaseService) List(ctx context.Context, req *pb.ListRequest) (*pb.ListRe
 	var a granter.Response
 	var err error
 	if req.Stale {
-		a, err = s.backend.pageStale(ctx, req.Prefix, req.After)
+		a, err = s.backend.listStalePage(ctx, req.Prefix, req.After)
 		err = toRPCError(err)
 	} else {
 		a, err = s.do(ctx, granter.Request{Verb: granter.List, Name: req.Prefix, After: req.After})

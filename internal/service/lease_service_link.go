@@ -18,8 +18,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Acquire, Renew and Release arrive over links and over HTTP. They are implemented for links, and the HTTP handlers
-// wait for that implementation.
+// Acquire, Renew and Release arrive over links and over HTTP. leaseService.start implements them asynchronously for
+// links. The HTTP handlers below call start and wait for its result.
 
 func (s leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
 	return startAndWait[*pb.AcquireResponse](ctx, s, req)
@@ -85,17 +85,19 @@ func (s leaseService) startWithTimeout(t *async.Task, timeout time.Duration, r g
 	})
 }
 
-// maxHolderLookup is the most time that a blocking acquire reserves at its end to look up the holder.
-const maxHolderLookup = 500 * time.Millisecond
+// maxHolderLookupTime is the longest part of its timeout that a blocking acquire reserves for looking up the current
+// holder.
+const maxHolderLookupTime = 500 * time.Millisecond
 
-// startBlockingAcquire waits in the queue for as long as timeout allows, or without limit if it is 0. If the time runs
-// out, the error names the holder. That does not mean that the acquire had no effect: its grant may be about to commit.
+// startBlockingAcquire starts an acquire that waits in the lease's queue for up to timeout, or without limit if timeout
+// is 0. If the time runs out, the error names the current holder. The acquire may still have had an effect, because its
+// grant may be about to commit.
 func (s leaseService) startBlockingAcquire(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Response, error)) {
 	if timeout == 0 {
 		s.backend.start(t, r, done)
 		return
 	}
-	lookupTime := min(timeout/4+1, maxHolderLookup)
+	lookupTime := min(timeout/4+1, maxHolderLookupTime)
 	queueDeadline, name, owner := time.Now().Add(timeout-lookupTime), r.Name, r.Owner
 	s.startWithTimeout(t.Child(), max(timeout-lookupTime, 1), r, func(a granter.Response, err error) {
 		if err == nil || time.Now().Before(queueDeadline) || t.Err() != nil {
@@ -116,9 +118,9 @@ func renewalRequest(req *pb.RenewRequest) granter.Request {
 	return granter.Request{Verb: granter.Renew, Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken(), TTL: req.GetTtl().AsDuration()}
 }
 
-// renewBatch is the number of renewals that RenewMany starts at a time, so that it does not delay those of other
-// holders (G8).
-const renewBatch = 64
+// renewalsPerBatch is the number of renewals that RenewMany starts before it pauses, so that one large call does not
+// delay the renewals of other holders (G8).
+const renewalsPerBatch = 64
 
 // RenewMany starts renewals without waiting for earlier ones, so that they share quorum checks. It is for clients
 // without a link.
@@ -135,7 +137,7 @@ func (s leaseService) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (
 	var pending sync.WaitGroup
 	pending.Add(len(tasks))
 	for i, r := range req.Renewals {
-		if i > 0 && i%renewBatch == 0 {
+		if i > 0 && i%renewalsPerBatch == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		tasks[i] = async.New(ctx)

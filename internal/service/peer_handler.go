@@ -22,13 +22,14 @@ type peerHandler struct {
 	members *membership.Membership
 }
 
-// respondToConfirm responds to confirmCall, which needs no goroutine. It returns nil for other requests.
+// respondToConfirm returns the response to a quorum check request, without starting a goroutine. It returns nil for all
+// other requests.
 func (p *Peers) respondToConfirm(request []byte) []byte {
 	handler := p.handler.Load()
-	if handler == nil || !bytes.Equal(request, confirmCall) {
+	if handler == nil || !bytes.Equal(request, confirmRequest) {
 		return nil
 	}
-	return p.cachePromise(handler.replica.Promised())
+	return p.cacheConfirmResponse(handler.replica.Promised())
 }
 
 // handle executes a request of another member.
@@ -48,7 +49,7 @@ func (p *Peers) handle(t *async.Task, _ string, request []byte, respond func([]b
 		t.Go(func(ctx context.Context) { respond(encodeResponse(handler.execute(ctx, c))) })
 		return
 	}
-	handler.replica.StartIfLeader(t, operationRequest(o), func(a granter.Response, err error) {
+	handler.replica.StartIfLeader(t, requestFromOperation(o), func(a granter.Response, err error) {
 		respond(encodeResponse(&pb.PeerAnswer{
 			Token: a.Token, Tokens: a.Tokens, Ttl: int64(a.TTL), Parked: int64(a.QueueTime), WantedBy: a.WantedBy,
 			Leases: wire.Leases(a.Records), Waiting: wire.WaitingMessages(a.Waiting), More: a.More, Index: a.Index,
@@ -69,7 +70,7 @@ func encodeResponse(a *pb.PeerAnswer, err error) []byte {
 		a = &pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_DONE, Error: wire.Detail(err)}
 	}
 	b, err := proto.Marshal(a)
-	if err != nil { // text that is not UTF-8, which no valid record has
+	if err != nil { // Marshal fails only for text that is not UTF-8, which no valid lease record contains
 		b, _ = proto.Marshal(&pb.PeerAnswer{Outcome: pb.Outcome_OUTCOME_UNKNOWN})
 	}
 	return b
@@ -85,9 +86,9 @@ func (a *peerHandler) execute(ctx context.Context, c *pb.PeerCall) (*pb.PeerAnsw
 	case *pb.PeerCall_Yield:
 		return &pb.PeerAnswer{}, a.replica.Yield(ctx, c.Yield.Term, c.Yield.To)
 	case *pb.PeerCall_Picture:
-		return a.leaderView(c.Picture)
+		return a.handleLeaderView(c.Picture)
 	case *pb.PeerCall_Record:
-		return a.record(ctx, c.Record)
+		return a.handleClusterRecord(ctx, c.Record)
 	}
-	return nil, granter.ErrNotExecuted // a request of a later version
+	return nil, granter.ErrNotExecuted // an unknown kind of request, from a later version
 }

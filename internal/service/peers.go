@@ -25,16 +25,17 @@ import (
 // Peers sends this node's requests to the other members, and handles theirs. Discovery probes go to an address over
 // HTTP, and all other requests go to a server ID over a link. It is safe for concurrent use.
 type Peers struct {
-	clients *rpc.Clients
-	dial    rpc.Dialer
-	lookup  Lookup
-	link    atomic.Pointer[transport.Link]
-	handler atomic.Pointer[peerHandler]
-	promise atomic.Pointer[encodedPromise] // the latest one that was sent or received
+	clients             *rpc.Clients
+	dial                rpc.Dialer
+	lookup              Lookup
+	link                atomic.Pointer[transport.Link]
+	handler             atomic.Pointer[peerHandler]
+	lastConfirmResponse atomic.Pointer[confirmResponse] // the latest quorum check response that was sent or received
 }
 
-// encodedPromise is a response to confirmCall. It stays the same for a whole term, so it is encoded once.
-type encodedPromise struct {
+// confirmResponse is an encoded response to a quorum check, with the term that it reports. The response stays the same
+// for a whole term, so it is encoded only once.
+type confirmResponse struct {
 	term    uint64
 	encoded []byte
 }
@@ -81,31 +82,31 @@ func (p *Peers) Confirm(ctx context.Context, server string) (promised uint64, er
 // Confirmer implements replica.Peers.
 func (p *Peers) Confirmer(done func(promised uint64, err error)) func(*async.Task, string) {
 	onResponse := func(response []byte, err error) {
-		if last := p.promise.Load(); err == nil && last != nil && bytes.Equal(response, last.encoded) {
+		if last := p.lastConfirmResponse.Load(); err == nil && last != nil && bytes.Equal(response, last.encoded) {
 			done(last.term, nil)
 			return
 		}
 		a, err := decodeResponse(response, err)
 		if err == nil {
-			p.cachePromise(a.Promised)
+			p.cacheConfirmResponse(a.Promised)
 		}
 		done(a.GetPromised(), err)
 	}
-	return func(t *async.Task, server string) { p.send(t, server, confirmCall, onResponse) }
+	return func(t *async.Task, server string) { p.send(t, server, confirmRequest, onResponse) }
 }
 
-// cachePromise returns the encoded response that reports term, and caches it.
-func (p *Peers) cachePromise(term uint64) []byte {
-	last := p.promise.Load()
+// cacheConfirmResponse returns the encoded response that reports term, and caches it.
+func (p *Peers) cacheConfirmResponse(term uint64) []byte {
+	last := p.lastConfirmResponse.Load()
 	if last == nil || last.term != term {
-		last = &encodedPromise{term, encodeResponse(&pb.PeerAnswer{Promised: term}, nil)}
-		p.promise.Store(last)
+		last = &confirmResponse{term, encodeResponse(&pb.PeerAnswer{Promised: term}, nil)}
+		p.lastConfirmResponse.Store(last)
 	}
 	return last.encoded
 }
 
-// confirmCall is the request of every quorum check. Marshal cannot fail on a message without strings.
-var confirmCall, _ = proto.Marshal(&pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
+// confirmRequest is the request of every quorum check. Marshal cannot fail on a message without strings.
+var confirmRequest, _ = proto.Marshal(&pb.PeerCall{Call: &pb.PeerCall_Confirm{Confirm: &pb.Confirm{}}})
 
 // Yield implements replica.Peers.
 func (p *Peers) Yield(ctx context.Context, server string, term uint64, to string) error {
@@ -140,19 +141,19 @@ func (p *Peers) Start(t *async.Task, server string, r granter.Request, done func
 		p.send(t, server, encodeRenewal(&r), onResponse)
 		return
 	}
-	p.start(t, server, operationCall(&r), onResponse)
+	p.start(t, server, requestToPeerCall(&r), onResponse)
 }
 
-// operationCall returns the message that forwards r.
-func operationCall(r *granter.Request) *pb.PeerCall {
+// requestToPeerCall returns the message that forwards r.
+func requestToPeerCall(r *granter.Request) *pb.PeerCall {
 	return &pb.PeerCall{Call: &pb.PeerCall_Operation{Operation: &pb.Operation{
 		Verb: uint32(r.Verb), Name: r.Name, After: r.After, Owner: r.Owner, Token: r.Token, Ttl: int64(r.TTL), Wait: r.Wait, Data: r.Data,
 		Writer: r.Order.Writer, Number: r.Order.Number, Names: r.Names,
 	}}}
 }
 
-// operationRequest reverses operationCall.
-func operationRequest(o *pb.Operation) granter.Request {
+// requestFromOperation converts a forwarded operation back into a request. It reverses requestToPeerCall.
+func requestFromOperation(o *pb.Operation) granter.Request {
 	return granter.Request{
 		Verb: granter.Verb(o.Verb), Name: o.Name, After: o.After, Owner: o.Owner, Token: o.Token, TTL: time.Duration(o.Ttl),
 		Wait: o.Wait, Data: o.Data, Order: granter.Order{Writer: o.Writer, Number: o.Number}, Names: o.Names,
@@ -176,7 +177,7 @@ func (p *Peers) start(t *async.Task, server string, c *pb.PeerCall, done func([]
 	p.send(t, server, request, done)
 }
 
-// send is start for an encoded request.
+// send sends an already encoded request to a server; see transport.Link.Start.
 func (p *Peers) send(t *async.Task, server string, request []byte, done func([]byte, error)) {
 	if l := p.link.Load(); l != nil {
 		l.Start(t, server, request, done)

@@ -14,9 +14,9 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// surveyConns is how many connections Survey opens to an address. A load balancer that picks one of
-// two nodes at random sends all of them to the same node once in 2,048 times.
-const surveyConns = 12
+// connectionsPerSurvey is how many connections Survey opens to an address. If a load balancer picks one of two nodes at
+// random, the chance that all these connections reach the same node is 1 in 2,048.
+const connectionsPerSurvey = 12
 
 // Survey implements membership.Calls.
 func (p *Peers) Survey(ctx context.Context, address string) []membership.Server {
@@ -34,12 +34,12 @@ func (p *Peers) Survey(ctx context.Context, address string) []membership.Server 
 			}
 		})
 	}
-	for range surveyConns {
+	for range connectionsPerSurvey {
 		probe(address)
 	}
 	if host, port, err := net.SplitHostPort(address); err == nil && p.lookup != nil && net.ParseIP(host) == nil {
 		ips, _ := p.lookup(ctx, host)
-		for _, ip := range ips[:min(len(ips), surveyConns)] {
+		for _, ip := range ips[:min(len(ips), connectionsPerSurvey)] {
 			probe(net.JoinHostPort(ip, port))
 		}
 	}
@@ -80,7 +80,7 @@ func (g peerService) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.Hello
 	return respondToProbe(ctx, g.members, req), nil
 }
 
-// respondToProbe is the receiver's side of Hello.
+// respondToProbe returns the response to a discovery probe that another node sent with Peers.Hello.
 func respondToProbe(ctx context.Context, m *membership.Membership, req *pb.HelloRequest) *pb.HelloResponse {
 	g := m.HandleProbe(membership.Probe{From: serverFromProto(req.From), Cluster: req.ClusterId, Digest: req.MembersDigest})
 	res := &pb.HelloResponse{

@@ -14,7 +14,7 @@ import (
 // Record implements membership.Calls.
 func (p *Peers) Record(ctx context.Context, server string, swap *membership.Swap) (record cluster.Record, err error) {
 	call := &pb.ClusterRecord{}
-	if swap != nil { // a Record always marshals
+	if swap != nil { // marshaling a cluster.Record cannot fail
 		call.From, _ = json.Marshal(swap.From)
 		call.To, _ = json.Marshal(swap.To)
 	}
@@ -26,8 +26,9 @@ func (p *Peers) Record(ctx context.Context, server string, swap *membership.Swap
 	return record, err
 }
 
-// record is the receiver's side of Peers.Record.
-func (a *peerHandler) record(ctx context.Context, call *pb.ClusterRecord) (*pb.PeerAnswer, error) {
+// handleClusterRecord responds to a request that another member sent with Peers.Record, to read or swap the cluster
+// record.
+func (a *peerHandler) handleClusterRecord(ctx context.Context, call *pb.ClusterRecord) (*pb.PeerAnswer, error) {
 	var swap *membership.Swap
 	if len(call.GetTo()) > 0 {
 		swap = &membership.Swap{}

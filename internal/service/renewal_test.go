@@ -38,7 +38,7 @@ func corrupt(t *rapid.T, b []byte) []byte {
 func TestRenewal_EncodesLikeProto(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := drawRenewal(t)
-		want, err := proto.Marshal(operationCall(&r))
+		want, err := proto.Marshal(requestToPeerCall(&r))
 		if got := encodeRenewal(&r); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("encoded as %x, want %x (%v)", got, want, err)
 		}
@@ -60,7 +60,7 @@ func TestRenewal_DecodesLikeProto(t *testing.T) {
 			}
 			var call pb.PeerCall
 			err := proto.Unmarshal(b, &call)
-			if err != nil || !proto.Equal(&call, operationCall(&got)) {
+			if err != nil || !proto.Equal(&call, requestToPeerCall(&got)) {
 				t.Fatalf("%x decoded as %+v, but by proto as %v, %v", b, got, &call, err)
 			}
 		}
@@ -75,12 +75,12 @@ func TestRenewal_LeavesOtherCallsToProto(t *testing.T) {
 	} {
 		r := granter.Request{Verb: granter.Renew, Name: "job", Owner: "a", Token: 1, TTL: time.Second}
 		change(&r)
-		b, err := proto.Marshal(operationCall(&r))
+		b, err := proto.Marshal(requestToPeerCall(&r))
 		if _, ok := decodeRenewal(b); ok || err != nil {
 			t.Errorf("%s: decoded as a renewal: %v, %v", name, ok, err)
 		}
 	}
-	if _, ok := decodeRenewal(confirmCall); ok {
+	if _, ok := decodeRenewal(confirmRequest); ok {
 		t.Error("a quorum check decoded as a renewal")
 	}
 }

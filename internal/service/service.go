@@ -38,11 +38,11 @@ type Backend struct {
 
 	// State returns the node's own copy of the replicated state.
 	State func(context.Context) (*state.Snapshot, error)
-	// History is raftlease.Node.History for the leases that show accepts.
+	// History is like raftlease.Node.History, but returns only the grants of leases for which show returns true.
 	History func(ctx context.Context, name string, within time.Duration, show func(name string) bool) ([]lease.Holding, error)
 }
 
-// Config returns the services of a node.
+// Config returns the configuration of the RPC server that exposes a node's services.
 func Config(b Backend) rpc.ServerConfig {
 	n := &guardedBackend{b}
 	members := &membersDigest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}

@@ -26,7 +26,7 @@ type Parts struct {
 	Calls   *dispatch.Dispatcher
 	Monitor *monitor.Monitor
 
-	// Nil until the node has joined a cluster.
+	// Replica and State are nil until the node has joined a cluster.
 	Replica *replica.Replica
 	State   *state.Machine
 
@@ -34,7 +34,7 @@ type Parts struct {
 	Cancel                func(error)           // ends Running
 	Fail                  func(error)           // stops the node as a fatal error would
 	CheckSnapshotReadable func(io.Reader) error // checks that this build can read a snapshot
-	RemainingGrantDelay   func() time.Duration  // how much longer the cluster waits for the leases of a lost one
+	RemainingGrantDelay   func() time.Duration  // how much longer the cluster waits for the leases of a lost cluster to expire
 }
 
 // Of returns the parts of a *raftlease.Node. The root package sets it.

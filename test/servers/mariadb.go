@@ -16,7 +16,7 @@ func MariaDB() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{product: "MariaDB", Driver: "mysql", stopSignal: syscall.SIGTERM, program: programs[1]}
+	s := &Server{productName: "MariaDB", Driver: "mysql", stopSignal: syscall.SIGTERM, program: programs[1]}
 	return s.launchWithDatabase(func() error {
 		data := filepath.Join(s.Dir, "data")
 		s.args = []string{"--no-defaults", "--datadir=" + data, "--tmpdir=" + s.Dir,
@@ -27,7 +27,7 @@ func MariaDB() (*Server, error) {
 	})
 }
 
-// launchWithDatabase is launch for MariaDB and MySQL. It also creates the database.
+// launchWithDatabase calls launch for a MariaDB or MySQL server, and then creates the database.
 func (s *Server) launchWithDatabase(prepare func() error) (*Server, error) {
 	_, err := s.launch(func() error {
 		s.DSN = s.mariaDBDSN("")

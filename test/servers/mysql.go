@@ -16,7 +16,7 @@ func MySQL() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{product: "MySQL", Driver: "mysql", stopSignal: syscall.SIGTERM, program: program}
+	s := &Server{productName: "MySQL", Driver: "mysql", stopSignal: syscall.SIGTERM, program: program}
 	return s.launchWithDatabase(func() error {
 		common := []string{"--no-defaults", "--datadir=" + s.dataDir(), "--tmpdir=" + s.Dir, "--innodb-flush-log-at-trx-commit=0",
 			"--innodb-flush-method=nosync", "--innodb-doublewrite=OFF", "--performance-schema=OFF"}

@@ -15,7 +15,7 @@ func PgBouncer(postgres *Server, poolSize int) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{product: "PgBouncer", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[0]}
+	s := &Server{productName: "PgBouncer", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[0]}
 	return s.launch(func() error {
 		s.DSN = PostgresAt(s.Dir) + " default_query_exec_mode=exec"
 		s.args = []string{filepath.Join(s.Dir, "pgbouncer.ini")}

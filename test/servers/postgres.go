@@ -17,7 +17,7 @@ func Postgres(settings ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{product: "PostgreSQL", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[1]}
+	s := &Server{productName: "PostgreSQL", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[1]}
 	return s.launch(func() error {
 		s.configurePostgres(s.Dir, settings...)
 		return s.run(programs[0], "-D", s.dataDir(), "-U", postgresUser, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
@@ -48,8 +48,9 @@ func PostgresAt(dir string) string {
 // recovery.
 func (s *Server) Crash() error { return s.stopWith(syscall.SIGQUIT) }
 
-// Backup takes a base backup of a PostgreSQL server and returns a stopped server for it. A standby replicates from s
-// once it is started, until StopFollowing. The backup is in the directory of s, and is removed when s is closed.
+// Backup takes a base backup of a PostgreSQL server, and returns a stopped server that uses the backup. If standby is
+// true, that server replicates from s once it is started, until StopFollowing is called. The backup is in the directory
+// of s, and is removed when s is closed.
 func (s *Server) Backup(name string, standby bool) (*Server, error) {
 	programs, err := findPostgres("pg_basebackup")
 	if err != nil {
@@ -62,9 +63,9 @@ func (s *Server) Backup(name string, standby bool) (*Server, error) {
 	if err := s.chown(dir); err != nil {
 		return nil, err
 	}
-	b := &Server{product: s.product, Driver: s.Driver, stopSignal: s.stopSignal, uid: s.uid, gid: s.gid, program: s.program}
+	b := &Server{productName: s.productName, Driver: s.Driver, stopSignal: s.stopSignal, uid: s.uid, gid: s.gid, program: s.program}
 	b.configurePostgres(dir)
-	b.args = append(b.args, s.args[len(b.args):]...) // the same settings
+	b.args = append(b.args, s.args[len(b.args):]...) // copy the additional settings of s
 	args := []string{"-D", b.dataDir(), "-h", s.Dir, "-U", postgresUser, "--checkpoint=fast", "--wal-method=stream", "--no-sync"}
 	if standby {
 		args = append(args, "--write-recovery-conf")

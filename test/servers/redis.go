@@ -12,7 +12,7 @@ func Redis(args ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{product: "Redis", Driver: "redis", stopSignal: syscall.SIGTERM, program: programs[0]}
+	s := &Server{productName: "Redis", Driver: "redis", stopSignal: syscall.SIGTERM, program: programs[0]}
 	return s.launch(func() error {
 		s.DSN = filepath.Join(s.Dir, "socket")
 		s.args = append([]string{"--port", "0", "--unixsocket", s.DSN, "--dir", s.Dir}, args...)

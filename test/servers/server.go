@@ -1,6 +1,6 @@
-// Package servers starts private database servers for tests from the installed programs. Each runs unprivileged in a
-// temporary directory, and listens only on a Unix socket in that directory. The package imports no driver, so the test
-// must.
+// Package servers starts private database servers for tests from the installed programs. Each server runs unprivileged
+// in a temporary directory, and listens only on a Unix socket in that directory. The package imports no SQL driver, so
+// the test must import the driver that it needs.
 package servers
 
 import (
@@ -32,14 +32,14 @@ type Server struct {
 	// Dir holds the server's socket and all its files.
 	Dir string
 
-	product    string
-	stopSignal syscall.Signal // requests a clean shutdown that does not wait for clients
-	uid, gid   int            // the server's user; negative for this process's user
-	program    string
-	args       []string
-	ping       func() error // nil to ping through Driver
-	cmd        *exec.Cmd    // nil while the server is stopped
-	log        bytes.Buffer
+	productName string
+	stopSignal  syscall.Signal // requests a clean shutdown that does not wait for clients
+	uid, gid    int            // the server's user; negative for this process's user
+	program     string
+	args        []string
+	ping        func() error // checks that the server responds; if nil, the SQL driver's ping is used
+	cmd         *exec.Cmd    // nil while the server is stopped
+	log         bytes.Buffer
 }
 
 // launch creates a directory for s, calls prepare and starts the server.
@@ -83,7 +83,7 @@ func (s *Server) Start() error {
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil
-		return fmt.Errorf("start %s: %w", s.product, err)
+		return fmt.Errorf("start %s: %w", s.productName, err)
 	}
 	return s.awaitReady()
 }
@@ -107,7 +107,7 @@ func (s *Server) awaitReady() error {
 		return err == nil, nil
 	}
 	if pollUntil(ctx, responds) != nil {
-		return fmt.Errorf("%s does not answer: %w\n%s", s.product, err, s.log.String())
+		return fmt.Errorf("%s does not answer: %w\n%s", s.productName, err, s.log.String())
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (s *Server) stopWith(signal syscall.Signal) error {
 	}
 	s.cmd = nil
 	if err != nil {
-		return fmt.Errorf("stop %s: %w\n%s", s.product, err, s.log.String())
+		return fmt.Errorf("stop %s: %w\n%s", s.productName, err, s.log.String())
 	}
 	return nil
 }
@@ -155,8 +155,8 @@ func (s *Server) Close() error {
 	return os.RemoveAll(s.Dir)
 }
 
-// unprivilegedUser returns the user for servers if this process is root, which they refuse to run as. Otherwise it
-// returns -1.
+// unprivilegedUser returns the IDs of the user nobody if this process is root, because database servers refuse to run
+// as root. Otherwise it returns -1 for both IDs.
 func unprivilegedUser() (uid, gid int, err error) {
 	if os.Geteuid() != 0 {
 		return -1, -1, nil
@@ -173,7 +173,7 @@ func unprivilegedUser() (uid, gid int, err error) {
 	return uid, gid, err
 }
 
-// chown transfers a directory to the server's user.
+// chown makes the server's user the file owner of dir.
 func (s *Server) chown(dir string) error {
 	if s.uid < 0 {
 		return nil
@@ -185,7 +185,8 @@ func (s *Server) processAttributes() *syscall.SysProcAttr {
 	return childAttributes(s.uid, s.gid, s.stopSignal)
 }
 
-// findPrograms returns the paths of programs. Debian keeps some outside PATH, in directories that match the pattern.
+// findPrograms returns the paths of programs. It searches PATH, and then the directories that match pattern, because
+// Debian installs some programs outside PATH. product and packages are used in the error for a missing program.
 func findPrograms(product, packages, pattern string, programs ...string) ([]string, error) {
 	var found []string
 	for _, program := range programs {

@@ -9,10 +9,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G1: a caller that loses one name in the middle of its transaction keeps none of the others.
+// G1: if another owner takes one of the names during an AcquireAll transaction, the caller gets none of the names.
 func TestStore_AcquireAllIsUndoneWhenOneNameIsTaken(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		for _, name := range []string{"a", "b"} {
 			release(t, s, acquire(t, s, name, "before", time.Minute))
 		}

@@ -25,7 +25,7 @@ func BenchmarkStore_AcquireAgainstUpsert(b *testing.B) {
 }
 
 func benchmarkAgainstUpsert(b *testing.B, d database) {
-	s := d.store(b)
+	s := d.newStore(b)
 	d.exec(b, "CREATE TABLE bare (name text PRIMARY KEY, owner text, token bigint, expires bigint)")
 	upsert := fmt.Sprintf(`INSERT INTO bare (name, owner, token, expires) VALUES ($1, 'a', 1, %[1]s + 60000)
 ON CONFLICT (name) DO UPDATE SET owner = 'a', token = bare.token + 1, expires = %[1]s + 60000

@@ -23,7 +23,7 @@ func BenchmarkStore_ReleaseNotifies(b *testing.B) {
 		listen sqlstore.Listener
 	}{{"silent", nil}, {"notifies", listenBy(d.dsn)}} {
 		b.Run(c.name, func(b *testing.B) {
-			s := d.storeWith(b, sqlstore.Config{Listen: c.listen})
+			s := d.newStoreWithConfig(b, sqlstore.Config{Listen: c.listen})
 			b.SetParallelism(8)
 			b.RunParallel(func(pb *testing.PB) {
 				name := uniqueTable()

@@ -12,9 +12,9 @@ import (
 // G7: a transaction's writes after Check are exclusive, even if the lease expires before the commit.
 func TestStore_CheckBlocksOtherOwners(t *testing.T) {
 	skipIfShort(t)
-	onEach(t, func(t *testing.T, d database) {
-		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
-		other := d.storeOn(t, d.newPool(t), sqlstore.Config{})
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+		other := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{})
 		a := acquire(t, s, "job", "a", 4*shortTTL)
 		tx := d.begin(t)
 		if err := s.Check(bg, tx, a); err != nil {
@@ -46,8 +46,8 @@ func TestStore_CheckBlocksOtherOwners(t *testing.T) {
 
 // G7: Check refuses anything but the live grant.
 func TestStore_CheckRefuses(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		check := func(g lease.Grant) error {
 			tx := d.begin(t)
 			defer tx.Rollback()
@@ -76,8 +76,8 @@ func TestStore_CheckRefuses(t *testing.T) {
 
 // On PostgreSQL, a transaction that has called Check does not block renewals.
 func TestStore_RenewDuringCheck(t *testing.T) {
-	d := onPostgres(t)
-	s := d.store(t)
+	d := openPostgres(t)
+	s := d.newStore(t)
 	a := acquire(t, s, "job", "a", time.Minute)
 	tx := d.begin(t)
 	if err := s.Check(bg, tx, a); err != nil {

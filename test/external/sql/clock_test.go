@@ -9,13 +9,13 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// The database's clock is set back by an hour. The owner keeps its lease for the TTL (G3), but not for the size of the
-// step.
+// The database's clock is set back by an hour. The owner keeps its lease for the TTL (G3), but the lease does not last
+// an hour longer.
 func TestStore_ClockSetBack(t *testing.T) {
 	skipIfShort(t)
 	const ttl = 2 * time.Second
-	onEachOf(t, engines, func(t *testing.T, d database) {
-		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
 		for _, c := range []struct {
 			name  string
 			after func(g lease.Grant) (lease.Grant, error)

@@ -21,10 +21,10 @@ func registry(db *sql.DB) cluster.Registry {
 	return sqlstore.Cluster(db, sqlstore.SQLite, "orders").Registry()
 }
 
-// G1: a data directory is lost only when an operator declares it, never because it is silent, and not while its replica
-// runs.
+// G1: a data directory counts as lost only when an operator declares it lost. Silence alone is not enough, and the
+// declaration is refused while the directory's replica runs.
 func TestCluster_OnlyOperatorDeclaresDirectoryLost(t *testing.T) {
-	db := onSQLite(t).DB
+	db := openSQLite(t).DB
 	r := registry(db)
 	a, b := cluster.Replica{Node: "a", Server: "1", Address: "a:7400"}, cluster.Replica{Node: "b", Server: "2", Address: "b:7400"}
 	place, _ := r.Place(bg, a)
@@ -79,9 +79,10 @@ func TestCluster_OnlyOperatorDeclaresDirectoryLost(t *testing.T) {
 	checkGone(false, "when it runs after all")
 }
 
-// G1: the directory of the only voter is copied to another host and started there. Only the database knows of both.
+// G1: the directory of the only voter is copied to another host and started there. The copy must not open, although
+// only the database knows of both processes.
 func TestCluster_CopyOfTheOnlyVoter(t *testing.T) {
-	db := onSQLite(t).DB
+	db := openSQLite(t).DB
 	open := func(dir string) (*raftlease.Node, error) {
 		return raftlease.Open(raftlease.Config{Dir: dir, Listen: loopback.Addr(t), Cluster: sqlstore.Cluster(db, sqlstore.SQLite, "orders")})
 	}
@@ -97,7 +98,7 @@ func TestCluster_CopyOfTheOnlyVoter(t *testing.T) {
 	if err := os.CopyFS(other, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	for range 3 { // as a supervisor does
+	for range 3 { // retry, as a process supervisor would
 		if second, err := open(other); !errors.Is(err, raftlease.ErrDirectory) {
 			t.Errorf("a copy opens: %v, want %v", err, raftlease.ErrDirectory)
 			second.Close()
@@ -108,7 +109,7 @@ func TestCluster_CopyOfTheOnlyVoter(t *testing.T) {
 // All replicas stop and restart at new addresses. They find each other at once, even if the database's clock was set
 // back meanwhile.
 func TestCluster_FindsReplicasThatJustMoved(t *testing.T) {
-	db := onSQLite(t).DB
+	db := openSQLite(t).DB
 	r := registry(db)
 	find := func(disk, address string) []string {
 		t.Helper()
@@ -133,7 +134,7 @@ func TestCluster_FindsReplicasThatJustMoved(t *testing.T) {
 
 // The printed schema is equivalent to the one that a registry creates.
 func TestDialect_ClusterSchemaIsRunByHand(t *testing.T) {
-	db := onSQLite(t).DB
+	db := openSQLite(t).DB
 	text, err := sqlstore.SQLite.ClusterSchema("")
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +144,7 @@ func TestDialect_ClusterSchemaIsRunByHand(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := db.Exec("PRAGMA query_only = on"); err != nil { // the registry can no longer create it
+	if _, err := db.Exec("PRAGMA query_only = on"); err != nil { // the registry can now no longer create the table itself
 		t.Fatal(err)
 	}
 	if _, err := registry(db).Load(bg); err != nil {
@@ -163,7 +164,7 @@ func Example_cluster() {
 }
 
 func TestCluster_RejectsInvalidConfigAndTable(t *testing.T) {
-	db := onSQLite(t).DB
+	db := openSQLite(t).DB
 	for want, c := range map[string]cluster.Cluster{
 		"1 to 64 letters": sqlstore.Cluster(db, sqlstore.SQLite, "a/b"),
 		"Table":           sqlstore.Config{Table: "a b"}.Cluster(db, sqlstore.SQLite, "orders"),

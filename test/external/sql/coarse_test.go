@@ -10,28 +10,29 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-const windowsStep = 15625 * time.Microsecond
+const windowsClockStep = 15625 * time.Microsecond
 
-// onCoarseClock is a PostgreSQL whose clock advances in steps, like the system clock of Windows.
-func onCoarseClock(t *testing.T) (database, *sqlstore.Store) {
+// openWithCoarseClock returns a PostgreSQL database whose clock advances in steps, like the system clock of Windows,
+// and a store on it.
+func openWithCoarseClock(t *testing.T) (database, *sqlstore.Store) {
 	schema := uniqueTable()
-	d := onPostgres(t)
+	d := openPostgres(t)
 	d.exec(t, "CREATE SCHEMA "+schema)
 	d.exec(t, "CREATE FUNCTION "+schema+".clock_timestamp() RETURNS timestamptz VOLATILE LANGUAGE sql AS "+
 		"'SELECT to_timestamp(floor(extract(epoch FROM pg_catalog.clock_timestamp()) * 64) / 64)'")
-	d = onPostgresWith(t, " search_path="+schema+",pg_catalog")
-	return d, d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: time.Millisecond}})
+	d = openPostgresWith(t, " search_path="+schema+",pg_catalog")
+	return d, d.newStoreWithConfig(t, sqlstore.Config{Limits: lease.Limits{MinTTL: time.Millisecond}})
 }
 
 // G4: the holder's deadline passes before another owner is granted the name.
 func TestCoarseClock_HolderDeadlinePrecedesNextGrant(t *testing.T) {
-	_, s := onCoarseClock(t)
-	const ttl = 60 * time.Millisecond // just below four steps, so that rounding adds no margin
+	_, s := openWithCoarseClock(t)
+	const ttl = 60 * time.Millisecond // just below four clock steps, so that rounding up adds no safety margin
 	for i := range 30 {
 		name := fmt.Sprint("job", i)
 		a := acquire(t, s, name, "a", time.Second)
 		release(t, s, a)
-		time.Sleep(time.Duration(i) * windowsStep / 30)
+		time.Sleep(time.Duration(i) * windowsClockStep / 30)
 		a = acquire(t, s, name, "a", ttl)
 		for {
 			_, err := s.Acquire(bg, name, "b", ttl)
@@ -65,24 +66,25 @@ func TestStore_TokensRisePastDeletedRows(t *testing.T) {
 			release(t, s, g)
 			last = g
 			if i%3 != 0 {
-				_, err := d.ExecContext(bg, "DELETE FROM "+d.table) // not d.exec, which waits for the clock
+				_, err := d.ExecContext(bg, "DELETE FROM "+d.table) // avoid d.exec, because it waits for the clock to advance
 				must(t, err)
 			}
 		}
 	}
-	onEach(t, func(t *testing.T, d database) { run(t, d, d.store(t)) })
+	forEachDatabase(t, func(t *testing.T, d database) { run(t, d, d.newStore(t)) })
 	t.Run("coarse clock", func(t *testing.T) {
-		d, s := onCoarseClock(t)
+		d, s := openWithCoarseClock(t)
 		run(t, d, s)
 	})
 }
 
 func TestCoarseClock_IsDiagnosed(t *testing.T) {
-	_, s := onCoarseClock(t)
-	// On a busy machine a round trip can outlast a step, which hides it.
+	_, s := openWithCoarseClock(t)
+	// Retry, because on a busy machine a round trip can take longer than a clock step, and Diagnose then cannot see the
+	// step.
 	poll(t, "a diagnosis with the clock's step", func() bool {
 		got, err := s.Diagnose(bg)
 		must(t, err)
-		return (got.ClockStep - windowsStep).Abs() <= time.Microsecond
+		return (got.ClockStep - windowsClockStep).Abs() <= time.Microsecond
 	})
 }

@@ -14,7 +14,7 @@ import (
 
 // Connect creates the table, and Close leaves no pool behind.
 func TestConnect(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		before := goleak.IgnoreCurrent()
 		s, err := sqlstore.Config{Table: d.table}.Connect(bg, d.driver, d.dsn)
 		must(t, err)
@@ -30,14 +30,14 @@ func TestConnect(t *testing.T) {
 
 // Close ends a blocked call, a waiting job and the listener, but not the caller's pool.
 func TestStore_CloseEndsCalls(t *testing.T) {
-	d, w := onListener(t, "")
-	g := acquire(t, w, "job", "a", never)
-	waiter := w.startWaiter(bg, never)
-	w.awaitTries(t, 3)
+	d, w := openWithListeningStore(t, "")
+	g := acquire(t, w, "job", "a", veryLongTime)
+	waiter := w.startWaiter(bg, veryLongTime)
+	w.awaitAcquires(t, 3)
 	d.lockRow(t, "job")
 	renewed := make(chan error, 1)
 	go func() {
-		_, err := w.Renew(context.Background(), g, never)
+		_, err := w.Renew(context.Background(), g, veryLongTime)
 		renewed <- err
 	}()
 	d.awaitLockWait(t)
@@ -49,6 +49,6 @@ func TestStore_CloseEndsCalls(t *testing.T) {
 		t.Errorf("the waiting job: error %v, want lease.ErrClosed", err)
 	}
 	poll(t, "the end of the listener", func() bool { return d.countListeners(t) == 0 })
-	must(t, d.store(t).Close())
+	must(t, d.newStore(t).Close())
 	must(t, d.PingContext(bg))
 }

@@ -12,50 +12,51 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// onHostileSettings runs a test on every database with settings that make errors likely: a busy SQLite fails at once,
-// and PostgreSQL rejects transactions that it cannot serialize. Other settings, which must not matter, are unusual too.
-func onHostileSettings(t *testing.T, test func(t *testing.T, d database)) {
+// forEachErrorProneSetting runs a test on every database with settings that make errors likely: a busy SQLite fails at
+// once, and PostgreSQL rejects transactions that it cannot serialize. It also sets unusual values for settings that
+// must not affect the store.
+func forEachErrorProneSetting(t *testing.T, test func(t *testing.T, d database)) {
 	t.Helper()
 	skipIfShort(t)
 	t.Run("sqlite without a busy timeout", func(t *testing.T) {
-		test(t, onSQLiteWith(t, "&_pragma=busy_timeout(0)"))
+		test(t, openSQLiteWith(t, "&_pragma=busy_timeout(0)"))
 	})
 	t.Run("postgres with serialisable transactions", func(t *testing.T) {
-		test(t, onPostgresWith(t, " default_transaction_isolation=serializable timezone=Asia/Kathmandu"+
-			" default_query_exec_mode=simple_protocol")) // as transaction poolers require
+		test(t, openPostgresWith(t, " default_transaction_isolation=serializable timezone=Asia/Kathmandu"+
+			" default_query_exec_mode=simple_protocol")) // the mode that poolers in transaction mode require
 	})
 	t.Run("mariadb with open transactions", func(t *testing.T) {
-		test(t, onMariaDBWith(t, "&autocommit=0&tx_isolation='SERIALIZABLE'&time_zone='-03:30'&sql_mode=''"+
+		test(t, openMariaDBWith(t, "&autocommit=0&tx_isolation='SERIALIZABLE'&time_zone='-03:30'&sql_mode=''"+
 			"&innodb_lock_wait_timeout=1"))
 	})
 	t.Run("mariadb with other rules", func(t *testing.T) {
-		test(t, onMariaDBWith(t, "&interpolateParams=true&clientFoundRows=true&tx_isolation='READ-UNCOMMITTED'"+
+		test(t, openMariaDBWith(t, "&interpolateParams=true&clientFoundRows=true&tx_isolation='READ-UNCOMMITTED'"+
 			"&sql_mode='ORACLE,ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL,SIMULTANEOUS_ASSIGNMENT,"+
 			"PAD_CHAR_TO_FULL_LENGTH,HIGH_NOT_PRECEDENCE,NO_UNSIGNED_SUBTRACTION'"))
 	})
 	t.Run("mysql with open transactions and other rules", func(t *testing.T) {
-		test(t, onMySQLWith(t, "&autocommit=0&transaction_isolation='READ-COMMITTED'&time_zone='-03:30'&clientFoundRows=true"+
+		test(t, openMySQLWith(t, "&autocommit=0&transaction_isolation='READ-COMMITTED'&time_zone='-03:30'&clientFoundRows=true"+
 			"&sql_safe_updates=1&sql_auto_is_null=1&sql_mode='ANSI,TRADITIONAL,NO_BACKSLASH_ESCAPES,HIGH_NOT_PRECEDENCE'"))
 	})
-	t.Run("sqlserver with NOCOUNT", func(t *testing.T) { test(t, onSQLServerWith(t, "sqlserver nocount")) })
+	t.Run("sqlserver with NOCOUNT", func(t *testing.T) { test(t, openSQLServerWith(t, "sqlserver nocount")) })
 }
 
 // Case 24: retryable errors never reach the caller.
 func TestStore_ContractOnHostileDatabases(t *testing.T) {
-	onHostileSettings(t, func(t *testing.T, d database) {
-		suite := contract(d, sqlstore.Config{})
+	forEachErrorProneSetting(t, func(t *testing.T, d database) {
+		suite := contractSuite(d, sqlstore.Config{})
 		suite.Patience = 2 * time.Minute // many callers retry for one lock
 		suite.Run(t)
 	})
 }
 
-// Case 24, G1: one of 64 first acquires of a name wins, and the other refusals name the winner.
+// Case 24, G1: of 64 concurrent first acquires of a name, one wins, and the errors of all others name the winner.
 func TestStore_FirstAcquires(t *testing.T) {
 	const contenders, handles, rounds = 64, 4, 10
 	run := func(t *testing.T, d database) {
-		stores := []*sqlstore.Store{d.store(t)}
+		stores := []*sqlstore.Store{d.newStore(t)}
 		for len(stores) < handles {
-			stores = append(stores, d.storeOn(t, d.newPool(t), sqlstore.Config{}))
+			stores = append(stores, d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{}))
 		}
 		for round := range rounds {
 			name := fmt.Sprint("job ", round)
@@ -75,8 +76,8 @@ func TestStore_FirstAcquires(t *testing.T) {
 			checkOneWinner(t, won, refused)
 		}
 	}
-	onEach(t, run)
-	onHostileSettings(t, run)
+	forEachDatabase(t, run)
+	forEachErrorProneSetting(t, run)
 }
 
 func checkOneWinner(t testing.TB, won []lease.Grant, refused []*lease.HeldError) {
@@ -101,14 +102,14 @@ func checkOneWinner(t testing.TB, won []lease.Grant, refused []*lease.HeldError)
 	}
 }
 
-var grants = flag.Int("grants", 300, "how many grants TestStore_TokensRise makes")
+var grantCount = flag.Int("grants", 300, "how many grants TestStore_TokensRise makes")
 
 // G2: tokens increase over many grants to different owners through different stores.
 func TestStore_TokensRise(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		stores := []*sqlstore.Store{d.store(t), d.storeOn(t, d.newPool(t), sqlstore.Config{})}
+	forEachDatabase(t, func(t *testing.T, d database) {
+		stores := []*sqlstore.Store{d.newStore(t), d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{})}
 		var last uint64
-		for i := range *grants {
+		for i := range *grantCount {
 			s := stores[i%len(stores)]
 			g := acquire(t, s, "job", fmt.Sprint("owner ", i%3), time.Hour)
 			if g.Token <= last {

@@ -11,24 +11,24 @@ import (
 
 func TestStore_Contract(t *testing.T) {
 	skipIfShort(t)
-	onEach(t, func(t *testing.T, d database) { contract(d, sqlstore.Config{}).Run(t) })
+	forEachDatabase(t, func(t *testing.T, d database) { contractSuite(d, sqlstore.Config{}).Run(t) })
 }
 
-// Short leases expire more often in the same time.
+// With a short TTL, the contract suite exercises more expiries in the same time.
 func TestStore_ContractWithShortLeases(t *testing.T) {
 	skipIfShort(t)
-	onEachOf(t, engines, func(t *testing.T, d database) {
-		contract(d, sqlstore.Config{Limits: lease.Limits{MinTTL: 200 * time.Millisecond}}).Run(t)
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
+		contractSuite(d, sqlstore.Config{Limits: lease.Limits{MinTTL: 200 * time.Millisecond}}).Run(t)
 	})
 }
 
-// contract returns the suite for several stores on one table, as in separate processes. A store keeps all state in the
-// database, so reopening just opens another store.
-func contract(d database, c sqlstore.Config) leasetest.Suite {
-	another := func(t testing.TB) lease.Store { return d.storeOn(t, d.newPool(t), c) }
+// contractSuite returns the contract suite for several stores that share one table, as separate processes would. A
+// store keeps all state in the database, so reopening just opens another store.
+func contractSuite(d database, c sqlstore.Config) leasetest.Suite {
+	another := func(t testing.TB) lease.Store { return d.newStoreOnPool(t, d.newPool(t), c) }
 	return leasetest.Suite{
 		MinTTL:   c.Limits.MinTTL,
-		Patience: 2 * time.Minute, // the servers of all databases run at once
+		Patience: 2 * time.Minute, // generous, because the servers of all databases run at the same time
 		Open:     another,
 		Closes:   true,
 		Others:   func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{another(t)} },

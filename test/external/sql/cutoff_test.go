@@ -11,8 +11,8 @@ import (
 // Case 13 (G4): every statement hangs on a row that another session has locked.
 func TestStore_CutOff(t *testing.T) {
 	skipIfShort(t)
-	onEach(t, func(t *testing.T, d database) {
-		s := d.storeWith(t, sqlstore.Config{})
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{})
 		leasetest.CutOff(t, s, func(g lease.Grant) { d.lockRow(t, g.Name) })
 	})
 }

@@ -41,29 +41,29 @@ func (d database) newPool(t testing.TB) *sql.DB {
 	return openDB(t, d.driver, d.dsn)
 }
 
-// databases maps subtest names to functions that open the database.
-var databases = map[string]func(t testing.TB) database{
-	"sqlite": onSQLite, "sqlite in C": onSQLiteInC, "postgres": onPostgres, "pgbouncer": onPgBouncer,
-	"mariadb": onMariaDB, "mysql": onMySQL, "sqlserver": onSQLServer,
+// databaseOpeners maps subtest names to functions that open the database.
+var databaseOpeners = map[string]func(t testing.TB) database{
+	"sqlite": openSQLite, "sqlite in C": openCgoSQLite, "postgres": openPostgres, "pgbouncer": openPgBouncer,
+	"mariadb": openMariaDB, "mysql": openMySQL, "sqlserver": openSQLServer,
 }
 
-// engines has each database once.
+// engines lists one key of databaseOpeners for each database product, without alternative drivers and poolers.
 var engines = []string{"sqlite", "postgres", "mariadb", "mysql", "sqlserver"}
 
-// onEach runs a test on all databases.
-func onEach(t *testing.T, test func(t *testing.T, d database)) {
+// forEachDatabase runs a test on all databases.
+func forEachDatabase(t *testing.T, test func(t *testing.T, d database)) {
 	t.Helper()
-	onEachOf(t, slices.Sorted(maps.Keys(databases)), test)
+	forEachDatabaseIn(t, slices.Sorted(maps.Keys(databaseOpeners)), test)
 }
 
-func onEachOf(t *testing.T, names []string, test func(t *testing.T, d database)) {
+func forEachDatabaseIn(t *testing.T, names []string, test func(t *testing.T, d database)) {
 	t.Helper()
 	for _, name := range names {
-		t.Run(name, func(t *testing.T) { test(t, databases[name](t)) })
+		t.Run(name, func(t *testing.T) { test(t, databaseOpeners[name](t)) })
 	}
 }
 
-// skipIfShort leaves a test out of the quick tier.
+// skipIfShort skips the test under go test -short.
 func skipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -78,32 +78,32 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func onSQLite(t testing.TB) database {
+func openSQLite(t testing.TB) database {
 	t.Helper()
-	return onSQLiteWith(t, "&_pragma=busy_timeout(2000)")
+	return openSQLiteWith(t, "&_pragma=busy_timeout(2000)")
 }
 
-// onSQLiteWith opens a new file, with additional driver parameters.
-func onSQLiteWith(t testing.TB, more string) database {
+// openSQLiteWith opens a new file, with additional driver parameters.
+func openSQLiteWith(t testing.TB, more string) database {
 	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(off)" + more
 	return open(t, sqlstore.SQLite, "sqlite", dsn, sqlstore.DefaultTable)
 }
 
-// onSQLiteInC opens a new file with the cgo driver.
-func onSQLiteInC(t testing.TB) database {
+// openCgoSQLite opens a new file with the cgo driver.
+func openCgoSQLite(t testing.TB) database {
 	t.Helper()
 	dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=2000"
 	return open(t, sqlstore.SQLite, "sqlite3", dsn, sqlstore.DefaultTable)
 }
 
-func onPostgres(t testing.TB) database {
+func openPostgres(t testing.TB) database {
 	t.Helper()
-	return onPostgresWith(t, "")
+	return openPostgresWith(t, "")
 }
 
-// onPostgresWith connects to the private server, with additional session settings.
-func onPostgresWith(t testing.TB, more string) database {
+// openPostgresWith connects to the private server, with additional session settings.
+func openPostgresWith(t testing.TB, more string) database {
 	t.Helper()
 	return open(t, sqlstore.Postgres, "pgx", postgresDSN(t)+more, uniqueTable())
 }
@@ -116,7 +116,7 @@ func uniqueTable() string {
 
 func openDB(t testing.TB, driver, dsn string) *sql.DB {
 	t.Helper()
-	db, err := sqlOpen(driver, dsn)
+	db, err := openSmallPool(driver, dsn)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +128,8 @@ func openDB(t testing.TB, driver, dsn string) *sql.DB {
 	return db
 }
 
-// sqlOpen is sql.Open with as many connections as a small service has.
-func sqlOpen(driver, dsn string) (*sql.DB, error) {
+// openSmallPool is like sql.Open, but limits the pool to as many connections as a small service has.
+func openSmallPool(driver, dsn string) (*sql.DB, error) {
 	db, err := sql.Open(driver, dsn)
 	if err != nil {
 		return nil, err
@@ -140,10 +140,10 @@ func sqlOpen(driver, dsn string) (*sql.DB, error) {
 	return db, nil
 }
 
-// store opens a store whose table exists.
-func (d database) store(t testing.TB) *sqlstore.Store {
+// newStore opens a store, and creates its table if that is missing.
+func (d database) newStore(t testing.TB) *sqlstore.Store {
 	t.Helper()
-	return d.storeWith(t, sqlstore.Config{})
+	return d.newStoreWithConfig(t, sqlstore.Config{})
 }
 
 // unmigratedStore opens a store without checking or creating its table.
@@ -154,12 +154,12 @@ func (d database) unmigratedStore(t testing.TB) *sqlstore.Store {
 	return s
 }
 
-func (d database) storeWith(t testing.TB, c sqlstore.Config) *sqlstore.Store {
+func (d database) newStoreWithConfig(t testing.TB, c sqlstore.Config) *sqlstore.Store {
 	t.Helper()
-	return d.storeOn(t, d.DB, c)
+	return d.newStoreOnPool(t, d.DB, c)
 }
 
-func (d database) storeOn(t testing.TB, db *sql.DB, c sqlstore.Config) *sqlstore.Store {
+func (d database) newStoreOnPool(t testing.TB, db *sql.DB, c sqlstore.Config) *sqlstore.Store {
 	t.Helper()
 	c.Table = d.table
 	s, err := c.Open(db, d.dialect)
@@ -178,8 +178,8 @@ func (d database) exec(t testing.TB, text string, args ...any) {
 	if _, err := d.ExecContext(bg, text, args...); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	// Wait for the clock, because a token could repeat within the millisecond of a grant. No operator or failover is
-	// that fast.
+	// Wait for the database's clock to advance. If the statement deleted a row within the same millisecond as its
+	// grant, the next token could repeat. No real operator or failover is that fast.
 	now := func() (ms float64) {
 		if err := d.QueryRowContext(bg, "SELECT "+clockExpression(d.dialect)).Scan(&ms); err != nil {
 			t.Fatal(err)

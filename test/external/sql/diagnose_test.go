@@ -9,7 +9,7 @@ import (
 )
 
 func TestStore_Diagnose(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		s, err := sqlstore.Config{Table: d.table, Timeout: time.Minute}.Open(d.DB, d.dialect)
 		if err != nil {
 			t.Fatal(err)
@@ -28,7 +28,7 @@ func TestStore_Diagnose(t *testing.T) {
 		if !got.Fits || got.Isolation == "" || got.Grant <= 0 || got.Renewal <= 0 {
 			t.Errorf("%+v, want all fields set", got)
 		}
-		// The server is on this machine.
+		// The server runs on this machine, so any difference between the clocks must be within the measurement error.
 		if off := got.ClockAhead.Abs(); got.ClockError <= 0 || off > got.ClockError+time.Millisecond {
 			t.Errorf("clocks differ by %v, give or take %v, want a difference within the error", got.ClockAhead, got.ClockError)
 		}

@@ -10,8 +10,8 @@ import (
 
 // Case 7, G2: a renewal never recreates a deleted row, and no token is issued twice.
 func TestStore_RenewDoesNotRecreateDeletedRow(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		var last lease.Grant
 		for _, gone := range []string{"DELETE FROM " + d.table + " WHERE name = 'job'", "DELETE FROM " + d.table} {
 			g := acquire(t, s, "job", "a", time.Minute)
@@ -21,7 +21,7 @@ func TestStore_RenewDoesNotRecreateDeletedRow(t *testing.T) {
 			checkLost(t, "renew", err, g, lease.ReasonGone)
 			checkLost(t, "put", s.Put(bg, g, []byte("x")), g, lease.ReasonGone)
 			release(t, s, g)
-			if n := d.count(t, "SELECT count(*) FROM "+d.table); n != 0 {
+			if n := d.queryCount(t, "SELECT count(*) FROM "+d.table); n != 0 {
 				t.Errorf("%d records after a renewal, want none", n)
 			}
 			last = acquire(t, s, "job", "b", time.Minute)
@@ -33,8 +33,8 @@ func TestStore_RenewDoesNotRecreateDeletedRow(t *testing.T) {
 
 // G2: tokens keep increasing after the table was emptied, and after the clock was set back by a year.
 func TestStore_TokensIncreaseAfterDeleteAndClockStep(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		last := acquire(t, s, "job", "a", time.Minute)
 		for _, change := range []string{
 			"DELETE FROM " + d.table, "DELETE FROM " + d.table, "DELETE FROM " + d.table,
@@ -49,10 +49,11 @@ func TestStore_TokensIncreaseAfterDeleteAndClockStep(t *testing.T) {
 	})
 }
 
-// Case 21, G7: A freezes, B holds and dies, A wakes.
+// Case 21, G7: holder a freezes, b acquires the lease and dies, and then a wakes. All calls with a's old grant must
+// fail.
 func TestStore_FrozenHolderWakes(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		a := acquire(t, s, "job", "a", time.Minute)
 		d.forceExpiry(t, "job")
 		b := acquire(t, s, "job", "b", time.Minute)
@@ -85,8 +86,8 @@ func TestStore_FrozenHolderWakes(t *testing.T) {
 
 // The reason for a loss is derived from the row's current content.
 func TestStore_ReasonOfLoss(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		g := acquire(t, s, "job", "a", time.Minute)
 		d.forceExpiry(t, "job")
 		_, err := s.Renew(bg, g, time.Minute)
@@ -103,8 +104,8 @@ const shortTTL = 300 * time.Millisecond
 // must not use a clock reading from before the wait.
 func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 	skipIfShort(t)
-	onEach(t, func(t *testing.T, d database) {
-		s := d.storeWith(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}})
 		for _, c := range []struct {
 			name string
 			call func(g lease.Grant) (lease.Grant, error)
@@ -145,7 +146,7 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 				}()
 				d.awaitLockWait(t)
 				d.awaitExpiry(t, "job")
-				if err := tx.Rollback(); err != nil { // nothing was changed
+				if err := tx.Rollback(); err != nil { // the locking transaction has changed nothing
 					t.Fatal(err)
 				}
 				a := <-answers

@@ -22,10 +22,11 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// movingName behaves like a DNS name: new connections go to its current target, and existing ones stay.
-type movingName struct{ socket atomic.Value }
+// switchableDialer simulates a DNS name that is pointed at another server: new connections go to the current socket,
+// and existing connections stay where they are.
+type switchableDialer struct{ socket atomic.Value }
 
-func (n *movingName) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (n *switchableDialer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", n.socket.Load().(string))
 }
 
@@ -38,12 +39,12 @@ func startPrivateServer(t testing.TB, start func() (*servers.Server, error)) *se
 	return s
 }
 
-// withStandby starts a PostgreSQL primary that has both tables, and a streaming standby of it.
-func withStandby(t testing.TB) (primary, standby *servers.Server) {
+// startPrimaryAndStandby starts a PostgreSQL primary that has both tables, and a streaming standby of it.
+func startPrimaryAndStandby(t testing.TB) (primary, standby *servers.Server) {
 	t.Helper()
 	primary = startPrivateServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	d := open(t, sqlstore.Postgres, "pgx", primary.DSN, sqlstore.DefaultTable)
-	d.store(t)
+	d.newStore(t)
 	d.registry(t)
 	standby, err := primary.Backup("standby", true)
 	must(t, err)
@@ -52,8 +53,9 @@ func withStandby(t testing.TB) (primary, standby *servers.Server) {
 	return primary, standby
 }
 
-// checkSwitchover checks each kind of write with a pool whose connections all lead to a read-only server.
-func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingName, readOnly, primary string) {
+// checkSwitchover checks that each kind of write reaches the new primary, although all pooled connections lead to a
+// read-only server.
+func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *switchableDialer, readOnly, primary string) {
 	s, err := sqlstore.Open(db, d)
 	must(t, err)
 	name.socket.Store(readOnly)
@@ -105,8 +107,8 @@ func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *movingN
 }
 
 func TestFailover_PostgresSwitchover(t *testing.T) {
-	primary, standby := withStandby(t)
-	var name movingName
+	primary, standby := startPrimaryAndStandby(t)
+	var name switchableDialer
 	config, err := pgx.ParseConfig(primary.DSN)
 	must(t, err)
 	config.DialFunc = name.dial
@@ -116,7 +118,7 @@ func TestFailover_PostgresSwitchover(t *testing.T) {
 
 	t.Run("the documented DSN skips the standby", func(t *testing.T) {
 		dsn := servers.PostgresAt(standby.Dir+","+primary.Dir) + " target_session_attrs=read-write connect_timeout=30"
-		acquire(t, open(t, sqlstore.Postgres, "pgx", dsn, sqlstore.DefaultTable).store(t), "other", "a", time.Minute)
+		acquire(t, open(t, sqlstore.Postgres, "pgx", dsn, sqlstore.DefaultTable).newStore(t), "other", "a", time.Minute)
 	})
 }
 
@@ -126,7 +128,7 @@ func TestFailover_MySQLSwitchover(t *testing.T) {
 		server := startPrivateServer(t, servers.MariaDB)
 		sockets[i] = filepath.Join(server.Dir, "socket")
 		d := open(t, sqlstore.MySQL, "mysql", server.DSN, sqlstore.DefaultTable)
-		d.store(t)
+		d.newStore(t)
 		d.registry(t)
 		d.exec(t, "CREATE USER app@localhost") // read_only does not apply to root
 		d.exec(t, "GRANT SELECT, INSERT, UPDATE, DELETE ON *.* TO app@localhost")
@@ -134,7 +136,7 @@ func TestFailover_MySQLSwitchover(t *testing.T) {
 			d.exec(t, "SET GLOBAL read_only = 1")
 		}
 	}
-	var name movingName
+	var name switchableDialer
 	connect := func(rejectReadOnly bool) *sql.DB {
 		config := mysql.NewConfig()
 		config.User, config.DBName, config.Net, config.Addr = "app", servers.MariaDBName, "unix", sockets[0]
@@ -159,12 +161,13 @@ func TestFailover_MySQLSwitchover(t *testing.T) {
 	})
 }
 
-// The promoted standby has a's grant but lacks its release and b's grant, so it gives a the old
-// token again. The fence refuses that token, and following its advice yields one that passes.
+// The promoted standby has a's grant, but lacks a's release and b's grant, so it gives a the old token again. The fence
+// refuses that token, and its error advises releasing the lease. After that release, a gets a token that the fence
+// accepts.
 func TestFailover_OwnerRecoversFromALostRelease(t *testing.T) {
-	primary, standby := withStandby(t)
-	before := open(t, sqlstore.Postgres, "pgx", primary.DSN, sqlstore.DefaultTable).store(t)
-	resource := onSQLite(t)
+	primary, standby := startPrimaryAndStandby(t)
+	before := open(t, sqlstore.Postgres, "pgx", primary.DSN, sqlstore.DefaultTable).newStore(t)
+	resource := openSQLite(t)
 	marks := resource.createFenceTable(t)
 	write := func(g lease.Grant) error {
 		tx := resource.begin(t)
@@ -183,7 +186,7 @@ func TestFailover_OwnerRecoversFromALostRelease(t *testing.T) {
 	}
 	must(t, primary.Crash())
 	must(t, standby.Promote(bg))
-	after := open(t, sqlstore.Postgres, "pgx", standby.DSN, sqlstore.DefaultTable).store(t)
+	after := open(t, sqlstore.Postgres, "pgx", standby.DSN, sqlstore.DefaultTable).newStore(t)
 
 	old := acquire(t, after, names[0], "a", time.Hour)
 	if err := write(old); !errors.Is(err, fence.ErrStale) || !strings.Contains(err.Error(), "release the lease") {

@@ -25,13 +25,13 @@ func (d database) createFenceTable(t testing.TB) fence.Table {
 	return table
 }
 
-// G7: a token below the highest seen writes nothing, whichever store granted it.
+// G7: the fence refuses a token below the highest one that it has seen, whichever store granted the token.
 func TestFence_TableRefusesStaleTokens(t *testing.T) {
 	run := func(t *testing.T, d database, marks fence.Table) {
 		for _, c := range []struct {
 			name    string
 			token   uint64
-			highest uint64 // 0 if the token is accepted
+			highest uint64 // the highest token that the error reports, or 0 if the token is accepted
 		}{
 			{"job", 7, 0}, {"job", 7, 0}, {"job", 6, 7}, {"job", 9, 0}, {"job", 7, 9}, {"Job", 1, 0}, {"it's; --", 1, 0},
 			{"job", lease.MaxToken, 0}, {"job", 9, lease.MaxToken},
@@ -55,20 +55,20 @@ func TestFence_TableRefusesStaleTokens(t *testing.T) {
 		}
 	}
 	plain := func(t *testing.T, d database) { run(t, d, d.createFenceTable(t)) }
-	onEach(t, plain)
+	forEachDatabase(t, plain)
 	t.Run("with triggers", func(t *testing.T) {
-		onEach(t, func(t *testing.T, d database) {
+		forEachDatabase(t, func(t *testing.T, d database) {
 			marks := d.createFenceTable(t)
 			d.addAuditTriggers(t, string(marks))
 			run(t, d, marks)
 		})
 	})
-	onHostileSettings(t, plain)
+	forEachErrorProneSetting(t, plain)
 }
 
 // G7: a later holder's transaction is serialized after the earlier holder's.
 func TestFence_TableBlocksLaterHolder(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		marks := d.createFenceTable(t)
 		first := d.begin(t)
 		if err := marks.Check(bg, first, "job", 1); err != nil {
@@ -109,7 +109,7 @@ func TestFence_TableBlocksLaterHolder(t *testing.T) {
 
 // A transaction with an outdated snapshot is refused too.
 func TestFence_TableAndAnOldSnapshot(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		marks := d.createFenceTable(t)
 		raise := func(tx *sql.Tx, token uint64) error {
 			err := marks.Check(bg, tx, "job", token)

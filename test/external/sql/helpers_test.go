@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// waitTimeout bounds the wait for anything that must happen.
+// waitTimeout is how long a test waits for an expected event before it fails.
 const waitTimeout = 30 * time.Second
 
 // poll calls done until it returns true.
@@ -33,8 +33,8 @@ func (d database) forceExpiry(t testing.TB, name string) {
 	d.exec(t, "UPDATE "+d.table+" SET expires = 1 WHERE name = '"+name+"'")
 }
 
-// count returns the number that a query returns.
-func (d database) count(t testing.TB, query string) (n int64) {
+// queryCount returns the number that a query returns.
+func (d database) queryCount(t testing.TB, query string) (n int64) {
 	t.Helper()
 	if err := d.QueryRowContext(bg, query).Scan(&n); err != nil {
 		t.Fatalf("%s: %v", query, err)
@@ -50,7 +50,7 @@ func (d database) awaitExpiry(t testing.TB, name string) {
 		table += " WITH (NOLOCK)" // otherwise it would wait for a transaction that has locked the row
 	}
 	query := "SELECT count(*) FROM " + table + " WHERE name = '" + name + "' AND expires > " + clockExpression(d.dialect)
-	poll(t, "the end of "+name, func() bool { return d.count(t, query) == 0 })
+	poll(t, "the end of "+name, func() bool { return d.queryCount(t, query) == 0 })
 }
 
 func clockExpression(d sqlstore.Dialect) string {
@@ -65,8 +65,8 @@ func clockExpression(d sqlstore.Dialect) string {
 	return "(julianday('now') - 2440587.5) * 86400000.0"
 }
 
-// lockRow locks the lease of name as an operator's session may, without changing
-// it, until the returned transaction ends.
+// lockRow locks the row of the lease name without changing it, as an operator's session might. The lock lasts until the
+// returned transaction ends.
 func (d database) lockRow(t testing.TB, name string) *sql.Tx {
 	t.Helper()
 	tx := d.begin(t)
@@ -102,7 +102,7 @@ func (d database) awaitLockWait(t testing.TB) {
 	default:
 		return
 	}
-	poll(t, "a statement that waits for a lock", func() bool { return d.count(t, query) > 0 })
+	poll(t, "a statement that waits for a lock", func() bool { return d.queryCount(t, query) > 0 })
 }
 
 // checkLost checks that err reports the loss of g for the given reason.
@@ -125,4 +125,4 @@ func checkTokenIncreased(t testing.TB, g, earlier lease.Grant) {
 	}
 }
 
-func decimal(n int64) string { return strconv.FormatInt(n, 10) }
+func formatInt(n int64) string { return strconv.FormatInt(n, 10) }

@@ -20,10 +20,10 @@ import (
 type delayingConnector struct {
 	driver.Connector
 
-	mu    sync.Mutex
-	delay bool // delay the next statement that changes a lease
-	text  string
-	args  []any
+	mu               sync.Mutex
+	delayNextWrite   bool // delay the next statement that changes a lease
+	delayedStatement string
+	delayedArgs      []any
 }
 
 // Connect implements driver.Connector.
@@ -65,13 +65,13 @@ func (c *delayingConn) ExecContext(ctx context.Context, text string, args []driv
 func (d *delayingConnector) intercept(text string, args []driver.NamedValue) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.delay || !strings.Contains(text, "UPDATE") && !strings.Contains(text, "INSERT") || !strings.Contains(text, "expires") {
+	if !d.delayNextWrite || !strings.Contains(text, "UPDATE") && !strings.Contains(text, "INSERT") || !strings.Contains(text, "expires") {
 		return false
 	}
-	d.delay = false
-	d.text, d.args = text, nil
+	d.delayNextWrite = false
+	d.delayedStatement, d.delayedArgs = text, nil
 	for _, a := range args {
-		d.args = append(d.args, a.Value)
+		d.delayedArgs = append(d.delayedArgs, a.Value)
 	}
 	return true
 }
@@ -80,29 +80,29 @@ func (d *delayingConnector) intercept(text string, args []driver.NamedValue) boo
 func (d *delayingConnector) delayNext() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.delay = true
+	d.delayNextWrite = true
 }
 
-// deliver executes the delayed statement.
-func (d *delayingConnector) deliver(t testing.TB, db *sql.DB) {
+// executeDelayed executes the delayed statement.
+func (d *delayingConnector) executeDelayed(t testing.TB, db *sql.DB) {
 	t.Helper()
-	if d.text == "" {
+	if d.delayedStatement == "" {
 		t.Fatal("no statement was delayed")
 	}
-	if _, err := db.ExecContext(bg, d.text, d.args...); err != nil && !strings.Contains(strings.ToLower(err.Error()), "duplicate") {
+	if _, err := db.ExecContext(bg, d.delayedStatement, d.delayedArgs...); err != nil && !strings.Contains(strings.ToLower(err.Error()), "duplicate") {
 		t.Fatalf("the delayed statement: %v", err)
 	}
 }
 
-// Cases 8 and 12, G6: a statement whose caller gave up finally arrives, after other grants of the name. It must have no
-// effect.
+// Cases 8 and 12, G6: a delayed statement reaches the database after its caller has given up and the name has been
+// granted again. The statement must have no effect.
 func TestStore_LateStatement(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		direct := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		direct := d.newStore(t)
 		connector := &delayingConnector{Connector: dsnConnector{d.DB.Driver(), d.dsn}}
 		db := sql.OpenDB(connector)
 		t.Cleanup(func() { db.Close() })
-		delayed := d.storeOn(t, db, sqlstore.Config{})
+		delayed := d.newStoreOnPool(t, db, sqlstore.Config{})
 
 		lateAcquire := func(t *testing.T, name string) {
 			connector.delayNext()
@@ -119,24 +119,24 @@ func TestStore_LateStatement(t *testing.T) {
 		t.Run("the first acquire of a name", func(t *testing.T) {
 			lateAcquire(t, "new")
 			release(t, direct, acquire(t, direct, "new", "a", time.Minute))
-			connector.deliver(t, d.DB)
+			connector.executeDelayed(t, d.DB)
 			free(t, "new")
 		})
 		t.Run("an acquire", func(t *testing.T) {
 			release(t, direct, acquire(t, direct, "used", "b", time.Minute))
 			lateAcquire(t, "used")
 			release(t, direct, acquire(t, direct, "used", "a", time.Minute))
-			connector.deliver(t, d.DB)
+			connector.executeDelayed(t, d.DB)
 			free(t, "used")
 		})
 		t.Run("an acquire of a record that was deleted and recreated", func(t *testing.T) {
 			lateAcquire(t, "recreated")
-			first := &delayingConnector{text: connector.text, args: connector.args}
+			first := &delayingConnector{delayedStatement: connector.delayedStatement, delayedArgs: connector.delayedArgs}
 			g := acquire(t, direct, "recreated", "b", time.Minute)
 			release(t, direct, g)
 			d.exec(t, "DELETE FROM "+d.table+" WHERE name = 'recreated'")
 			lateAcquire(t, "recreated")
-			first.deliver(t, d.DB)
+			first.executeDelayed(t, d.DB)
 			r, err := direct.Get(bg, "recreated")
 			if err != nil && !errors.Is(err, lease.ErrNotFound) {
 				t.Fatal(err)
@@ -152,7 +152,7 @@ func TestStore_LateStatement(t *testing.T) {
 				t.Fatalf("renew: error %v, want lease.ErrUnknownOutcome", err)
 			}
 			release(t, direct, g)
-			connector.deliver(t, d.DB)
+			connector.executeDelayed(t, d.DB)
 			free(t, "renewed")
 		})
 		t.Run("a release", func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestStore_LateStatement(t *testing.T) {
 			}
 			release(t, direct, g)
 			next := acquire(t, direct, "released", "a", time.Minute)
-			connector.deliver(t, d.DB)
+			connector.executeDelayed(t, d.DB)
 			if r, err := direct.Get(bg, "released"); err != nil || r.Token != next.Token {
 				t.Errorf("%+v, error %v, want the grant with token %d", r, err, next.Token)
 			}
@@ -173,12 +173,12 @@ func TestStore_LateStatement(t *testing.T) {
 
 // dsnConnector is a driver.Connector for a driver that only opens DSNs.
 type dsnConnector struct {
-	from driver.Driver
-	dsn  string
+	baseDriver driver.Driver
+	dsn        string
 }
 
 // Connect implements driver.Connector.
-func (c dsnConnector) Connect(context.Context) (driver.Conn, error) { return c.from.Open(c.dsn) }
+func (c dsnConnector) Connect(context.Context) (driver.Conn, error) { return c.baseDriver.Open(c.dsn) }
 
 // Driver implements driver.Connector.
-func (c dsnConnector) Driver() driver.Driver { return c.from }
+func (c dsnConnector) Driver() driver.Driver { return c.baseDriver }

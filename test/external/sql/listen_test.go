@@ -13,17 +13,17 @@ import (
 // listeningStore returns a store with Config.Listen and its own connection pool.
 func (d database) listeningStore(t testing.TB) *sqlstore.Store {
 	t.Helper()
-	d.store(t)
-	return d.storeOn(t, d.newPool(t), sqlstore.Config{Listen: listenBy(d.dsn)})
+	d.newStore(t)
+	return d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{Listen: listenBy(d.dsn)})
 }
 
 // countListeners returns the number of connections that listen on d's channel.
 func (d database) countListeners(t testing.TB) int64 {
 	t.Helper()
-	return d.count(t, "SELECT count(*) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
+	return d.queryCount(t, "SELECT count(*) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
 }
 
-// awaitHint waits for a hint.
+// awaitHint waits for a release notification on hint, and fails the test if none arrives within a minute.
 func awaitHint(t testing.TB, what string, hint <-chan struct{}) {
 	t.Helper()
 	select {
@@ -44,7 +44,7 @@ func checkNoHint(t testing.TB, what string, hint <-chan struct{}) {
 
 // A waiter in one process is notified of a release in another. A release without effect sends no notification.
 func TestListen_Releases(t *testing.T) {
-	d := onPostgres(t)
+	d := openPostgres(t)
 	here, there := d.listeningStore(t), d.listeningStore(t)
 	const name, other = `it's "näme" \x`, "other"
 	waits, stop := here.Released(name)
@@ -62,7 +62,7 @@ func TestListen_Releases(t *testing.T) {
 	defer stopOthers()
 	awaitHint(t, "a late waiter", others)
 	release(t, there, acquire(t, there, other, "a", time.Minute))
-	awaitHint(t, "another release", others) // so any earlier notification has arrived too
+	awaitHint(t, "another release", others) // notifications arrive in order, so any earlier one has arrived too
 	checkNoHint(t, "of a name that is held", waits)
 	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d connections listen, want one for all waiters", n)
@@ -71,18 +71,18 @@ func TestListen_Releases(t *testing.T) {
 
 // A terminated connection is reopened, and then the waiters are woken.
 func TestListen_ConnectionIsCut(t *testing.T) {
-	d := onPostgres(t)
+	d := openPostgres(t)
 	s := d.listeningStore(t)
 	waits, stop := s.Released("job")
 	awaitHint(t, "listening started", waits)
 	for range 3 {
-		if n := d.count(t, "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'"); n != 1 {
+		if n := d.queryCount(t, "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'"); n != 1 {
 			t.Fatalf("%d connections listened", n)
 		}
 		awaitHint(t, "listening resumed", waits)
 	}
 	stop()
-	for d.countListeners(t) > 0 { // bounded by the test's timeout
+	for d.countListeners(t) > 0 { // wait for the listener to stop; only the test's timeout limits this loop
 	}
 }
 
@@ -91,10 +91,10 @@ func TestListen_ConnectionIsCut(t *testing.T) {
 func BenchmarkStore_HandOver(b *testing.B) {
 	for _, notified := range []bool{true, false} {
 		b.Run(fmt.Sprint("notified ", notified), func(b *testing.B) {
-			d := onPostgres(b)
+			d := openPostgres(b)
 			s := d.listeningStore(b)
 			if !notified {
-				s = d.storeOn(b, d.newPool(b), sqlstore.Config{})
+				s = d.newStoreOnPool(b, d.newPool(b), sqlstore.Config{})
 			}
 			var took time.Duration
 			for i := 0; b.Loop(); i++ {

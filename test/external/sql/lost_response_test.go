@@ -20,12 +20,12 @@ import (
 // gateway is a proxy to a PostgreSQL server that can shut down instead of delivering the response to a write.
 type gateway struct {
 	net.Listener
-	to           string
+	serverSocket string
 	dropResponse atomic.Bool
 }
 
-// onGateway connects to the private server with lib/pq, through a gateway.
-func onGateway(t testing.TB) (database, *gateway) {
+// openThroughGateway connects to the private server with lib/pq, through a gateway.
+func openThroughGateway(t testing.TB) (database, *gateway) {
 	t.Helper()
 	skipIfShort(t)
 	const socket = ".s.PGSQL.5432"
@@ -35,7 +35,7 @@ func onGateway(t testing.TB) (database, *gateway) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
-	g := &gateway{Listener: ln, to: filepath.Join(server.Dir, socket)}
+	g := &gateway{Listener: ln, serverSocket: filepath.Join(server.Dir, socket)}
 	go func() {
 		for {
 			c, err := g.Accept()
@@ -51,7 +51,7 @@ func onGateway(t testing.TB) (database, *gateway) {
 // forward proxies one connection. Once dropResponse is set, it shuts the gateway down when the server confirms a write.
 func (g *gateway) forward(client net.Conn) {
 	defer client.Close()
-	server, err := net.Dial("unix", g.to)
+	server, err := net.Dial("unix", g.serverSocket)
 	if err != nil {
 		return
 	}
@@ -89,8 +89,8 @@ func TestStore_LostResponseIsUnknownOutcome(t *testing.T) {
 		"put":     func(s *sqlstore.Store, g lease.Grant) error { return s.Put(bg, g, []byte("x")) },
 	} {
 		t.Run(what, func(t *testing.T) {
-			d, proxy := onGateway(t)
-			s := d.store(t)
+			d, proxy := openThroughGateway(t)
+			s := d.newStore(t)
 			g := acquire(t, s, "job", "a", time.Minute)
 			proxy.dropResponse.Store(true)
 			if err := call(s, g); !errors.Is(err, lease.ErrUnknownOutcome) {

@@ -18,13 +18,13 @@ import (
 // The servers are started by the first test that needs them.
 var sharedMariaDB, sharedMySQL = startOnce(servers.MariaDB), startOnce(servers.MySQL)
 
-func onMariaDB(t testing.TB) database {
+func openMariaDB(t testing.TB) database {
 	t.Helper()
-	return onMariaDBWith(t, "")
+	return openMariaDBWith(t, "")
 }
 
-// onMariaDBWith adds parameters to the DSN.
-func onMariaDBWith(t testing.TB, more string) database {
+// openMariaDBWith adds parameters to the DSN.
+func openMariaDBWith(t testing.TB, more string) database {
 	t.Helper()
 	skipIfShort(t)
 	return open(t, sqlstore.MySQL, "mysql", servers.Require(t, sharedMariaDB).DSN+more, uniqueTable())
@@ -34,19 +34,19 @@ func onMariaDBWith(t testing.TB, more string) database {
 // such as ?timeout=10s.
 const mysqlDSNEnv = "RAFTLEASE_MYSQL_DSN"
 
-func onMySQL(t testing.TB) database {
+func openMySQL(t testing.TB) database {
 	t.Helper()
-	return onMySQLWith(t, "")
+	return openMySQLWith(t, "")
 }
 
-// onMySQLWith adds parameters to the DSN.
-func onMySQLWith(t testing.TB, more string) database {
+// openMySQLWith adds parameters to the DSN.
+func openMySQLWith(t testing.TB, more string) database {
 	t.Helper()
 	skipIfShort(t)
 	dsn := os.Getenv(mysqlDSNEnv)
 	if dsn == "" {
 		if _, err := sharedMySQL(); errors.Is(err, servers.ErrNotInstalled) {
-			if _, missing := exec.LookPath("micromamba"); missing != nil { // then CI cannot install it either
+			if _, missing := exec.LookPath("micromamba"); missing != nil { // without micromamba, CI cannot install MySQL either
 				t.Skip(err)
 			}
 		}
@@ -57,11 +57,11 @@ func onMySQLWith(t testing.TB, more string) database {
 
 // Case 24: the server ends a lock wait after a second, and the store retries.
 func TestMySQL_LockWaitTimeout(t *testing.T) {
-	d := onMariaDBWith(t, "&innodb_lock_wait_timeout=1")
-	s := d.store(t)
+	d := openMariaDBWith(t, "&innodb_lock_wait_timeout=1")
+	s := d.newStore(t)
 	g := acquire(t, s, "job", "a", time.Minute)
 	timeouts := func() int64 {
-		return d.count(t, "SELECT COUNT FROM information_schema.INNODB_METRICS WHERE NAME = 'lock_timeouts'")
+		return d.queryCount(t, "SELECT COUNT FROM information_schema.INNODB_METRICS WHERE NAME = 'lock_timeouts'")
 	}
 	before := timeouts()
 	tx := d.lockRow(t, "job")
@@ -82,17 +82,17 @@ func TestMySQL_LockWaitTimeout(t *testing.T) {
 // With completion_type, a COMMIT begins another transaction or closes the connection. Every write must still be
 // committed, and no read may use the snapshot of such a transaction.
 func TestMySQL_CompletionType(t *testing.T) {
-	for server, on := range map[string]func(testing.TB, string) database{"mariadb": onMariaDBWith, "mysql": onMySQLWith} {
+	for server, on := range map[string]func(testing.TB, string) database{"mariadb": openMariaDBWith, "mysql": openMySQLWith} {
 		for _, setting := range []string{"'CHAIN'", "'CHAIN'&autocommit=0", "'RELEASE'&autocommit=0"} {
 			t.Run(server+"/"+setting, func(t *testing.T) {
 				d, other := on(t, "&completion_type="+setting), on(t, "")
 				d.SetMaxOpenConns(1)
 				other.table = d.table
-				s, observer := d.store(t), other.store(t)
+				s, observer := d.newStore(t), other.newStore(t)
 				applicationCommits := func() {
 					if strings.Contains(setting, "CHAIN") {
 						must(t, d.begin(t).Commit())
-						d.count(t, "SELECT count(*) FROM "+d.table) // takes a snapshot
+						d.queryCount(t, "SELECT count(*) FROM "+d.table) // this read fixes the snapshot of the chained transaction
 					}
 				}
 				wantOwner := func(s *sqlstore.Store, name, owner string) {

@@ -17,8 +17,8 @@ var sharedPgBouncer = startOnce(func() (*servers.Server, error) {
 	return servers.PgBouncer(postgres, 8)
 })
 
-// onPgBouncer is the private PostgreSQL behind a pooler in transaction mode.
-func onPgBouncer(t testing.TB) database {
+// openPgBouncer connects to the private PostgreSQL server through a pooler in transaction mode.
+func openPgBouncer(t testing.TB) database {
 	t.Helper()
 	skipIfShort(t)
 	return open(t, sqlstore.Postgres, "pgx", servers.Require(t, sharedPgBouncer).DSN, uniqueTable())
@@ -26,8 +26,8 @@ func onPgBouncer(t testing.TB) database {
 
 // pgx prepares named statements by default, which collide on a shared server connection.
 func TestPooler_ErrorNamesTheSetting(t *testing.T) {
-	d := onPostgres(t)
-	d.store(t)
+	d := openPostgres(t)
+	d.newStore(t)
 	pooler := startPrivateServer(t, func() (*servers.Server, error) { return servers.PgBouncer(servers.Require(t, sharedPostgres), 1) })
 	try := func(driver, settings string) error {
 		s, err := sqlstore.Config{Table: d.table}.Open(openDB(t, driver, servers.PostgresAt(pooler.Dir)+settings), d.dialect)

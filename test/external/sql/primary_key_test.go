@@ -26,8 +26,9 @@ func (d database) replaceWithCopy(t testing.TB, table string) {
 	copyTable(table+"_copy", table)
 }
 
-// repairOf checks that err refuses an unsafe table, and returns the statement that it recommends.
-func repairOf(t testing.TB, call string, err error) string {
+// requireRepairStatement checks that err reports an unsafe table, and returns the SQL statement that err recommends as
+// a repair.
+func requireRepairStatement(t testing.TB, call string, err error) string {
 	t.Helper()
 	if !errors.Is(err, sqlstore.ErrUnsafeTable) || !errors.Is(err, lease.ErrUnavailable) {
 		t.Fatalf("%s: error %v, want lease.ErrUnavailable and sqlstore.ErrUnsafeTable", call, err)
@@ -39,58 +40,58 @@ func repairOf(t testing.TB, call string, err error) string {
 	return repair
 }
 
-// G1: without the key, every concurrent first acquire of a name would succeed.
+// G1: without the primary key, every concurrent first acquire of a name would succeed.
 func TestStore_RefusesATableWithoutItsKey(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		running := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		running := d.newStore(t)
 		g := acquire(t, running, "old", "a", time.Hour)
 		release(t, running, g)
 		d.replaceWithCopy(t, d.table)
-		d.exec(t, "CREATE UNIQUE INDEX "+d.table+"_both ON "+d.table+" (name, owner)") // does not replace the key
+		d.exec(t, "CREATE UNIQUE INDEX "+d.table+"_both ON "+d.table+" (name, owner)") // this index is no substitute for the primary key
 		d.exec(t, "CREATE INDEX "+d.table+"_plain ON "+d.table+" (name)")
 
 		_, err := running.Acquire(bg, "new", "a", time.Hour)
-		repair := repairOf(t, "a store that was running", err)
+		repair := requireRepairStatement(t, "a store that was running", err)
 		_, err = d.unmigratedStore(t).Acquire(bg, "old", "a", time.Hour)
-		repairOf(t, "Acquire", err)
+		requireRepairStatement(t, "Acquire", err)
 		_, err = d.unmigratedStore(t).AcquireAll(bg, []string{"x", "y"}, "a", time.Hour)
-		repairOf(t, "AcquireAll", err)
-		repairOf(t, "Migrate", d.unmigratedStore(t).Migrate(bg))
+		requireRepairStatement(t, "AcquireAll", err)
+		requireRepairStatement(t, "Migrate", d.unmigratedStore(t).Migrate(bg))
 		got, err := d.unmigratedStore(t).Diagnose(bg)
-		repairOf(t, "Diagnose", err)
+		requireRepairStatement(t, "Diagnose", err)
 		if got.Fits {
 			t.Error("Diagnose reports that the table fits")
 		}
 
 		d.exec(t, repair)
 		acquire(t, running, "new", "a", time.Hour)
-		checkTokenIncreased(t, acquire(t, d.store(t), "old", "b", time.Hour), g)
+		checkTokenIncreased(t, acquire(t, d.newStore(t), "old", "b", time.Hour), g)
 	})
 }
 
-// G1: one of the rows of a name may be free while another is held.
+// G1: the store refuses a table with several rows for one name, because one row may be free while another is held.
 func TestStore_RefusesSeveralRowsOfAName(t *testing.T) {
-	onEachOf(t, engines, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		acquire(t, s, "job", "a", time.Hour)
 		d.replaceWithCopy(t, d.table)
 		d.exec(t, "INSERT INTO "+d.table+" (name, owner, token, ttl, expires, data_token, updated) VALUES ('job', '', 1, 0, 0, 0, 0)")
 		_, err := s.Acquire(bg, "job", "b", time.Hour)
-		repairOf(t, "Acquire", err)
+		requireRepairStatement(t, "Acquire", err)
 		if r, err := s.Get(bg, "job"); !errors.Is(err, sqlstore.ErrUnsafeTable) {
 			t.Errorf("Get: %+v, error %v, want sqlstore.ErrUnsafeTable", r, err)
 		}
 	})
 }
 
-// G1: without the key, several replicas would each write the first record of a cluster.
+// G1: without the primary key, several replicas could each write a first cluster record.
 func TestCluster_RefusesATableWithoutItsKey(t *testing.T) {
-	onEachOf(t, engines, func(t *testing.T, d database) {
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
 		running, record := d.registry(t), cluster.Record{Cluster: "c"}
 		d.replaceWithCopy(t, d.table+"_cluster")
-		repair := repairOf(t, "Swap", running.Swap(bg, cluster.Record{}, record))
+		repair := requireRepairStatement(t, "Swap", running.Swap(bg, cluster.Record{}, record))
 		_, err := sqlstore.Config{Table: d.table}.Cluster(d.DB, d.dialect, "orders").Registry().Load(bg)
-		repairOf(t, "Load", err)
+		requireRepairStatement(t, "Load", err)
 		d.exec(t, repair)
 		must(t, running.Swap(bg, cluster.Record{}, record))
 	})
@@ -102,44 +103,46 @@ func TestMySQL_RefusesOtherCopies(t *testing.T) {
 		"MyISAM":          "ENGINE=MyISAM",
 	} {
 		t.Run(name, func(t *testing.T) {
-			onEachOf(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
-				s := d.store(t)
+			forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+				s := d.newStore(t)
 				d.exec(t, "ALTER TABLE "+d.table+" "+change)
-				d.exec(t, repairOf(t, "Migrate", s.Migrate(bg)))
+				d.exec(t, requireRepairStatement(t, "Migrate", s.Migrate(bg)))
 				acquire(t, s, "job", "a", time.Hour)
 			})
 		})
 	}
 }
 
-// The catalog has no keys for a view, such as one that stands in for a renamed table.
+// The store works through a view, such as one that stands in for a renamed table, although the catalog lists no primary
+// key for a view.
 func TestStore_WorksThroughAView(t *testing.T) {
-	onEachOf(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
-		d.store(t)
+	forEachDatabaseIn(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
+		d.newStore(t)
 		d.exec(t, "CREATE VIEW "+d.table+"_view AS SELECT * FROM "+d.table)
 		d.table += "_view"
-		acquire(t, d.store(t), "job", "a", time.Hour)
+		acquire(t, d.newStore(t), "job", "a", time.Hour)
 	})
 }
 
-// A hardened PostgreSQL denies its catalog to the application.
+// The store works on a hardened PostgreSQL server that does not let the application read the catalog.
 func TestStore_WorksWithoutTheCatalog(t *testing.T) {
-	admin := onPostgres(t)
+	admin := openPostgres(t)
 	name := admin.table
 	admin.exec(t, "CREATE DATABASE "+name)
 	admin.exec(t, "CREATE ROLE "+name+" LOGIN")
-	d := onPostgresWith(t, " dbname="+name)
-	d.store(t)
+	d := openPostgresWith(t, " dbname="+name)
+	d.newStore(t)
 	d.exec(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+name)
 	d.exec(t, "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
 	d.dsn += " user=" + name
-	_, err := d.storeOn(t, d.newPool(t), sqlstore.Config{}).Diagnose(bg)
+	_, err := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{}).Diagnose(bg)
 	must(t, err)
 }
 
-// Without the key, two first checks can both insert a mark. The lower one must not admit its token.
+// Without the primary key, two concurrent first checks can each insert a row for the same lease. The fence must not
+// accept a token because it matches the lower of the two rows.
 func TestFence_RefusesSeveralMarksOfALease(t *testing.T) {
-	onEachOf(t, engines, func(t *testing.T, d database) {
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
 		marks := d.createFenceTable(t)
 		tx := d.begin(t)
 		must(t, errors.Join(marks.Check(bg, tx, "job", 1), tx.Commit()))

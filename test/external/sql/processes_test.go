@@ -19,7 +19,7 @@ import (
 // contenderEnv passes a JSON-encoded contender to a child process of this test binary.
 const contenderEnv = "RAFTLEASE_TEST_CONTENDER"
 
-var rounds = flag.Int("rounds", 10, "how often the processes of TestStore_FirstAcquiresFromProcesses want a name")
+var roundCount = flag.Int("rounds", 10, "how often the processes of TestStore_FirstAcquiresFromProcesses want a name")
 
 // contender configures one of several processes that compete for the same names.
 type contender struct {
@@ -27,9 +27,9 @@ type contender struct {
 	ID, Calls                   int
 }
 
-// outcome holds the results of one process's calls for one name.
-type outcome struct {
-	Won    []uint64 // tokens
+// contenderResult holds the results of one process's calls for one name.
+type contenderResult struct {
+	Won    []uint64 // the tokens of successful acquires
 	Held   []uint64 // the tokens reported in refusals
 	Errors []string // all other errors
 }
@@ -38,16 +38,16 @@ type outcome struct {
 // and no retryable error reaches a caller.
 func TestStore_FirstAcquiresFromProcesses(t *testing.T) {
 	const processes, calls = 8, 8
-	onEach(t, func(t *testing.T, d database) {
-		d.store(t)
-		var contenders []func(name string) outcome
+	forEachDatabase(t, func(t *testing.T, d database) {
+		d.newStore(t)
+		var contenders []func(name string) contenderResult
 		for i := range processes {
 			contenders = append(contenders, startContender(t, contender{d.dialect.String(), d.driver, d.dsn, d.table, i, calls}))
 		}
 		var last uint64
-		for round := range *rounds {
+		for round := range *roundCount {
 			name := fmt.Sprint("job ", round)
-			outcomes := make([]outcome, processes)
+			outcomes := make([]contenderResult, processes)
 			var all sync.WaitGroup
 			for i := range contenders {
 				all.Go(func() { outcomes[i] = contenders[i](name) })
@@ -58,9 +58,9 @@ func TestStore_FirstAcquiresFromProcesses(t *testing.T) {
 	})
 }
 
-func checkOneProcessWon(t testing.TB, outcomes []outcome, calls int, last uint64) uint64 {
+func checkOneProcessWon(t testing.TB, outcomes []contenderResult, calls int, last uint64) uint64 {
 	t.Helper()
-	var sum outcome
+	var sum contenderResult
 	for _, o := range outcomes {
 		sum.Won = append(sum.Won, o.Won...)
 		sum.Held = append(sum.Held, o.Held...)
@@ -86,7 +86,7 @@ func checkOneProcessWon(t testing.TB, outcomes []outcome, calls int, last uint64
 
 // startContender starts a process, and returns a function that makes it compete for a name. The process ends with the
 // test.
-func startContender(t testing.TB, c contender) func(name string) outcome {
+func startContender(t testing.TB, c contender) func(name string) contenderResult {
 	t.Helper()
 	job, err := json.Marshal(c)
 	if err != nil {
@@ -107,26 +107,26 @@ func startContender(t testing.TB, c contender) func(name string) outcome {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		in.Close() // makes it exit
+		in.Close() // the child process exits when its input ends
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("contender %d: %v", c.ID, err)
 		}
 	})
 	responses := json.NewDecoder(out)
-	return func(name string) (o outcome) {
+	return func(name string) (o contenderResult) {
 		if _, err := fmt.Fprintln(in, name); err != nil {
-			return outcome{Errors: []string{err.Error()}}
+			return contenderResult{Errors: []string{err.Error()}}
 		}
 		if err := responses.Decode(&o); err != nil {
-			return outcome{Errors: []string{err.Error()}}
+			return contenderResult{Errors: []string{err.Error()}}
 		}
 		return o
 	}
 }
 
-// contend is the main function of a contender process. For each name that it reads, it makes concurrent calls and
+// runContender is the main function of a contender process. For each name that it reads, it makes concurrent calls and
 // writes their outcome.
-func contend(job string) error {
+func runContender(job string) error {
 	var c contender
 	if err := json.Unmarshal([]byte(job), &c); err != nil {
 		return err
@@ -139,7 +139,7 @@ func contend(job string) error {
 	names := bufio.NewScanner(os.Stdin)
 	for names.Scan() {
 		var mu sync.Mutex
-		var o outcome
+		var o contenderResult
 		var all sync.WaitGroup
 		for i := range c.Calls {
 			all.Go(func() {
@@ -167,7 +167,7 @@ func contend(job string) error {
 
 // open opens the store of a contender.
 func (c contender) open() (*sqlstore.Store, func() error, error) {
-	db, err := sqlOpen(c.Driver, c.DSN)
+	db, err := openSmallPool(c.Driver, c.DSN)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -26,13 +26,13 @@ func TestCluster_Contract(t *testing.T) {
 			return []cluster.Registry{d.registry(t), d.registry(t), d.registry(t)}
 		})
 	}
-	onEach(t, run)
-	onHostileSettings(t, run)
+	forEachDatabase(t, run)
+	forEachErrorProneSetting(t, run)
 }
 
 // G1: declaring a data directory lost works the same on every database.
 func TestCluster_DeclareGone(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		d.table = uniqueTable()
 		r := d.registry(t)
 		self := cluster.Replica{Node: "a", Server: "1", Address: "a:7400"}
@@ -59,7 +59,7 @@ func TestCluster_DeclareGone(t *testing.T) {
 
 // A follower registers its address without listing the others, so its cost does not grow with the cluster.
 func TestCluster_FollowerDoesNotListReplicas(t *testing.T) {
-	r := onSQLite(t).registry(t)
+	r := openSQLite(t).registry(t)
 	find := func(self cluster.Replica) []string {
 		addresses, err := r.Find(bg, self)
 		must(t, err)

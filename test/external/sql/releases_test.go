@@ -23,10 +23,10 @@ import (
 func TestReleases_StoredTableOpens(t *testing.T) {
 	dump, err := os.ReadFile("testdata/91b0821.sql")
 	must(t, err)
-	d := onSQLite(t)
+	d := openSQLite(t)
 	d.exec(t, string(dump))
-	d.exec(t, "UPDATE raftlease SET expires = expires - updated + "+decimal(time.Now().UnixMilli())) // as if just written
-	s := d.store(t)
+	d.exec(t, "UPDATE raftlease SET expires = expires - updated + "+formatInt(time.Now().UnixMilli())) // shift the expiry times, as if the rows had just been written
+	s := d.newStore(t)
 	for i := range uint64(3) {
 		g := lease.Grant{Name: fmt.Sprint("kept/", i+1), Owner: fmt.Sprint("owner-", i+1), Token: i + 1}
 		r, err := s.Get(bg, g.Name)
@@ -46,20 +46,21 @@ func TestReleases_ShareATable(t *testing.T) {
 	for _, commit := range []string{"91b0821", "4d25bd2"} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildReplica(t, commit)
-			onEachOf(t, []string{"sqlite in C", "postgres", "mariadb"}, func(t *testing.T, d database) {
-				shareTable(t, d, startReplica(t, program, d))
+			forEachDatabaseIn(t, []string{"sqlite in C", "postgres", "mariadb"}, func(t *testing.T, d database) {
+				checkVersionsShareTable(t, d, startReplica(t, program, d))
 			})
 		})
 	}
 }
 
-// replica makes one call of a store. Errors are compared as text, because they cross a pipe.
-type replica func(call string, g lease.Grant) (lease.Grant, error)
+// storeCaller makes the named call on a store of either the old or the current version. Errors are compared as text,
+// because those of the old version arrive through a pipe.
+type storeCaller func(call string, g lease.Grant) (lease.Grant, error)
 
-func shareTable(t *testing.T, d database, old replica) {
+func checkVersionsShareTable(t *testing.T, d database, old storeCaller) {
 	_, err := old("migrate", lease.Grant{})
 	must(t, err)
-	s := d.store(t)
+	s := d.newStore(t)
 	current := func(call string, g lease.Grant) (lease.Grant, error) {
 		switch call {
 		case "acquire":
@@ -73,8 +74,9 @@ func shareTable(t *testing.T, d database, old replica) {
 	}
 	held := func(err error) bool { return err != nil && strings.Contains(err.Error(), "is held by") }
 
-	// One version creates the row. The other respects that grant, and takes it over as after an upgrade.
-	for name, pair := range map[string][2]replica{"old first": {old, current}, "new first": {current, old}} {
+	// One version creates the row. The other version refuses the lease to another owner, and then continues the same
+	// grant, as it would after an upgrade.
+	for name, pair := range map[string][2]storeCaller{"old first": {old, current}, "new first": {current, old}} {
 		g, err := pair[0]("acquire", lease.Grant{Name: name, Owner: "a"})
 		must(t, err)
 		if _, err := pair[1]("acquire", lease.Grant{Name: name, Owner: "b"}); !held(err) {
@@ -93,11 +95,11 @@ func shareTable(t *testing.T, d database, old replica) {
 		}
 	}
 
-	// Both compete for one name.
+	// Both versions compete for one name.
 	var mu sync.Mutex
 	var last lease.Grant
 	var both sync.WaitGroup
-	for owner, r := range map[string]replica{"old": old, "new": current} {
+	for owner, r := range map[string]storeCaller{"old": old, "new": current} {
 		both.Go(func() {
 			for granted := 0; granted < 30 && !t.Failed(); {
 				g, err := r("acquire", lease.Grant{Name: "job", Owner: owner})
@@ -106,7 +108,7 @@ func shareTable(t *testing.T, d database, old replica) {
 					checkTokenIncreased(t, g, last)
 					last, granted = g, granted+1
 					mu.Unlock()
-					if _, err = r("renew", g); err == nil { // fails if the other was granted the name too
+					if _, err = r("renew", g); err == nil { // fails if the other version was granted the name too
 						_, err = r("release", g)
 					}
 				}
@@ -141,7 +143,7 @@ func buildReplica(t *testing.T, commit string) (program string) {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		text, err := os.ReadFile(filepath.Join("..", name))
 		must(t, err)
-		text = ownModule.ReplaceAll(text, nil)
+		text = raftleaseModuleLine.ReplaceAll(text, nil)
 		if name == "go.mod" {
 			text = append([]byte("module github.com/raftlease/raftlease\n"), text...)
 		}
@@ -154,9 +156,9 @@ func buildReplica(t *testing.T, commit string) (program string) {
 	return program
 }
 
-var ownModule = regexp.MustCompile(`(?m)^.*github\.com/raftlease/raftlease.*\n`)
+var raftleaseModuleLine = regexp.MustCompile(`(?m)^.*github\.com/raftlease/raftlease.*\n`)
 
-func startReplica(t *testing.T, program string, d database) replica {
+func startReplica(t *testing.T, program string, d database) storeCaller {
 	t.Helper()
 	cmd := exec.Command(program, d.driver, d.dsn, d.table)
 	cmd.Stderr = os.Stderr

@@ -42,14 +42,14 @@ func TestStore_ConcurrentMigrate(t *testing.T) {
 			last = g.Token
 		}
 	}
-	onEach(t, run)
-	onHostileSettings(t, run)
+	forEachDatabase(t, run)
+	forEachErrorProneSetting(t, run)
 }
 
 // The printed schema is all that a store needs, and may be run again while the
 // store is in use.
 func TestDialect_SchemaIsRunByHand(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		byHand := d.withMultiStatements(t)
 		text, err := d.dialect.Schema(d.table)
 		if err != nil {
@@ -84,8 +84,8 @@ func (d database) withMultiStatements(t testing.TB) database {
 
 // Migrate leaves an existing table unchanged.
 func TestStore_MigrateKeepsExistingTable(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		g := acquire(t, s, "job", "a", time.Minute)
 		for range 2 {
 			if err := s.Migrate(bg); err != nil {
@@ -100,13 +100,13 @@ func TestStore_MigrateKeepsExistingTable(t *testing.T) {
 
 // The store's role may use the table but not create it.
 func TestStore_MigrateNeedsNoCreatePrivilege(t *testing.T) {
-	d := onPostgres(t)
-	d.store(t)
+	d := openPostgres(t)
+	d.newStore(t)
 	role := d.table // roles belong to the whole server
 	d.exec(t, "CREATE ROLE "+role+" LOGIN")
 	d.exec(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+role)
 	d.dsn += " user=" + role
-	s := d.storeOn(t, d.newPool(t), sqlstore.Config{})
+	s := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{})
 	g := acquire(t, s, "job", "a", time.Minute)
 	release(t, s, g)
 	d.exec(t, "DROP OWNED BY "+role)
@@ -116,7 +116,7 @@ func TestStore_MigrateNeedsNoCreatePrivilege(t *testing.T) {
 // An unrelated or incompatible table of the same name is reported at startup, with its missing columns, and not by the
 // first renewal.
 func TestStore_MigrateRefusesAnotherShape(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		d.exec(t, "CREATE TABLE "+d.table+" (name varchar(255) NOT NULL PRIMARY KEY, owner varchar(255) NOT NULL, token bigint NOT NULL)")
 		s, err := sqlstore.Config{Table: d.table}.Open(d.DB, d.dialect)
 		if err != nil {

@@ -12,27 +12,27 @@ import (
 
 var (
 	// running lists the started servers, which TestMain stops.
-	runningMu sync.Mutex
-	running   []*servers.Server
+	runningMu      sync.Mutex
+	runningServers []*servers.Server
 )
 
 func TestMain(m *testing.M) {
 	if job := os.Getenv(contenderEnv); job != "" {
-		if err := contend(job); err != nil {
+		if err := runContender(job); err != nil {
 			fmt.Fprintln(os.Stderr, "contender:", err)
 			os.Exit(1)
 		}
 		os.Exit(0)
 	}
 	if job := os.Getenv(releaserEnv); job != "" {
-		if err := releaseJob(job); err != nil {
+		if err := runReleaser(job); err != nil {
 			fmt.Fprintln(os.Stderr, "release:", err)
 			os.Exit(1)
 		}
 		os.Exit(0)
 	}
 	code := m.Run()
-	for _, s := range slices.Backward(running) { // a pooler stops before its server
+	for _, s := range slices.Backward(runningServers) { // a pooler stops before its server
 		if err := s.Close(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
@@ -48,7 +48,7 @@ func startOnce(start func() (*servers.Server, error)) func() (*servers.Server, e
 		if err == nil {
 			runningMu.Lock()
 			defer runningMu.Unlock()
-			running = append(running, s)
+			runningServers = append(runningServers, s)
 		}
 		return s, err
 	})

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// The contract of lease.SingletonStore on every store. It is in this module because of the drivers.
+// Every store meets the contract of lease.SingletonStore. The test is in this module because it needs the SQL drivers.
 func TestSingleton_Contract(t *testing.T) {
 	skipIfShort(t)
 	openNode := func(t *testing.T) *raftlease.Node {
@@ -25,18 +25,18 @@ func TestSingleton_Contract(t *testing.T) {
 		must(t, node.Ready(bg))
 		return node
 	}
-	t.Run("node", func(t *testing.T) { singletonContract(t, openNode(t)) })
+	t.Run("node", func(t *testing.T) { checkSingletonContract(t, openNode(t)) })
 	t.Run("client", func(t *testing.T) {
 		c, err := client.Dial(openNode(t).Addr())
 		must(t, err)
 		defer c.Close()
-		singletonContract(t, c)
+		checkSingletonContract(t, c)
 	})
-	t.Run("memory", func(t *testing.T) { singletonContract(t, memstore.New()) })
-	onEach(t, func(t *testing.T, d database) { singletonContract(t, d.store(t)) })
+	t.Run("memory", func(t *testing.T) { checkSingletonContract(t, memstore.New()) })
+	forEachDatabase(t, func(t *testing.T, d database) { checkSingletonContract(t, d.newStore(t)) })
 }
 
-func singletonContract(t *testing.T, store lease.CommonStore) {
+func checkSingletonContract(t *testing.T, store lease.CommonStore) {
 	// Every call uses a new SingletonStore, as a restarted process would.
 	s := func() lease.SingletonStore { return lease.NewSingleton(store) }
 	expect := func(want bool, what string) func(bool, error) {

@@ -19,12 +19,12 @@ import (
 // sqlserverDSNEnv names a server on which the tests may create tables.
 const sqlserverDSNEnv = "RAFTLEASE_SQLSERVER_DSN"
 
-func onSQLServer(t testing.TB) database {
+func openSQLServer(t testing.TB) database {
 	t.Helper()
-	return onSQLServerWith(t, "sqlserver")
+	return openSQLServerWith(t, "sqlserver")
 }
 
-func onSQLServerWith(t testing.TB, driver string) database {
+func openSQLServerWith(t testing.TB, driver string) database {
 	t.Helper()
 	dsn := os.Getenv(sqlserverDSNEnv)
 	if dsn == "" {
@@ -33,16 +33,17 @@ func onSQLServerWith(t testing.TB, driver string) database {
 	return open(t, sqlstore.SQLServer, driver, dsn, uniqueTable())
 }
 
-// sessionWith is go-mssqldb with a statement that starts each session.
-type sessionWith string
+// sessionInitDriver is the go-mssqldb driver, but runs a statement at the start of each session. The string is that
+// statement.
+type sessionInitDriver string
 
 func init() {
-	sql.Register("sqlserver nocount", sessionWith("SET NOCOUNT ON"))
-	sql.Register("sqlserver snapshots", sessionWith("SET TRANSACTION ISOLATION LEVEL SNAPSHOT"))
+	sql.Register("sqlserver nocount", sessionInitDriver("SET NOCOUNT ON"))
+	sql.Register("sqlserver snapshots", sessionInitDriver("SET TRANSACTION ISOLATION LEVEL SNAPSHOT"))
 }
 
 // Open implements driver.Driver.
-func (s sessionWith) Open(dsn string) (driver.Conn, error) {
+func (s sessionInitDriver) Open(dsn string) (driver.Conn, error) {
 	c, err := mssql.NewConnector(dsn)
 	if err != nil {
 		return nil, err
@@ -54,11 +55,11 @@ func (s sessionWith) Open(dsn string) (driver.Conn, error) {
 // Case 24: the store retries a statement that fails with an update conflict under snapshot isolation.
 func TestSQLServer_Snapshots(t *testing.T) {
 	const contenders, grants = 4, 10
-	d := onSQLServerWith(t, "sqlserver snapshots")
-	if d.count(t, "SELECT snapshot_isolation_state FROM sys.databases WHERE database_id = DB_ID()") != 1 {
+	d := openSQLServerWith(t, "sqlserver snapshots")
+	if d.queryCount(t, "SELECT snapshot_isolation_state FROM sys.databases WHERE database_id = DB_ID()") != 1 {
 		t.Skip("needs ALLOW_SNAPSHOT_ISOLATION ON")
 	}
-	s := d.store(t)
+	s := d.newStore(t)
 	if got, err := s.Diagnose(bg); err != nil || got.Isolation != "snapshot" {
 		t.Fatalf("isolation %q, error %v, want snapshot", got.Isolation, err)
 	}
@@ -93,8 +94,8 @@ func TestSQLServer_Snapshots(t *testing.T) {
 // G6: RAISERROR does not honor XACT_ABORT, so the batch goes on to its COMMIT after a trigger
 // has reported an error. The store must not call that write "not executed".
 func TestSQLServer_TriggerThatReportsAnError(t *testing.T) {
-	d := onSQLServer(t)
-	s := d.store(t)
+	d := openSQLServer(t)
+	s := d.newStore(t)
 	d.exec(t, "CREATE TRIGGER "+d.table+"_audit ON "+d.table+" AFTER INSERT, UPDATE AS RAISERROR('the audit log is full', 16, 1)")
 	_, err := s.Acquire(bg, "job", "a", time.Hour)
 	if r, _ := s.Get(bg, "job"); errors.Is(err, lease.ErrUnavailable) && r.Held() {

@@ -7,7 +7,7 @@ import (
 
 // Table names are quoted, so reserved words and upper case work. They may be qualified with a schema.
 func TestConfig_TableNames(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
+	forEachDatabase(t, func(t *testing.T, d database) {
 		schema := map[string]string{"sqlite": "main", "postgres": "public", "sqlserver": "dbo"}[d.dialect.String()]
 		if schema == "" {
 			if err := d.QueryRowContext(bg, "SELECT DATABASE()").Scan(&schema); err != nil {
@@ -17,7 +17,7 @@ func TestConfig_TableNames(t *testing.T) {
 		for _, name := range []string{"order", "l", "n", "r", "now", "token", "Select_" + uniqueTable()[7:], schema + "." + uniqueTable()} {
 			t.Run(name, func(t *testing.T) {
 				d.table = name
-				s := d.store(t)
+				s := d.newStore(t)
 				g := acquire(t, s, "job", "a", time.Minute)
 				if _, err := s.Renew(bg, g, time.Minute); err != nil {
 					t.Error(err)
@@ -33,8 +33,8 @@ func TestConfig_TableNames(t *testing.T) {
 
 // PostgreSQL updates a lease in place, without a new entry in any index.
 func TestStore_RenewalsAreHOT(t *testing.T) {
-	d := onPostgres(t)
-	s := d.store(t)
+	d := openPostgres(t)
+	s := d.newStore(t)
 	g := acquire(t, s, "job", "a", time.Minute)
 	const renewals = 500
 	for range renewals {
@@ -43,7 +43,7 @@ func TestStore_RenewalsAreHOT(t *testing.T) {
 		}
 	}
 	stats := func(column string) int64 {
-		return d.count(t, "SELECT "+column+" FROM pg_stat_user_tables WHERE relname = '"+d.table+"'")
+		return d.queryCount(t, "SELECT "+column+" FROM pg_stat_user_tables WHERE relname = '"+d.table+"'")
 	}
 	// A session reports its statistics only after it has been idle for a while.
 	poll(t, "the statistics of the table", func() bool { return stats("n_tup_upd") >= renewals })

@@ -30,7 +30,7 @@ func (d database) addAuditTriggers(t testing.TB, table string) (log string) {
 	}
 	d.exec(t, "CREATE TABLE "+log+" (id "+key+", n int)")
 	for _, event := range []string{"insert", "update"} {
-		if d.dialect.String() == "sqlserver" { // this one also returns a result set
+		if d.dialect.String() == "sqlserver" { // on SQL Server, the trigger also returns a result set
 			d.exec(t, "CREATE TRIGGER "+log+"_"+event+" ON "+table+" AFTER "+event+" AS INSERT INTO "+log+" (n) VALUES (1); SELECT 1")
 		} else {
 			d.exec(t, "CREATE TRIGGER "+log+"_"+event+" AFTER "+event+" ON "+table+" "+body)
@@ -41,16 +41,16 @@ func (d database) addAuditTriggers(t testing.TB, table string) (log string) {
 
 func TestTrigger_Contract(t *testing.T) {
 	skipIfShort(t)
-	onEachOf(t, engines, func(t *testing.T, d database) {
-		d.store(t)
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
+		d.newStore(t)
 		d.addAuditTriggers(t, d.table)
-		contract(d, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}}).Run(t)
+		contractSuite(d, sqlstore.Config{Limits: lease.Limits{MinTTL: shortTTL}}).Run(t)
 	})
 }
 
 func TestTrigger_ClusterContract(t *testing.T) {
 	skipIfShort(t)
-	onEachOf(t, engines, func(t *testing.T, d database) {
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
 		clustertest.Run(t, "/var/lib/orders", func(t testing.TB) []cluster.Registry {
 			d.table = uniqueTable()
 			replicas := []cluster.Registry{d.registry(t), d.registry(t), d.registry(t)}
@@ -62,8 +62,8 @@ func TestTrigger_ClusterContract(t *testing.T) {
 
 // G6: a call under a trigger succeeds with one write, and Triggers reports the trigger.
 func TestTrigger_EachCallWritesOnce(t *testing.T) {
-	onEach(t, func(t *testing.T, d database) {
-		s := d.store(t)
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
 		if names, err := s.Triggers(bg); len(names) != 0 || err != nil {
 			t.Errorf("triggers of a new table: %q, error %v", names, err)
 		}
@@ -80,8 +80,8 @@ func TestTrigger_EachCallWritesOnce(t *testing.T) {
 		}
 		release(t, s, g)
 		checkTokenIncreased(t, acquire(t, s, "job", "b", time.Minute), g)
-		// SQL Server's batches lock the row with an update of their own.
-		if n := d.count(t, "SELECT count(*) FROM "+log); n != 5 && d.dialect.String() != "sqlserver" {
+		// SQL Server is exempt, because the store's statements there lock the row with an extra UPDATE.
+		if n := d.queryCount(t, "SELECT count(*) FROM "+log); n != 5 && d.dialect.String() != "sqlserver" {
 			t.Errorf("%d writes for 5 calls", n)
 		}
 	})
@@ -90,8 +90,8 @@ func TestTrigger_EachCallWritesOnce(t *testing.T) {
 // A trigger that discards writes makes a call fail with a useful error instead of retrying forever.
 func TestTrigger_DiscardsWrites(t *testing.T) {
 	skipIfShort(t)
-	d := onSQLite(t)
-	s := d.store(t)
+	d := openSQLite(t)
+	s := d.newStore(t)
 	g := acquire(t, s, "held", "a", time.Hour)
 	for _, event := range []string{"insert", "update"} {
 		d.exec(t, "CREATE TRIGGER no_"+event+" BEFORE "+event+" ON "+d.table+" BEGIN SELECT RAISE(IGNORE); END")

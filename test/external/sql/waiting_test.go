@@ -17,28 +17,28 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// countingStore counts the acquires of the jobs that wait on it.
+// countingStore is a store that counts its Acquire calls.
 type countingStore struct {
 	*sqlstore.Store
-	tries atomic.Int64
+	acquireCount atomic.Int64
 }
 
 // Acquire implements lease.Store.
 func (w *countingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	defer w.tries.Add(1) // after the response
+	defer w.acquireCount.Add(1) // count the call only after it has returned
 	return w.Store.Acquire(ctx, name, owner, ttl)
 }
 
-// awaitTries waits until n acquires have returned.
-func (w *countingStore) awaitTries(t testing.TB, n int64) {
+// awaitAcquires waits until n acquires have returned.
+func (w *countingStore) awaitAcquires(t testing.TB, n int64) {
 	t.Helper()
-	poll(t, fmt.Sprintf("%d tries", n), func() bool { return w.tries.Load() >= n })
+	poll(t, fmt.Sprintf("%d tries", n), func() bool { return w.acquireCount.Load() >= n })
 }
 
-const never = time.Hour
+const veryLongTime = time.Hour
 
-// startWaiter runs an empty job as soon as the lease "job" is free, and sends the result on the channel. With the poll
-// interval never, only a notification can start the job.
+// startWaiter runs an empty job as soon as the lease "job" is free, and sends the result on the returned channel. pause
+// is the poll interval. If pause is veryLongTime, only a notification can start the job.
 func (w *countingStore) startWaiter(ctx context.Context, pause time.Duration) <-chan error {
 	done := make(chan error, 1)
 	go func() {
@@ -59,27 +59,28 @@ func awaitResult(t testing.TB, what string, done <-chan error) error {
 	}
 }
 
-// onListener returns a database, and a listening store on it as in another process.
-func onListener(t testing.TB, more string) (database, *countingStore) {
+// openWithListeningStore returns a database, and a listening store with its own connection pool, as another process
+// would have.
+func openWithListeningStore(t testing.TB, more string) (database, *countingStore) {
 	t.Helper()
-	d := onPostgresWith(t, more)
+	d := openPostgresWith(t, more)
 	return d, d.newCountingStore(t, listenBy(postgresDSN(t)))
 }
 
 func (d database) newCountingStore(t testing.TB, listen func(context.Context, string, func(string)) error) *countingStore {
 	t.Helper()
-	return &countingStore{Store: d.storeOn(t, d.newPool(t), sqlstore.Config{Listen: listen})}
+	return &countingStore{Store: d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{Listen: listen})}
 }
 
 // A release in one process wakes a waiter in another, also with the query protocol that transaction poolers need.
 func TestWaiting_ReleaseWakesAnotherProcess(t *testing.T) {
 	for name, more := range map[string]string{"": "", "pooled": " default_query_exec_mode=simple_protocol"} {
 		t.Run(name, func(t *testing.T) {
-			d, w := onListener(t, more)
-			g := acquire(t, w, "job", "a", never)
-			done := w.startWaiter(bg, never)
-			w.awaitTries(t, 3) // a's acquire, a refusal, and another refusal once listening starts
-			releaseElsewhere(t, releaser{DSN: d.dsn, Table: d.table, Token: g.Token})
+			d, w := openWithListeningStore(t, more)
+			g := acquire(t, w, "job", "a", veryLongTime)
+			done := w.startWaiter(bg, veryLongTime)
+			w.awaitAcquires(t, 3) // a's acquire, a refusal, and another refusal once listening starts
+			releaseInChildProcess(t, releaser{DSN: d.dsn, Table: d.table, Token: g.Token})
 			if err := awaitResult(t, "after a release", done); err != nil {
 				t.Error(err)
 			}
@@ -95,7 +96,7 @@ type releaser struct {
 
 const releaserEnv = "RAFTLEASE_TEST_RELEASER"
 
-func releaseElsewhere(t testing.TB, r releaser) {
+func releaseInChildProcess(t testing.TB, r releaser) {
 	t.Helper()
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -108,13 +109,13 @@ func releaseElsewhere(t testing.TB, r releaser) {
 	}
 }
 
-// releaseJob is the main function of a process that releaseElsewhere starts.
-func releaseJob(text string) error {
+// runReleaser is the main function of a process that releaseInChildProcess starts.
+func runReleaser(text string) error {
 	var r releaser
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
 		return err
 	}
-	db, err := sqlOpen("pgx", r.DSN)
+	db, err := openSmallPool("pgx", r.DSN)
 	if err != nil {
 		return err
 	}
@@ -128,12 +129,12 @@ func releaseJob(text string) error {
 
 // The server terminates the listening session. The store reconnects, and checks for releases that it may have missed.
 func TestWaiting_SessionIsKilled(t *testing.T) {
-	d, w := onListener(t, "")
-	g := acquire(t, w, "job", "a", never)
-	done := w.startWaiter(bg, never)
-	w.awaitTries(t, 3)
+	d, w := openWithListeningStore(t, "")
+	g := acquire(t, w, "job", "a", veryLongTime)
+	done := w.startWaiter(bg, veryLongTime)
+	w.awaitAcquires(t, 3)
 	d.exec(t, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query = 'LISTEN \""+d.table+"\"'")
-	w.awaitTries(t, 4) // because it listens again
+	w.awaitAcquires(t, 4) // the waiter tries again once the store is listening again
 	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d sessions listen, want 1", n)
 	}
@@ -146,7 +147,7 @@ func TestWaiting_SessionIsKilled(t *testing.T) {
 // Without notifications, polling still finds a release, whether the listener never connects, disconnects permanently or
 // stays silent.
 func TestWaiting_PollsWithoutNotifications(t *testing.T) {
-	d := onPostgres(t)
+	d := openPostgres(t)
 	var lost atomic.Bool
 	for name, listen := range map[string]func(context.Context, string, func(string)) error{
 		"refused": func(context.Context, string, func(string)) error { return errors.New("no connection") },
@@ -166,9 +167,9 @@ func TestWaiting_PollsWithoutNotifications(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := d.newCountingStore(t, listen)
-			g := acquire(t, w, "job", "a", never)
+			g := acquire(t, w, "job", "a", veryLongTime)
 			done := w.startWaiter(bg, 20*time.Millisecond)
-			w.awaitTries(t, 10)
+			w.awaitAcquires(t, 10)
 			release(t, w, g)
 			if err := awaitResult(t, "after a release", done); err != nil {
 				t.Error(err)
@@ -180,7 +181,7 @@ func TestWaiting_PollsWithoutNotifications(t *testing.T) {
 // The store listens only while there are waiters. No connection or goroutine remains after the last waiter was granted
 // the lease or canceled.
 func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
-	d, w := onListener(t, "")
+	d, w := openWithListeningStore(t, "")
 	before := goleak.IgnoreCurrent()
 	checkNoListener := func(what string) {
 		t.Helper()
@@ -189,15 +190,15 @@ func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := awaitResult(t, "at once", w.startWaiter(bg, never)); err != nil || w.tries.Load() != 1 {
-		t.Errorf("a free lease: %v after %d tries, want 1", err, w.tries.Load())
+	if err := awaitResult(t, "at once", w.startWaiter(bg, veryLongTime)); err != nil || w.acquireCount.Load() != 1 {
+		t.Errorf("a free lease: %v after %d tries, want 1", err, w.acquireCount.Load())
 	}
 	checkNoListener("a free lease")
 
-	g := acquire(t, w, "job", "a", never)
+	g := acquire(t, w, "job", "a", veryLongTime)
 	ctx, cancel := context.WithCancel(bg)
-	first, second := w.startWaiter(ctx, never), w.startWaiter(bg, never)
-	w.awaitTries(t, 6) // each was refused, and woken once
+	first, second := w.startWaiter(ctx, veryLongTime), w.startWaiter(bg, veryLongTime)
+	w.awaitAcquires(t, 6) // each waiter was refused, and tried again when listening started
 	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d sessions listen for two that wait, want 1", n)
 	}
@@ -215,21 +216,21 @@ func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
 // Fifty waiters in five processes all get the lease, one after another.
 func TestWaiting_ManyWaiters(t *testing.T) {
 	const processes, each = 5, 10
-	d := onPostgres(t)
+	d := openPostgres(t)
 	var stores []*countingStore
 	for range processes {
 		stores = append(stores, d.newCountingStore(t, listenBy(d.dsn)))
 	}
-	g := acquire(t, stores[0].Store, "job", "a", never)
+	g := acquire(t, stores[0].Store, "job", "a", veryLongTime)
 	var all []<-chan error
 	for _, w := range stores {
 		for range each {
-			all = append(all, w.startWaiter(bg, never))
+			all = append(all, w.startWaiter(bg, veryLongTime))
 		}
 	}
 	tries := func() (n int64) {
 		for _, w := range stores {
-			n += w.tries.Load()
+			n += w.acquireCount.Load()
 		}
 		return n
 	}
