@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestAllocations counts the allocations of one call, in the caller and in all three nodes. Background work of
-// the nodes only adds to the count, so the minimum of several counts is the call's own.
+// TestAllocations counts the allocations of one call, in the caller and in all three nodes. The nodes' background work
+// can only increase the count, so the test takes the minimum of several measurements.
 func TestAllocations(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -25,11 +25,11 @@ func TestAllocations(t *testing.T) {
 		}
 		g := acquire(t, c.nodes[0], path)
 		checkLimit("renewal", limit.renewal, func() float64 {
-			s := c.store(path) // again, because the leader may have changed
+			s := c.storeFor(path) // look the store up again, because the leader may have changed
 			return minAllocs(200, func() { renew(t, s, g) })
 		})
 		checkLimit("acquire and release", limit.grant, func() float64 {
-			s := c.store(path)
+			s := c.storeFor(path)
 			return minAllocs(20, func() { acquireAndRelease(t, s, g) })
 		})
 	}

@@ -31,8 +31,9 @@ func release(tb testing.TB, s lease.Store, g lease.Grant) {
 	}
 }
 
-// byWorkers divides b.N calls of f among 1, 16 and 256 workers, each with its own grant.
-func byWorkers(b *testing.B, f func(testing.TB, lease.Store, lease.Grant)) {
+// runWithWorkerCounts runs sub-benchmarks with 1, 16 and 256 workers on each call path. The workers share the b.N calls
+// of f, and each has its own grant.
+func runWithWorkerCounts(b *testing.B, f func(testing.TB, lease.Store, lease.Grant)) {
 	onEveryPath(b, func(b *testing.B, s lease.FullStore) {
 		var grants []lease.Grant
 		for _, workers := range []int{1, 16, 256} {
@@ -56,9 +57,9 @@ func byWorkers(b *testing.B, f func(testing.TB, lease.Store, lease.Grant)) {
 	})
 }
 
-func BenchmarkRenew(b *testing.B) { byWorkers(b, renew) }
+func BenchmarkRenew(b *testing.B) { runWithWorkerCounts(b, renew) }
 
-func BenchmarkAcquireAndRelease(b *testing.B) { byWorkers(b, acquireAndRelease) }
+func BenchmarkAcquireAndRelease(b *testing.B) { runWithWorkerCounts(b, acquireAndRelease) }
 
 func acquireAndRelease(tb testing.TB, s lease.Store, held lease.Grant) {
 	release(tb, s, acquire(tb, s, held.Name+"/brief"))
@@ -96,14 +97,14 @@ func BenchmarkHandOver(b *testing.B) {
 
 // BenchmarkCycle runs the workload of bench/compare, for profiling.
 func BenchmarkCycle(b *testing.B) {
-	byWorkers(b, func(tb testing.TB, s lease.Store, held lease.Grant) { cycle(tb, s, held.Name+"/brief") })
+	runWithWorkerCounts(b, func(tb testing.TB, s lease.Store, held lease.Grant) { runLeaseCycle(tb, s, held.Name+"/brief") })
 }
 
-const cycleCalls = 5
+const callsPerCycle = 5
 
-func cycle(tb testing.TB, s lease.Store, name string) {
+func runLeaseCycle(tb testing.TB, s lease.Store, name string) {
 	g := acquire(tb, s, name)
-	for range cycleCalls - 2 {
+	for range callsPerCycle - 2 {
 		renew(tb, s, g)
 	}
 	release(tb, s, g)

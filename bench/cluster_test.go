@@ -57,8 +57,8 @@ func (c *cluster) awaitReady() {
 	}
 }
 
-// roles returns the leader and the followers.
-func (c *cluster) roles() (leader *raftlease.Node, followers []*raftlease.Node) {
+// leaderAndFollowers returns the leader and the followers.
+func (c *cluster) leaderAndFollowers() (leader *raftlease.Node, followers []*raftlease.Node) {
 	for {
 		c.awaitReady()
 		if i := slices.IndexFunc(c.nodes, func(n *raftlease.Node) bool { return n.Status().State == "leader" }); i >= 0 {
@@ -67,12 +67,12 @@ func (c *cluster) roles() (leader *raftlease.Node, followers []*raftlease.Node) 
 	}
 }
 
-// paths are the routes by which a call reaches the leader.
-var paths = []string{"leader", "follower", "client"}
+// callPaths are the places from which a benchmark makes its calls: the leader, a follower, or a remote client.
+var callPaths = []string{"leader", "follower", "client"}
 
-// store returns the store at the start of a path. The client connects to the leader.
-func (c *cluster) store(path string) lease.FullStore {
-	leader, followers := c.roles()
+// storeFor returns the store to call for one of callPaths. The client is connected to the leader.
+func (c *cluster) storeFor(path string) lease.FullStore {
+	leader, followers := c.leaderAndFollowers()
 	switch path {
 	case "leader":
 		return leader
@@ -85,10 +85,10 @@ func (c *cluster) store(path string) lease.FullStore {
 	return cl
 }
 
-// onEveryPath runs f for each path, each time with a new cluster.
+// onEveryPath runs f as a sub-benchmark for each of callPaths, each time with a new cluster.
 func onEveryPath(b *testing.B, f func(*testing.B, lease.FullStore)) {
-	for _, path := range paths {
-		b.Run(path, func(b *testing.B) { f(b, openCluster(b).store(path)) })
+	for _, path := range callPaths {
+		b.Run(path, func(b *testing.B) { f(b, openCluster(b).storeFor(path)) })
 	}
 }
 

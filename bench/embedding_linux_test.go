@@ -16,10 +16,10 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// BenchmarkEmbedding compares the three services in testdata: a plain HTTP server, and the same with a node
-// or a client that holds one lease. It reports the size of each binary, and medians of the resident memory
-// and of the time from the start of a process to its first grant. For a node, that process is the last of
-// three that form a new cluster.
+// BenchmarkEmbedding compares the three services in testdata: a plain HTTP server, that server with an embedded node,
+// and that server with a client. The last two each hold one lease. It reports the size of each binary, the median
+// resident memory, and the median time from the start of a process to its first grant. For a node, that time is
+// measured on the last of the three processes that form a new cluster.
 func BenchmarkEmbedding(b *testing.B) {
 	bin := b.TempDir()
 	out, err := exec.CommandContext(b.Context(), "go", "build", "-o", bin, "./testdata/plain", "./testdata/node", "./testdata/client").CombinedOutput()
@@ -49,11 +49,11 @@ func BenchmarkEmbedding(b *testing.B) {
 func measureServices(b *testing.B, bin string, record func(unit string, value float64)) {
 	addrs := []string{loopback.Addr(b), loopback.Addr(b), loopback.Addr(b)}
 	founders, dir := strings.Join(addrs, ","), b.TempDir()
-	startNode := func(i int) *process {
+	startNode := func(i int) *serviceProcess {
 		id := fmt.Sprint("n", i)
 		return startProcess(b, filepath.Join(bin, "node"), founders, id, addrs[i], filepath.Join(dir, id))
 	}
-	var nodes []*process
+	var nodes []*serviceProcess
 	for i := range addrs {
 		nodes = append(nodes, startNode(i))
 		defer nodes[i].stop()
@@ -67,26 +67,26 @@ func measureServices(b *testing.B, bin string, record func(unit string, value fl
 	plain.awaitRunning()
 
 	<-time.After(5 * time.Second)
-	record("plain-resident-MB", plain.resident())
-	record("client-resident-MB", client.resident())
+	record("plain-resident-MB", plain.residentMB())
+	record("client-resident-MB", client.residentMB())
 	for _, n := range nodes {
-		record("node-resident-MB", n.resident())
+		record("node-resident-MB", n.residentMB())
 	}
 }
 
-// process is a running program of testdata.
-type process struct {
-	tb      testing.TB
-	cmd     *exec.Cmd
-	output  *bufio.Reader
-	started time.Time
-	kill    context.CancelFunc
+// serviceProcess is a running instance of one of the services in testdata.
+type serviceProcess struct {
+	tb        testing.TB
+	cmd       *exec.Cmd
+	output    *bufio.Reader
+	startedAt time.Time
+	kill      context.CancelFunc
 }
 
 // startProcess starts a program, which is killed after a minute at the latest.
-func startProcess(tb testing.TB, path string, args ...string) *process {
+func startProcess(tb testing.TB, path string, args ...string) *serviceProcess {
 	ctx, kill := context.WithTimeout(tb.Context(), time.Minute)
-	p := &process{tb: tb, cmd: exec.CommandContext(ctx, path, args...), started: time.Now(), kill: kill}
+	p := &serviceProcess{tb: tb, cmd: exec.CommandContext(ctx, path, args...), startedAt: time.Now(), kill: kill}
 	output, err := p.cmd.StdoutPipe()
 	if err == nil {
 		err = p.cmd.Start()
@@ -98,22 +98,22 @@ func startProcess(tb testing.TB, path string, args ...string) *process {
 	return p
 }
 
-func (p *process) stop() {
+func (p *serviceProcess) stop() {
 	p.kill()
 	_ = p.cmd.Wait() // reports the kill
 }
 
 // awaitRunning waits until the program runs its job, and returns the milliseconds since its start.
-func (p *process) awaitRunning() float64 {
+func (p *serviceProcess) awaitRunning() float64 {
 	_, err := p.output.ReadString('\n')
 	if err != nil {
 		p.tb.Fatalf("%v did not start its job: %v", p.cmd, err)
 	}
-	return time.Since(p.started).Seconds() * 1000
+	return time.Since(p.startedAt).Seconds() * 1000
 }
 
-// resident returns the resident memory in MB, including the pages of the binary.
-func (p *process) resident() float64 {
+// residentMB returns the resident memory in MB, including the pages of the binary.
+func (p *serviceProcess) residentMB() float64 {
 	var size, resident int
 	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid))
 	if err == nil {

@@ -18,14 +18,14 @@ func groupOf(name string, groups int) int {
 	return int(binary.BigEndian.Uint64(sum[:]) % uint64(groups))
 }
 
-// In BenchmarkGroups, 256 workers acquire, renew three times and release. The names are spread over several
-// clusters that share only the processors and the disk.
+// BenchmarkGroups measures throughput when the lease names are spread over several clusters, which share only the
+// processors and the disk. Each of 256 workers repeatedly acquires a lease, renews it three times and releases it.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 2, 4, 8} {
 		b.Run(fmt.Sprint("groups=", groups), func(b *testing.B) {
 			var leaders []lease.Store
 			for range groups {
-				leaders = append(leaders, openCluster(b).store("leader"))
+				leaders = append(leaders, openCluster(b).storeFor("leader"))
 			}
 			const cycles = 20_000
 			for b.Loop() {
@@ -35,13 +35,13 @@ func BenchmarkGroups(b *testing.B) {
 					all.Go(func() {
 						for i := begun.Add(1); i <= cycles; i = begun.Add(1) {
 							name := fmt.Sprint("job/", i)
-							cycle(b, leaders[groupOf(name, groups)], name)
+							runLeaseCycle(b, leaders[groupOf(name, groups)], name)
 						}
 					})
 				}
 				all.Wait()
 			}
-			b.ReportMetric(float64(b.N*cycles*cycleCalls)/b.Elapsed().Seconds(), "calls/s")
+			b.ReportMetric(float64(b.N*cycles*callsPerCycle)/b.Elapsed().Seconds(), "calls/s")
 		})
 	}
 }
@@ -62,7 +62,7 @@ func Example_tenMillionHolders() {
 		for i := range sample {
 			names[groupOf(fmt.Sprint("job/", i), c.groups)] += holders / sample
 		}
-		// The first live voter of a group is its leader. The groups of one host have different successors.
+		// The first live voter of a group is its leader. When a host fails, its groups move to different hosts.
 		load := func(down int) (led, bytes float64) {
 			leads, keeps := make([]float64, c.hosts), make([]float64, c.hosts)
 			for g, n := range names {

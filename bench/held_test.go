@@ -13,14 +13,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-const heldTTL = 10 * time.Second
+const heldLeaseTTL = 10 * time.Second
 
 // BenchmarkHeld measures the CPU time of 10,000 jobs that hold leases, together with that of all three nodes.
 func BenchmarkHeld(b *testing.B) {
 	onEveryPath(b, func(b *testing.B, s lease.FullStore) { holdLeases(b, s) })
 }
 
-// BenchmarkHolders runs the jobs of BenchmarkHeld on a custom store, for which each renewal needs a goroutine.
+// BenchmarkHolders runs the jobs of BenchmarkHeld on a store that does no work, which leaves only the holders' own
+// cost. On such a custom store, each renewal needs a goroutine.
 func BenchmarkHolders(b *testing.B) { holdLeases(b, instantStore{}) }
 
 // instantStore is a store that grants and renews at no cost.
@@ -45,10 +46,10 @@ func holdLeases(b *testing.B, s lease.Store) {
 	defer cancel()
 	for i := range 10_000 {
 		if i%10 == 0 {
-			<-time.After(heldTTL / 3 / 1000) // spreads their renewals evenly
+			<-time.After(heldLeaseTTL / 3 / 1000) // spreads their renewals evenly
 		}
 		jobs.Go(func() {
-			err := lease.Run(ctx, s, lease.Job{Name: fmt.Sprint("job/", i), TTL: heldTTL}, func(ctx context.Context, _ lease.Grant) error {
+			err := lease.Run(ctx, s, lease.Job{Name: fmt.Sprint("job/", i), TTL: heldLeaseTTL}, func(ctx context.Context, _ lease.Grant) error {
 				<-ctx.Done()
 				return nil
 			})
@@ -57,7 +58,7 @@ func holdLeases(b *testing.B, s lease.Store) {
 			}
 		})
 	}
-	<-time.After(heldTTL / 3)
+	<-time.After(heldLeaseTTL / 3)
 	reportCPU(b)
 }
 
@@ -77,7 +78,7 @@ func reportCPU(b *testing.B) {
 	}
 	before := used()
 	for b.Loop() {
-		<-time.After(heldTTL)
+		<-time.After(heldLeaseTTL)
 	}
 	b.ReportMetric(100*float64(used()-before)/float64(b.Elapsed()), "%core")
 }

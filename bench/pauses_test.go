@@ -16,9 +16,9 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// BenchmarkFailover partitions the leader on an in-memory network, and measures the time until a renewal
-// succeeds. Each round has a new cluster. "again" measures a second partition, within a second after the first
-// one healed.
+// BenchmarkFailover partitions the leader on an in-memory network, and measures the time until a renewal succeeds. Each
+// round has a new cluster. The sub-benchmark "again" measures a second partition that begins within a second after the
+// first has healed.
 func BenchmarkFailover(b *testing.B) {
 	for _, c := range []struct {
 		name   string
@@ -50,8 +50,8 @@ func BenchmarkFailover(b *testing.B) {
 // failOver partitions the leader from the followers until a renewal succeeds, and returns how long that took.
 func (c *cluster) failOver(network *memnet.Network) time.Duration {
 	g := acquire(c, c.nodes[0], "job")
-	<-time.After(rand.N(time.Second)) // a random point between two checks by the followers
-	leader, followers := c.roles()
+	<-time.After(rand.N(time.Second)) // start the partition at a random point between two of the followers' checks of the leader
+	leader, followers := c.leaderAndFollowers()
 	set := func(l memnet.Link) {
 		for _, n := range followers {
 			network.SetLink(leader.ID(), n.ID(), l)
@@ -71,12 +71,12 @@ func BenchmarkTransfer(b *testing.B) {
 	for _, leases := range []int{1000, 1_000_000} {
 		b.Run(fmt.Sprint("leases=", leases), func(b *testing.B) {
 			c := openCluster(b)
-			c.fill(leases)
+			c.fillWithLeases(leases)
 			g := acquire(b, c.nodes[0], "job")
 			var took latencies
 			for b.Loop() {
 				<-time.After(time.Second + time.Duration(leases)*time.Microsecond) // lets the previous transfer finish
-				leader, followers := c.roles()
+				leader, followers := c.leaderAndFollowers()
 				moved := make(chan error, 1)
 				go func() {
 					_, err := leader.Transfer(b.Context(), followers[0].ID())
@@ -101,7 +101,7 @@ func BenchmarkTransfer(b *testing.B) {
 // the node is ready, which includes an election, and the ratio of the peak heap to the live heap.
 func BenchmarkReopen(b *testing.B) {
 	c := openClusterAt(b, raftlease.Open, loopback.Addr(b))
-	c.fill(1_000_000)
+	c.fillWithLeases(1_000_000)
 	var took latencies
 	for b.Loop() {
 		b.StopTimer()
@@ -126,10 +126,10 @@ func BenchmarkReopen(b *testing.B) {
 	took.report(b)
 }
 
-// fill acquires the given number of leases, which must be a multiple of 1,000.
-func (c *cluster) fill(leases int) {
+// fillWithLeases acquires the given number of leases, which must be a multiple of 1,000.
+func (c *cluster) fillWithLeases(leases int) {
 	const workers, batchSize = 20, 50
-	leader, _ := c.roles()
+	leader, _ := c.leaderAndFollowers()
 	var all sync.WaitGroup
 	for w := range workers {
 		all.Go(func() {

@@ -13,15 +13,16 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// BenchmarkSecret_Costs measures what a secret costs the clients of three nodes. Blocks with and without a
-// secret alternate, because other load on the machine has a larger effect than the secret.
+// BenchmarkSecret_Costs measures how much a secret slows down the clients of a three-node cluster. It alternates
+// between batches of calls with and without a secret, because varying load on the machine has a larger effect than the
+// secret.
 func BenchmarkSecret_Costs(b *testing.B) {
 	type side struct {
 		name   string
 		client *client.Client
 		grants []lease.Grant
-		one    []time.Duration // renewals one at a time
-		many   []time.Duration // rounds of all grants at once
+		one    []time.Duration // durations of single renewals
+		many   []time.Duration // durations of renewing all grants concurrently
 	}
 	const concurrency, block = 64, 50
 	nodeSecret := secure.New()

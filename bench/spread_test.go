@@ -9,29 +9,29 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-const spreadShards = 30
+const spreadShardCount = 30
 
-// shardWork records how many shards each replica works on, and how long shards are idle between two jobs.
-type shardWork struct {
+// shardTracker records how many shards each replica works on, and how long a shard is idle when it moves.
+type shardTracker struct {
 	*cluster
 	changed chan struct{}
 
-	mu    sync.Mutex
-	held  [3]int               // by node
-	ended map[string]time.Time // by shard
-	gaps  latencies
+	mu            sync.Mutex
+	shardCounts   [3]int               // by node
+	lastStopTimes map[string]time.Time // by shard
+	idleTimes     latencies
 }
 
-// join starts a replica on node i, and returns a function that waits until it has left.
-func (w *shardWork) join(i int) (leave func()) {
+// join starts a replica on node i. The returned function stops the replica and waits for it.
+func (w *shardTracker) join(i int) (leave func()) {
 	ctx, cancel := context.WithCancel(w.Context())
-	shards := lease.Shards{Names: lease.Numbered(spreadShards), Settle: 200 * time.Millisecond}
+	shards := lease.Shards{Names: lease.Numbered(spreadShardCount), Settle: 200 * time.Millisecond}
 	var replica sync.WaitGroup
 	replica.Go(func() {
 		err := lease.Spread(ctx, w.nodes[i], lease.Job{Name: "orders"}, shards, func(ctx context.Context, shard string, _ lease.Grant) error {
-			w.count(i, shard, +1)
+			w.recordShardChange(i, shard, +1)
 			<-ctx.Done()
-			w.count(i, shard, -1)
+			w.recordShardChange(i, shard, -1)
 			return nil
 		})
 		if err != nil {
@@ -46,14 +46,14 @@ func (w *shardWork) join(i int) (leave func()) {
 	return leave
 }
 
-func (w *shardWork) count(node int, shard string, change int) {
+func (w *shardTracker) recordShardChange(node int, shard string, change int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.held[node] += change
+	w.shardCounts[node] += change
 	if change < 0 {
-		w.ended[shard] = time.Now()
-	} else if ended, ok := w.ended[shard]; ok {
-		w.gaps.addSince(ended)
+		w.lastStopTimes[shard] = time.Now()
+	} else if ended, ok := w.lastStopTimes[shard]; ok {
+		w.idleTimes.addSince(ended)
 	}
 	select {
 	case w.changed <- struct{}{}:
@@ -61,14 +61,15 @@ func (w *shardWork) count(node int, shard string, change int) {
 	}
 }
 
-// waitUntilEven waits until that many replicas have equal shares, and returns the gaps since its last call.
-func (w *shardWork) waitUntilEven(replicas int) (gaps latencies) {
+// waitUntilEven waits until the shards are divided equally among the given number of replicas. It returns the shards'
+// idle times since its previous call.
+func (w *shardTracker) waitUntilEven(replicas int) (gaps latencies) {
 	for timeout := time.After(time.Minute); ; {
 		w.mu.Lock()
-		held := w.held
-		gaps, w.gaps = append(gaps, w.gaps...), nil
+		held := w.shardCounts
+		gaps, w.idleTimes = append(gaps, w.idleTimes...), nil
 		w.mu.Unlock()
-		if held[0]+held[1]+held[2] == spreadShards && max(held[0], held[1], held[2]) == spreadShards/replicas {
+		if held[0]+held[1]+held[2] == spreadShardCount && max(held[0], held[1], held[2]) == spreadShardCount/replicas {
 			return gaps
 		}
 		select {
@@ -79,11 +80,11 @@ func (w *shardWork) waitUntilEven(replicas int) (gaps latencies) {
 	}
 }
 
-// BenchmarkSpread reports how long a shard is without work when it moves: from the end of one job
-// to the start of the next. In each round the replica of the next node leaves and joins again,
-// which takes at least 20 moves. Run it with -benchtime 9x.
+// BenchmarkSpread reports how long a shard is idle when it moves, from the end of its job on one replica to the start
+// on the next. In each round, one replica leaves and joins again, which moves at least 20 shards. Run it with
+// -benchtime 9x.
 func BenchmarkSpread(b *testing.B) {
-	w := &shardWork{cluster: openCluster(b), changed: make(chan struct{}, 1), ended: map[string]time.Time{}}
+	w := &shardTracker{cluster: openCluster(b), changed: make(chan struct{}, 1), lastStopTimes: map[string]time.Time{}}
 	leave := []func(){w.join(0), w.join(1), w.join(2)}
 	w.waitUntilEven(3)
 	var left, joined latencies

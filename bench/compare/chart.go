@@ -23,14 +23,14 @@ const (
 const chartStyle = `text{font:12px system-ui,Helvetica,Arial,sans-serif;fill:#1f2328}.title{font-size:16px;font-weight:600}` +
 	`.head{font-size:13px;font-weight:600}.note{fill:#59636e}.label{text-anchor:end}path{stroke:#1f2328}`
 
-// quantity is a row of panels, one for each number of workers.
-type quantity struct {
+// chartQuantity is a measured quantity. The chart shows it as a row of panels, one for each number of workers.
+type chartQuantity struct {
 	title  string
 	value  func(load.Result) float64
 	format func(float64) string
 }
 
-var quantities = []quantity{
+var chartQuantities = []chartQuantity{
 	{"Calls a second (more is better)", perSecond, formatThousands},
 	{"Acquire, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Acquire.P50) }, formatMilliseconds},
 	{"Renew, p50 in ms (less is better)", func(r load.Result) float64 { return float64(r.Renew.P50) }, formatMilliseconds},
@@ -43,19 +43,19 @@ func (r report) chart() string {
 	var c canvas
 	panelHeight := (len(r.Systems) + 3) * rowHeight
 	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n",
-		max(2*margin+labelWidth+len(r.Workers)*panelWidth, minWidth), headerHeight+len(quantities)*panelHeight)
-	fmt.Fprintf(&c, `<title>%s</title><style>%s</style><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", workload(), chartStyle)
-	c.text(margin, 30, "title", workload())
-	c.text(margin, 50, "note", r.conditions())
-	c.text(margin, 67, "note", "A line spans all rounds. Pale bars are systems without replication. Each panel has its own scale from zero.")
-	for row, q := range quantities {
+		max(2*margin+labelWidth+len(r.Workers)*panelWidth, minWidth), headerHeight+len(chartQuantities)*panelHeight)
+	fmt.Fprintf(&c, `<title>%s</title><style>%s</style><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", describeWorkload(), chartStyle)
+	c.drawText(margin, 30, "title", describeWorkload())
+	c.drawText(margin, 50, "note", r.describeConditions())
+	c.drawText(margin, 67, "note", "A line spans all rounds. Pale bars are systems without replication. Each panel has its own scale from zero.")
+	for row, q := range chartQuantities {
 		y := headerHeight + row*panelHeight + rowHeight
-		c.text(margin, y-5, "head", q.title)
+		c.drawText(margin, y-5, "head", q.title)
 		for n, s := range r.Systems {
-			c.text(margin+labelWidth-8, y+(n+2)*rowHeight-6, "label", s.label())
+			c.drawText(margin+labelWidth-8, y+(n+2)*rowHeight-6, "label", s.label())
 		}
 		for i := range r.Workers {
-			c.panel(margin+labelWidth+i*panelWidth, y+rowHeight-6, r, q, i)
+			c.drawPanel(margin+labelWidth+i*panelWidth, y+rowHeight-6, r, q, i)
 		}
 	}
 	return c.String() + "</svg>\n"
@@ -63,9 +63,9 @@ func (r report) chart() string {
 
 type canvas struct{ strings.Builder }
 
-// panel draws q for the number of workers at index i, with its heading at x and y.
-func (c *canvas) panel(x, y int, r report, q quantity, i int) {
-	c.text(x, y, "note", plural(r.Workers[i], "worker"))
+// drawPanel draws the bars of q for r.Workers[i] workers. The panel's heading is at x and y.
+func (c *canvas) drawPanel(x, y int, r report, q chartQuantity, i int) {
+	c.drawText(x, y, "note", plural(r.Workers[i], "worker"))
 	var longest float64
 	for _, s := range r.Systems {
 		_, highest := s.valueRange(i, q.value)
@@ -85,10 +85,10 @@ func (c *canvas) panel(x, y int, r report, q quantity, i int) {
 		lowest, highest := s.valueRange(i, q.value)
 		fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="13" fill="%s" opacity="%g"/>`, x, y-11, length(v), color, opacity)
 		fmt.Fprintf(c, `<path d="M%d %d.5H%d"/>`, x+length(lowest), y-5, x+length(highest))
-		c.text(x+length(highest)+5, y, "number", q.format(v))
+		c.drawText(x+length(highest)+5, y, "number", q.format(v))
 	}
 }
 
-func (c *canvas) text(x, y int, class, text string) {
+func (c *canvas) drawText(x, y int, class, text string) {
 	fmt.Fprintf(c, `<text x="%d" y="%d" class="%s">%s</text>`+"\n", x, y, class, html.EscapeString(text))
 }

@@ -57,15 +57,15 @@ func TestCompare_RunsEverySystem(t *testing.T) {
 }
 
 func TestReport_HasTheMedianOfEachNumber(t *testing.T) {
-	s := series{system: system{title: "x"}}
+	s := systemResults{system: system{title: "x"}}
 	for _, r := range []load.Result{
 		{PerSecond: 90_000, Acquire: load.Latency{P50: 2}, Renew: load.Latency{P50: 0.01}},
 		{PerSecond: 100, Acquire: load.Latency{P50: 9}, Renew: load.Latency{P50: 0.02}},
 		{PerSecond: 2000, Acquire: load.Latency{P50: 1}, Renew: load.Latency{P50: 0.09}},
 	} {
-		s.add(turnResult{Results: []load.Result{r}})
+		s.addRound(turnResult{Results: []load.Result{r}})
 	}
-	got := report{Workers: []int{1}, Systems: []series{s}}.table()
+	got := report{Workers: []int{1}, Systems: []systemResults{s}}.table()
 	for _, want := range []string{"| x | 2.00 · 0.020 · 2,000 |", " 100 to 90,000 |"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s\nlacks %q", got, want)

@@ -65,7 +65,8 @@ func startEtcdClient(ctx context.Context, dir string) (instance, error) {
 	return in, err
 }
 
-// startEtcdOnce renews with the client's only call for a single renewal, which opens a stream each time.
+// startEtcdOnce renews with KeepAliveOnce, the client's only call for a single renewal. It opens a new stream each
+// time.
 func startEtcdOnce(ctx context.Context, dir string) (instance, error) {
 	in, leader, err := startEtcd(ctx, dir)
 	if err != nil {
@@ -126,7 +127,7 @@ func startEtcd(ctx context.Context, dir string) (in instance, leader *embed.Etcd
 // keepAlive renews an etcd lease, and returns its remaining seconds.
 type keepAlive func(ctx context.Context, id int64) (int64, error)
 
-// etcdHolder has one session for all its names, so that an acquire is one commit.
+// etcdHolder uses one session for all its names, so that an acquire needs only one commit.
 type etcdHolder struct {
 	session   *concurrency.Session
 	keepAlive keepAlive

@@ -26,8 +26,8 @@ func must(tb testing.TB, errs ...error) {
 	}
 }
 
-// opener returns the log in dir, and a function that closes it.
-type opener func(tb testing.TB, dir string) (raft.LogStore, func())
+// logOpener opens the Raft log in dir, and returns it with a function that closes it.
+type logOpener func(tb testing.TB, dir string) (raft.LogStore, func())
 
 func openJournal(tb testing.TB, dir string) (raft.LogStore, func()) {
 	s, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{Node: "n", WriteTimeout: time.Minute})
@@ -35,7 +35,7 @@ func openJournal(tb testing.TB, dir string) (raft.LogStore, func()) {
 	return s.Logs, func() { must(tb, s.Close()) }
 }
 
-func openWAL(segmentSize int) opener {
+func openWAL(segmentSize int) logOpener {
 	return func(tb testing.TB, dir string) (raft.LogStore, func()) {
 		meta := &metadb.BoltMetaDB{} // raft-wal does not close it
 		w, err := wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentSize(segmentSize))
@@ -49,7 +49,7 @@ func openWAL(segmentSize int) opener {
 func TestLog_OneFlippedBit(t *testing.T) {
 	stored := []string{"token 2", "token 4", "token 6"}
 	for name, c := range map[string]struct {
-		open    opener
+		open    logOpener
 		damaged string
 		want    []string
 	}{
@@ -101,13 +101,13 @@ func flipLastBit(t *testing.T, dir, text string) {
 	t.Fatalf("no file contains %q", text)
 }
 
-// Both logs alternately append the same entries, which have the size of about 1, 16 and 256 commands. The mean
-// includes the time to move entries from the journal to the table.
+// The benchmark appends the same entries to both logs in turn. The entry sizes correspond to about 1, 16 and 256
+// commands. The mean includes the time to move entries from the journal to the table.
 func BenchmarkLog_Append(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 16 << 10} {
 		b.Run(fmt.Sprint("bytes=", size), func(b *testing.B) {
 			logs, took := map[string]raft.LogStore{}, map[string][]time.Duration{}
-			for name, open := range map[string]opener{"journal": openJournal, "raft-wal": openWAL(wal.DefaultSegmentSize)} {
+			for name, open := range map[string]logOpener{"journal": openJournal, "raft-wal": openWAL(wal.DefaultSegmentSize)} {
 				log, done := open(b, b.TempDir())
 				b.Cleanup(done)
 				logs[name] = log

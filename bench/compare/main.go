@@ -34,8 +34,8 @@ func main() {
 	}
 }
 
-// plan holds the parsed command line.
-type plan struct {
+// compareOptions holds the parsed command line.
+type compareOptions struct {
 	systems  []system
 	workers  []int
 	rounds   int
@@ -43,8 +43,8 @@ type plan struct {
 	out      string
 }
 
-func parse(args []string) (plan, error) {
-	var p plan
+func parseOptions(args []string) (compareOptions, error) {
+	var p compareOptions
 	flags := flag.NewFlagSet("compare", flag.ExitOnError)
 	names := flags.String("systems", systemNames(), "the systems to measure")
 	workers := flags.String("workers", "1,16,256", "the numbers of workers")
@@ -72,9 +72,10 @@ func parse(args []string) (plan, error) {
 	return p, errors.Join(problems...)
 }
 
-// compare executes a command line. A system whose turn fails is left out of the report, and named in the error.
+// compare runs the comparison that args describe. If a system fails, it is omitted from the report and named in the
+// returned error.
 func compare(ctx context.Context, args []string, out, progress io.Writer) error {
-	p, err := parse(args)
+	p, err := parseOptions(args)
 	if err != nil {
 		return err
 	}
@@ -101,11 +102,11 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 				errs[i] = fmt.Errorf("%s is left out: %w", p.systems[i].name, err)
 				continue
 			}
-			r.Systems[i].add(o)
+			r.Systems[i].addRound(o)
 			fmt.Fprintf(progress, "round %d of %d  %-14s%v\n", round+1, p.rounds, p.systems[i].name, o)
 		}
 	}
-	r.Systems = slices.DeleteFunc(r.Systems, func(s series) bool { return len(s.Rounds) < p.rounds })
+	r.Systems = slices.DeleteFunc(r.Systems, func(s systemResults) bool { return len(s.Rounds) < p.rounds })
 	if len(r.Systems) > 0 {
 		fmt.Fprint(out, r.table())
 		errs = append(errs, r.write(p.out))

@@ -99,11 +99,11 @@ func openBucket(ctx context.Context, s *server.Server) (kv jetstream.KeyValue, e
 	return kv, err
 }
 
-// natsHolder implements each call as one write that expects a revision. An empty value means a free name. With
-// Delete and Create, acquiring a name that was held before would take three requests.
+// natsHolder implements each call as one write that is conditional on the key's revision. An empty value means that the
+// name is free. With Delete and Create, acquiring a name that was held before would take three requests.
 type natsHolder struct {
 	kv       jetstream.KeyValue
-	released *sync.Map // by name, the revision of its release, which a watcher would know
+	released *sync.Map // maps a name to the revision of its last release, which a real client would learn from a watch
 	owner    []byte
 	name     string
 	revision uint64

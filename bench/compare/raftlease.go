@@ -29,7 +29,7 @@ func startClient(ctx context.Context, dir string) (instance, error) {
 	return startNodes(ctx, dir, raftlease.LogStore{}, func(leader, _ *raftlease.Node) (lease.Store, error) { return client.Dial(leader.Addr()) })
 }
 
-// startNodes starts a cluster whose holders use the store that path returns.
+// startNodes starts a raftlease cluster. The function path selects the store that the holders call.
 func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, path func(leader, follower *raftlease.Node) (lease.Store, error)) (in instance, err error) {
 	addrs, err := freeAddrs(members)
 	if err != nil {
@@ -59,7 +59,8 @@ func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, pa
 	return instance{version: "raftlease " + raftlease.BuildVersion(), holder: holderFactory(store), leads: func() bool { return leadsAllVoters(nodes[l]) }}, err
 }
 
-// leadsAllVoters reports whether n is the leader and every member is a voter. Fewer voters would be faster.
+// leadsAllVoters reports whether n is the leader and every member is a voter. Measuring earlier would be unfair,
+// because a cluster with fewer voters is faster.
 func leadsAllVoters(n *raftlease.Node) bool {
 	status, voters := n.Status(), 0
 	for _, m := range status.Members {

@@ -21,11 +21,11 @@ type report struct {
 	Rounds   int               `json:"rounds"`
 	Duration load.Milliseconds `json:"duration"`
 	Workers  []int             `json:"workers"`
-	Systems  []series          `json:"systems"`
+	Systems  []systemResults   `json:"systems"`
 }
 
-// series holds the results of one system.
-type series struct {
+// systemResults holds the results of one system.
+type systemResults struct {
 	system
 	Name    string          `json:"name"`
 	Version string          `json:"version"`
@@ -35,7 +35,7 @@ type series struct {
 	LeaderChanges int `json:"leaderChanges"`
 }
 
-func newReport(p plan) (report, error) {
+func newReport(p compareOptions) (report, error) {
 	flush, err := measureFlush()
 	if err != nil {
 		return report{}, fmt.Errorf("measure the disk: %w", err)
@@ -46,7 +46,7 @@ func newReport(p plan) (report, error) {
 		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers,
 	}
 	for _, s := range p.systems {
-		r.Systems = append(r.Systems, series{system: s, Name: s.name})
+		r.Systems = append(r.Systems, systemResults{system: s, Name: s.name})
 	}
 	return r, nil
 }
@@ -83,13 +83,13 @@ func (r report) write(dir string) error {
 	)
 }
 
-// conditions describes how the numbers were measured.
-func (r report) conditions() string {
+// describeConditions describes how the numbers were measured.
+func (r report) describeConditions() string {
 	return fmt.Sprintf("Medians of %s of %g s. %s; a flush takes %v ms; %s.", plural(r.Rounds, "round"), r.Duration/1000, r.Machine, r.Flush, r.Date)
 }
 
-// add adds a round, and recomputes the medians.
-func (s *series) add(o turnResult) {
+// addRound adds a round, and recomputes the medians.
+func (s *systemResults) addRound(o turnResult) {
 	s.Version, s.Rounds, s.Medians = o.Version, append(s.Rounds, o.Results), nil
 	if o.LeaderChanged {
 		s.LeaderChanges++
@@ -109,7 +109,7 @@ func (s *series) add(o turnResult) {
 }
 
 // valueRange returns the minimum and maximum of a value over all rounds, for the number of workers at index i.
-func (s series) valueRange(i int, value func(load.Result) float64) (lowest, highest float64) {
+func (s systemResults) valueRange(i int, value func(load.Result) float64) (lowest, highest float64) {
 	var values []float64
 	for _, r := range s.Rounds {
 		values = append(values, value(r[i]))
@@ -117,7 +117,7 @@ func (s series) valueRange(i int, value func(load.Result) float64) (lowest, high
 	return slices.Min(values), slices.Max(values)
 }
 
-func (s series) label() string {
+func (s systemResults) label() string {
 	if s.singleNode {
 		return s.title + ", one node"
 	}

@@ -22,7 +22,8 @@ func startPostgres(ctx context.Context, _ string) (instance, error) {
 	return in, err
 }
 
-// startSQLite uses one connection: there is one writer at a time, and others would poll for its lock.
+// startSQLite starts a SQLite store with one connection. SQLite allows one writer at a time, and further connections
+// would only poll for its lock.
 func startSQLite(ctx context.Context, dir string) (instance, error) {
 	dsn := filepath.Join(dir, "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(full)"
 	return startSQLStore(ctx, sqlstore.SQLite, "sqlite", dsn, 1, "SELECT 'SQLite ' || sqlite_version()")

@@ -17,10 +17,10 @@ import (
 const (
 	members     = 3
 	ttl         = time.Minute
-	stepTimeout = time.Minute // for a start, and for all calls for one name
+	stepTimeout = time.Minute // limits the start of a system, and the whole cycle of calls for one name
 )
 
-// system is one row of the report.
+// system is a system under comparison. Each has one row in the report.
 type system struct {
 	name, title string
 	// start starts the system with its files in dir. Anything that it starts in this process ends with the

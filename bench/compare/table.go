@@ -20,19 +20,19 @@ func (r report) table() string {
 			fmt.Fprintf(&b, "\n**%s: the leader changed in %s. Measure again.**\n", s.title, plural(s.LeaderChanges, "round"))
 		}
 	}
-	fmt.Fprintf(&b, "\nAcquire · renew (p50 in ms) · calls of all kinds a second:\n\n%s", r.grid(func(s series, i int) string {
+	fmt.Fprintf(&b, "\nAcquire · renew (p50 in ms) · calls of all kinds a second:\n\n%s", r.grid(func(s systemResults, i int) string {
 		m := s.Medians[i]
 		return fmt.Sprintf("%v · %v · %s", m.Acquire.P50, m.Renew.P50, formatThousands(m.PerSecond))
 	}))
-	fmt.Fprintf(&b, "\nAcquire · renew (p99 in ms) · calls a second in the slowest and the fastest round:\n\n%s", r.grid(func(s series, i int) string {
+	fmt.Fprintf(&b, "\nAcquire · renew (p99 in ms) · calls a second in the slowest and the fastest round:\n\n%s", r.grid(func(s systemResults, i int) string {
 		lowest, highest := s.valueRange(i, perSecond)
 		return fmt.Sprintf("%v · %v · %s to %s", s.Medians[i].Acquire.P99, s.Medians[i].Renew.P99, formatThousands(lowest), formatThousands(highest))
 	}))
-	return fmt.Sprintf("%s.\n%s\n%s.\n%s", workload(), r.conditions(), strings.Join(versions, ", "), &b)
+	return fmt.Sprintf("%s.\n%s\n%s.\n%s", describeWorkload(), r.describeConditions(), strings.Join(versions, ", "), &b)
 }
 
 // grid returns a table with a row for each system and a column for each number of workers.
-func (r report) grid(cell func(s series, i int) string) string {
+func (r report) grid(cell func(s systemResults, i int) string) string {
 	text := "| |"
 	for _, n := range r.Workers {
 		text += " " + plural(n, "worker") + " |"
@@ -48,7 +48,7 @@ func (r report) grid(cell func(s series, i int) string) string {
 	return text
 }
 
-func workload() string {
+func describeWorkload() string {
 	return fmt.Sprintf("Acquire, %d renewals and release over %s names, with durable settings", load.Renewals, formatThousands(load.Names))
 }
 

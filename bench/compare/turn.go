@@ -13,11 +13,11 @@ import (
 	"github.com/raftlease/raftlease/bench/load"
 )
 
-// turnVariable makes this process run the turn that the variable holds as JSON.
+// turnVariable is an environment variable that contains a turn as JSON. If it is set, this process runs that turn.
 const turnVariable = "RAFTLEASE_COMPARE_TURN"
 
-// turn is one system's part of a round. It runs in its own process, so that the heartbeats, compactions and heap
-// of other systems do not affect the measurement.
+// turn is the measurement of one system in one round. It runs in its own process, so that the heartbeats, compactions
+// and heap of other systems do not affect the measurement.
 type turn struct {
 	System   string
 	Workers  []int
@@ -29,7 +29,7 @@ type turn struct {
 type turnResult struct {
 	Version string
 	Results []load.Result // for each number of workers
-	// LeaderChanged means that some calls did not take the intended path.
+	// LeaderChanged means that the leader changed during the turn, so some calls went to a node in another role.
 	LeaderChanged bool
 }
 

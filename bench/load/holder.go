@@ -13,7 +13,7 @@ type Holder interface {
 	Acquire(ctx context.Context, name string) error
 	// Renew extends the lease that was acquired last.
 	Renew(ctx context.Context) error
-	// Release frees that lease.
+	// Release releases the lease that was acquired last.
 	Release(ctx context.Context) error
 }
 

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Milliseconds is a duration in the unit of reports and of JSON.
+// Milliseconds is a duration in milliseconds, the unit that reports and JSON use.
 type Milliseconds float64
 
-// InMilliseconds converts d.
+// InMilliseconds converts d to milliseconds.
 func InMilliseconds(d time.Duration) Milliseconds {
 	return Milliseconds(d) / Milliseconds(time.Millisecond)
 }
 
-// String returns about three digits, without the unit.
+// String formats m with about three significant digits, without the unit.
 func (m Milliseconds) String() string {
 	decimals := 3
 	for rest := m; rest >= 1 && decimals > 0; rest /= 10 {
@@ -32,14 +32,14 @@ type Latency struct {
 	Max   Milliseconds `json:"max"`
 }
 
-// The histogram divides each power of two into steps buckets.
+// The histogram divides the range between two consecutive powers of two into bucketsPerDoubling buckets.
 const (
-	stepBits = 6
-	steps    = 1 << stepBits
+	bucketBits         = 6
+	bucketsPerDoubling = 1 << bucketBits
 )
 
 // histogram counts durations in constant memory. It is safe for concurrent use.
-type histogram [(64 - stepBits) * steps]atomic.Int64
+type histogram [(64 - bucketBits) * bucketsPerDoubling]atomic.Int64
 
 // timeCall records the duration of call if it succeeds.
 func (h *histogram) timeCall(call func() error) error {
@@ -52,8 +52,8 @@ func (h *histogram) timeCall(call func() error) error {
 }
 
 func (h *histogram) add(d time.Duration) {
-	shift := max(bits.Len64(uint64(d))-stepBits-1, 0)
-	h[shift*steps+int(d>>shift)].Add(1)
+	shift := max(bits.Len64(uint64(d))-bucketBits-1, 0)
+	h[shift*bucketsPerDoubling+int(d>>shift)].Add(1)
 }
 
 func (h *histogram) latency() Latency {
@@ -69,8 +69,8 @@ func (h *histogram) atRank(rank int64) Milliseconds {
 	for i := 0; ; i++ {
 		rank -= h[i].Load()
 		if rank <= 0 {
-			shift := max(i/steps-1, 0)
-			return InMilliseconds(time.Duration(i-shift*steps)<<shift + 1<<shift/2)
+			shift := max(i/bucketsPerDoubling-1, 0)
+			return InMilliseconds(time.Duration(i-shift*bucketsPerDoubling)<<shift + 1<<shift/2)
 		}
 	}
 }

@@ -32,10 +32,10 @@ type Config struct {
 	Prefix string
 	// Names is how many names are divided among the workers.
 	Names int
-	// Duration is the time after which no worker begins another name. Every worker
-	// completes at least one.
+	// Duration is the length of the run. After it, the workers finish their current name and stop. Every worker
+	// completes at least one name.
 	Duration time.Duration
-	// Timeout bounds all calls for one name together.
+	// Timeout limits the total time to acquire, renew and release one name.
 	Timeout time.Duration
 	// Progress receives the result so far four times a second, on the goroutine that called Run.
 	Progress func(Result)
@@ -78,21 +78,21 @@ type Result struct {
 // Calls returns the number of calls of all kinds.
 func (r Result) Calls() int64 { return r.Acquire.Calls + r.Renew.Calls + r.Release.Calls }
 
-// Run runs one worker for each holder. It ends early with the first error of a call, or with the cause of ctx,
-// and returns the measurements up to then. Each worker always releases its lease first. The end of ctx does not
-// interrupt a call, because its outcome would then be unknown.
+// Run runs one worker for each holder. If a call fails or ctx ends, Run stops early, and returns the measurements so
+// far with the call's error or the cause of ctx. Each worker releases its lease before it stops. The end of ctx does
+// not interrupt a call, because the call's outcome would then be unknown.
 func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	if err := c.Validate(len(holders)); err != nil {
 		return Result{}, err
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &run{Config: c, workers: len(holders), began: time.Now()}
+	r := &runState{Config: c, workers: len(holders), startedAt: time.Now()}
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	ended := make(chan error)
 	for i, h := range holders {
-		workers.Go(func() { ended <- r.work(ctx, h, i) })
+		workers.Go(func() { ended <- r.runWorker(ctx, h, i) })
 	}
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
@@ -114,33 +114,34 @@ func Run(ctx context.Context, c Config, holders []Holder) (Result, error) {
 	return r.result(), cmp.Or(first, context.Cause(ctx))
 }
 
-// run is the state that the workers share.
-type run struct {
+// runState is the state that the workers share.
+type runState struct {
 	Config
 	workers                 int
-	began                   time.Time
+	startedAt               time.Time
 	acquire, renew, release histogram
 }
 
-func (r *run) work(ctx context.Context, h Holder, worker int) error {
+func (r *runState) runWorker(ctx context.Context, h Holder, worker int) error {
 	calls := context.WithoutCancel(ctx)
 	for n := worker; ctx.Err() == nil; n += r.workers {
 		if n >= r.Names {
 			n = worker
 		}
 		name := r.Prefix + strconv.Itoa(n)
-		if err := r.hold(calls, h, name); err != nil {
+		if err := r.runCycle(calls, h, name); err != nil {
 			return fmt.Errorf("worker %d: %w", worker, err)
 		}
-		if time.Since(r.began) >= r.Duration {
+		if time.Since(r.startedAt) >= r.Duration {
 			break
 		}
 	}
 	return nil
 }
 
-// hold makes the calls for one name. They share one timer, to keep the cost of the workload small.
-func (r *run) hold(ctx context.Context, h Holder, name string) error {
+// runCycle acquires, renews and releases one name. The calls share one timeout, to keep the workload's own overhead
+// small.
+func (r *runState) runCycle(ctx context.Context, h Holder, name string) error {
 	timed, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	if err := r.acquire.timeCall(func() error { return h.Acquire(timed, name) }); err != nil {
@@ -160,8 +161,8 @@ func (r *run) hold(ctx context.Context, h Holder, name string) error {
 	return nil
 }
 
-func (r *run) result() Result {
-	elapsed := time.Since(r.began)
+func (r *runState) result() Result {
+	elapsed := time.Since(r.startedAt)
 	res := Result{
 		Workers: r.workers, Elapsed: InMilliseconds(elapsed),
 		Acquire: r.acquire.latency(), Renew: r.renew.latency(), Release: r.release.latency(),

@@ -14,41 +14,41 @@ import (
 
 // slowHolder takes 10 ms per name: 5 to acquire, 1 for each renewal and 2 to release.
 type slowHolder struct {
-	names   []string
-	holds   bool
-	renewal error
+	names      []string
+	holdsLease bool
+	renewErr   error
 }
 
 func (s *slowHolder) Acquire(ctx context.Context, name string) error {
-	s.names, s.holds = append(s.names, name), true
+	s.names, s.holdsLease = append(s.names, name), true
 	time.Sleep(5 * time.Millisecond)
 	return ctx.Err()
 }
 
 func (s *slowHolder) Renew(ctx context.Context) error {
 	time.Sleep(time.Millisecond)
-	return errors.Join(s.renewal, ctx.Err())
+	return errors.Join(s.renewErr, ctx.Err())
 }
 
 func (s *slowHolder) Release(ctx context.Context) error {
 	time.Sleep(2 * time.Millisecond)
-	s.holds = ctx.Err() != nil
+	s.holdsLease = ctx.Err() != nil
 	return ctx.Err()
 }
 
-var config = Config{Prefix: "n", Names: 5, Duration: 600 * time.Millisecond, Timeout: time.Second}
+var testConfig = Config{Prefix: "n", Names: 5, Duration: 600 * time.Millisecond, Timeout: time.Second}
 
-func near(got, want Milliseconds) bool { return math.Abs(float64(got/want-1)) < 0.01 }
+func withinOnePercent(got, want Milliseconds) bool { return math.Abs(float64(got/want-1)) < 0.01 }
 
 func TestRun_Measures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b, c, reports := &slowHolder{}, &slowHolder{}, config, 0
+		a, b, c, reports := &slowHolder{}, &slowHolder{}, testConfig, 0
 		c.Progress = func(Result) { reports++ }
 		r, err := Run(t.Context(), c, []Holder{a, b})
 		if err != nil || r.Acquire.Calls != 120 || r.Renew.Calls != 360 || r.PerSecond != 1000 || reports != 2 {
 			t.Errorf("%+v, %v, %d reports; want 120 names, 1000 calls a second, 2 reports", r, err, reports)
 		}
-		if !near(r.Acquire.P50, 5) || !near(r.Renew.P50, 1) || !near(r.Release.P50, 2) {
+		if !withinOnePercent(r.Acquire.P50, 5) || !withinOnePercent(r.Renew.P50, 1) || !withinOnePercent(r.Release.P50, 2) {
 			t.Errorf("%+v, want 5, 1 and 2 ms", r)
 		}
 		got, want := slices.Concat(a.names[:4], b.names[:3]), []string{"n0", "n2", "n4", "n0", "n1", "n3", "n1"}
@@ -71,9 +71,9 @@ func TestRun_ReleasesWhenItEndsEarly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeoutCause(t.Context(), c.after, cause)
 				defer cancel()
-				a, b := &slowHolder{renewal: c.renewal}, &slowHolder{}
-				r, err := Run(ctx, config, []Holder{a, b})
-				if !errors.Is(err, cause) || a.holds || b.holds || r.Acquire.Calls != 2 {
+				a, b := &slowHolder{renewErr: c.renewal}, &slowHolder{}
+				r, err := Run(ctx, testConfig, []Holder{a, b})
+				if !errors.Is(err, cause) || a.holdsLease || b.holdsLease || r.Acquire.Calls != 2 {
 					t.Errorf("%v, holders %+v and %+v; want the cause, and one released name each", err, a, b)
 				}
 			})
@@ -87,7 +87,7 @@ func TestHistogram_IsWithinOnePercent(t *testing.T) {
 		for i := range time.Duration(100) {
 			h.add((i + 1) * unit)
 		}
-		if got, u := h.latency(), InMilliseconds(unit); !near(got.P50, 50*u) || !near(got.P99, 99*u) || !near(got.Max, 100*u) {
+		if got, u := h.latency(), InMilliseconds(unit); !withinOnePercent(got.P50, 50*u) || !withinOnePercent(got.P99, 99*u) || !withinOnePercent(got.Max, 100*u) {
 			t.Errorf("1 to 100 times %v: %+v", unit, got)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// finalAttemptTimeout limits the single attempt that follows a wait. Tests raise it.
+// finalAttemptTimeout is the timeout of the last acquire request, which is sent after --wait has run out. Tests raise
+// it.
 var finalAttemptTimeout = 900 * time.Millisecond
 
 func (c *cli) acquireCommand() *cobra.Command {
@@ -29,7 +30,7 @@ The lease expires after its TTL unless it is renewed. This command does not rene
   raftlease acquire nightly-report --owner "$HOSTNAME/$$" --ttl 30s --wait 5m
   token=$(raftlease acquire nightly-report --owner "$HOSTNAME/$$" -o json | jq .token)`,
 		Args: cobra.ExactArgs(1),
-		RunE: withBackend(c, c.open, nil, func(ctx context.Context, backend store, args []string) error {
+		RunE: withBackend(c, c.openStore, nil, func(ctx context.Context, backend store, args []string) error {
 			if err := checkAcquire(args[0], owner, ttl, wait); err != nil {
 				return err
 			}
@@ -55,11 +56,11 @@ func checkAcquire(name, owner string, ttl, wait time.Duration) error {
 	return f.Err()
 }
 
-// acquire tries once, or waits. It returns only a grant that has time left.
+// acquire acquires the lease, waiting for up to wait if another owner holds it. It never returns an expired grant.
 //
-// A single attempt follows a wait that has timed out, because only its response names the holder, and because it
-// recovers a grant whose response was lost. A grant that expired in transit is also requested again, which
-// extends it for the same owner.
+// When the wait times out, acquire sends one more request. Only the response to that request names the holder, and it
+// also recovers a grant whose response was lost. If a grant expires in transit, acquire repeats the request, which
+// extends the lease for the same owner.
 func (c *cli) acquire(ctx context.Context, backend store, name, owner string, ttl, wait time.Duration) (lease.Grant, error) {
 	limit := c.timeout
 	if wait > 0 {
@@ -87,7 +88,7 @@ func (c *cli) acquire(ctx context.Context, backend store, name, owner string, tt
 	}
 }
 
-// acquireWait joins the store's wait queue. If the store has none, it polls until ctx ends.
+// acquireWait waits for the lease in the store's wait queue. If the store has no queue, it polls until ctx ends.
 func acquireWait(ctx context.Context, backend store, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if w, ok := backend.(lease.Waiter); ok {
 		return w.AcquireWait(ctx, name, owner, ttl)

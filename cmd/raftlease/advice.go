@@ -11,11 +11,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// notExecuted begins the advice for an error after which the request certainly had no effect.
+// notExecuted is the first sentence of the advice when the failed request certainly had no effect.
 const notExecuted = "The request was not executed. "
 
-// advice returns the next step after err, or "" if there is none to suggest.
-func (c *cli) advice(cmd *cobra.Command, err error) string {
+// adviceFor returns a sentence that suggests what the user should do about err, or "" if there is no suggestion.
+func (c *cli) adviceFor(cmd *cobra.Command, err error) string {
 	storeFlag := " --addr " + strings.Join(c.addrs, ",")
 	if c.store != "" {
 		storeFlag = " --store …" // the URL may contain a password
@@ -25,7 +25,7 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	}
 	switch exitCode(err) {
 	case exitUsage:
-		return missingFlags(cmd, err) + fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
+		return describeMissingFlags(cmd, err) + fmt.Sprintf("See %q.", cmd.CommandPath()+" --help")
 	case exitDenied:
 		if !strings.Contains(err.Error(), "access rule") {
 			return notExecuted + "Use a secret or certificate that has the required permission."
@@ -38,7 +38,7 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 			return "The lease does not have this token now. Check the current holder with: raftlease get NAME" + storeFlag
 		}
 		return "Stop any work that depends on this lease. To continue, acquire it again and use the new token."
-	case exitUnknown:
+	case exitOutcomeUnknown:
 		if cmd.Name() == "break" {
 			return fmt.Sprintf("The break may have taken effect. Before you retry, check the current holder with: raftlease get NAME%s", storeFlag)
 		}
@@ -61,12 +61,12 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 				"If this persists, check --addr, start the nodes that are down, and read their logs."
 		}
 		const majority = "The cluster needs a majority of its voters. Check which are up with: raftlease cluster status"
-		if slices.Contains([]string{"health", "top", "why"}, cmd.Name()) { // these only report
+		if slices.Contains([]string{"health", "top", "why"}, cmd.Name()) { // these commands only display state
 			return majority + storeFlag
 		}
 		return notExecuted + majority + storeFlag
 	}
-	if _, free := errors.AsType[freeError](err); free {
+	if _, free := errors.AsType[freeLeaseError](err); free {
 		return "The next owner that asks for the lease gets it."
 	}
 	if errors.Is(err, lease.ErrNotFound) {
@@ -75,9 +75,9 @@ func (c *cli) advice(cmd *cobra.Command, err error) string {
 	return ""
 }
 
-// missingFlags returns a sentence, with a trailing space, that names the flags which err rejects
-// because they were not set. It returns "" if there are none.
-func missingFlags(cmd *cobra.Command, err error) string {
+// describeMissingFlags returns a sentence such as "--owner is required. " for the unset flags that caused err. It
+// returns "" if there are no such flags.
+func describeMissingFlags(cmd *cobra.Command, err error) string {
 	invalid, ok := errors.AsType[*lease.InvalidError](err)
 	if !ok {
 		return ""

@@ -19,7 +19,7 @@ func (c *cli) authCommand() *cobra.Command {
 		Short:   "Test access rules",
 		Example: "  raftlease auth check billing/eu --as billing --rules rules",
 		Args:    cobra.ArbitraryArgs,
-		RunE:    c.runGroup,
+		RunE:    c.runCommandGroup,
 	}
 	cmd.AddCommand(c.authCheckCommand())
 	return cmd
@@ -87,6 +87,6 @@ The exit code is 0 if the call is allowed, and 77 if it is denied.`,
 	flags.StringVar(&client, "as", "", "name of the client (default: a client without a name)")
 	flags.StringVar(&to, "to", "hold", "right to check: hold or read")
 	flags.StringVar(&path, "rules", "", "`file` of access rules")
-	bindVariables(flags, "rules")
+	bindEnvVariables(flags, "rules")
 	return cmd
 }

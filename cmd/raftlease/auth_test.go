@@ -31,7 +31,7 @@ func TestCommand_AuthCheck(t *testing.T) {
 			t.Errorf("%s: got %q, %q, want a sentence with %q", c.args, r.out, r.err, c.wantText)
 		}
 	}
-	if got := runCLI(t, env, "auth", "check", "x", "--as", "billing", "-o", "json").want(t, exitDenied).json(t); got["allowed"] != false || got["why"] == "" {
+	if got := runCLI(t, env, "auth", "check", "x", "--as", "billing", "-o", "json").want(t, exitDenied).parseJSON(t); got["allowed"] != false || got["why"] == "" {
 		t.Errorf("as JSON: %v", got)
 	}
 	runCLI(t, env, "auth", "check", "x", "--as", "Billing").want(t, exitUsage, "--as is", "lower-case")
@@ -64,7 +64,7 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 		return map[string]string{"RAFTLEASE_ADDR": addr, secretVariable: derived}
 	}
 	billing, reports, operator := as("--client", "billing"), as("--client", "reports"), as("--operator")
-	token := runCLI(t, billing, "acquire", "billing/eu", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)["token"]
+	token := runCLI(t, billing, "acquire", "billing/eu", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).parseJSON(t)["token"]
 	runCLI(t, billing, "acquire", "reports", "--owner", "x").want(t, exitDenied,
 		`not allowed: caller is client "billing", want a client that the access rules allow to hold "reports"`, "auth check")
 	runCLI(t, operator, "acquire", "reports", "--owner", "x", "--ttl", "1h").want(t, exitOK)

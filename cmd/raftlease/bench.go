@@ -16,7 +16,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// benchConnections leaves most connections of a database server to its other users.
+// benchConnections is the size of the benchmark's SQL connection pool. It is small enough to leave most of the database
+// server's connections to other clients.
 const benchConnections = 32
 
 func (c *cli) benchCommand() *cobra.Command {
@@ -38,17 +39,17 @@ far. A lease that cannot be released expires after --ttl.`,
   raftlease bench --workers 256 --duration 1m -o json
   raftlease bench --store sqlite:leases.db --workers 1`,
 		Args: cobra.NoArgs,
-		RunE: withBackend(c, c.open, nil, func(ctx context.Context, backend store, _ []string) error {
+		RunE: withBackend(c, c.openStore, nil, func(ctx context.Context, backend store, _ []string) error {
 			config.Timeout = c.timeout
 			if err := config.Validate(workers); err != nil {
 				return err
 			}
-			c.sizePool(backend)
+			c.sizeConnectionPool(backend)
 			holders, run := make([]load.Holder, workers), rand.Text()[:8]
 			for i := range holders {
 				holders[i] = load.NewHolder(backend, fmt.Sprintf("bench/%s/%d", run, i), ttl)
 			}
-			r, err := c.bench(ctx, config, holders)
+			r, err := c.runBenchmark(ctx, config, holders)
 			if errors.Is(err, lease.ErrHeld) {
 				err = localError{fmt.Errorf("%w; concurrent benchmarks each need their own --prefix", err)}
 			}
@@ -67,9 +68,9 @@ far. A lease that cannot be released expires after --ttl.`,
 	return cmd
 }
 
-// sizePool keeps the connections to a SQL store open. With the two idle connections that database/sql keeps by
-// default, a run would measure how long it takes to connect.
-func (c *cli) sizePool(backend store) {
+// sizeConnectionPool makes a SQL store keep its connections open. By default, database/sql keeps only two idle
+// connections, and the benchmark would then measure the time to connect.
+func (c *cli) sizeConnectionPool(backend store) {
 	t, ok := backend.(tableStore)
 	if !ok {
 		return
@@ -82,8 +83,8 @@ func (c *cli) sizePool(backend store) {
 	t.db.SetMaxIdleConns(n)
 }
 
-// bench runs the workload, with a progress line if stderr is a terminal.
-func (c *cli) bench(ctx context.Context, config load.Config, holders []load.Holder) (load.Result, error) {
+// runBenchmark runs the workload, with a progress line if stderr is a terminal.
+func (c *cli) runBenchmark(ctx context.Context, config load.Config, holders []load.Holder) (load.Result, error) {
 	if screen, ok := c.err.(*os.File); ok && term.IsTerminal(int(screen.Fd())) {
 		const erase = "\r\x1b[K"
 		defer fmt.Fprint(screen, erase)

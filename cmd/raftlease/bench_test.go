@@ -18,7 +18,7 @@ func TestCommand_Bench(t *testing.T) {
 			if r := runCLI(t, env, once...).want(t, exitOK); !strings.Contains(r.out, "\nrenew    6 ") || r.err != "" {
 				t.Errorf("stdout:\n%s\nstderr: %q\nwant 6 renewals, and nothing on stderr", r.out, r.err)
 			}
-			v := runCLI(t, env, append(once, "-o", "json")...).want(t, exitOK).json(t)
+			v := runCLI(t, env, append(once, "-o", "json")...).want(t, exitOK).parseJSON(t)
 			if v["workers"] != 2.0 || v["release"].(map[string]any)["calls"] != 2.0 {
 				t.Errorf("as JSON: %v, want 2 workers and 2 releases", v)
 			}

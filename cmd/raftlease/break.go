@@ -33,12 +33,12 @@ ended.`,
 			}
 			broken, err := backend.BreakGrant(ctx, args[0], token)
 			if errors.Is(err, lease.ErrNotFound) {
-				return explainFree(ctx, backend, args[0], err)
+				return explainIfFree(ctx, backend, args[0], err)
 			}
 			if err != nil {
 				return err
 			}
-			return c.show(viewGrant(lease.Grant{Name: broken.Name, Owner: broken.Owner, Token: broken.Token}), func(w io.Writer) {
+			return c.show(newGrantView(lease.Grant{Name: broken.Name, Owner: broken.Owner, Token: broken.Token}), func(w io.Writer) {
 				fmt.Fprintf(w, "Broke lease %q, which was held by %q with token %d.\n", broken.Name, broken.Owner, broken.Token)
 			})
 		}),

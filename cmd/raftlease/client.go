@@ -14,13 +14,13 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// anyTTL leaves the validation of a TTL to the store, which has its own limits.
+// anyTTL accepts practically every TTL, so that the store's own limits decide which TTLs are valid.
 var anyTTL = lease.Limits{MinTTL: time.Millisecond, MaxTTL: 365 * 24 * time.Hour}
 
 // withStore returns a cobra RunE function that opens the store and calls f. The context of f ends after
 // --timeout.
 func (c *cli) withStore(f func(ctx context.Context, backend store, args []string) error) func(*cobra.Command, []string) error {
-	return withBackend(c, c.open, &c.timeout, f)
+	return withBackend(c, c.openStore, &c.timeout, f)
 }
 
 // withCluster is like withStore, for a command that needs a cluster.
@@ -28,8 +28,8 @@ func (c *cli) withCluster(f func(ctx context.Context, backend *client.Client, ar
 	return withBackend(c, c.connect, &c.timeout, f)
 }
 
-// withBackend returns a cobra RunE function that calls f with the result of open, and then closes that. If limit
-// is not nil, it points to the value of a flag, and the context of f ends after that time.
+// withBackend returns a cobra RunE function that opens a backend with open, calls f, and closes the backend. If limit
+// is not nil, the context of f times out after *limit. It is a pointer because the flags are not parsed yet.
 func withBackend[S io.Closer](c *cli, open func() (S, error), limit *time.Duration,
 	f func(ctx context.Context, backend S, args []string) error,
 ) func(*cobra.Command, []string) error {
@@ -53,7 +53,8 @@ func (c *cli) connect() (*client.Client, error) {
 	if c.store != "" {
 		return nil, usageError{errors.New("this command requires a cluster (--addr) and is not supported by a SQL store (--store)")}
 	}
-	// Splitting the list may have cut a password into pieces, which errors about addresses would show.
+	// The flag parser splits --addr at commas, which may cut a password into pieces. An error about an invalid address
+	// would then print those pieces.
 	if all := strings.Join(c.addrs, ","); databaseURL.MatchString(all) || strings.ContainsAny(all, "@=") {
 		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR looks like a database URL, want a list of host:port; for a SQL store, set RAFTLEASE_STORE instead")}
 	}
@@ -79,7 +80,7 @@ func (c *cli) checkTimeout() error {
 	return f.Err()
 }
 
-// withTimeout is like context.WithTimeout, with a cause that states the limit.
+// withTimeout is like context.WithTimeout, but the context's cause says "timed out after" and the duration.
 func (c *cli) withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
 }

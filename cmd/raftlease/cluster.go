@@ -19,7 +19,7 @@ func (c *cli) clusterCommand() *cobra.Command {
   raftlease cluster remove d
   raftlease cluster transfer b`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.runGroup,
+		RunE: c.runCommandGroup,
 	}
 	cmd.AddCommand(c.statusCommand(), c.healthCommand(), c.removeCommand(), c.goneCommand(), c.transferCommand(), c.breakCommand(), c.recoverCommand())
 	cmd.AddCommand(c.addCommand(), c.promoteCommand())

@@ -105,7 +105,7 @@ func (c *cli) completeFromStore(f func(ctx context.Context, backend store, args 
 		if c.applyEnvironment(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}
-		backend, err := c.open()
+		backend, err := c.openStore()
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}

@@ -28,7 +28,7 @@ func (p *credentials) tlsSource() func() (*tls.Config, error) { return p.TLS(fla
 
 // loadSecret returns the secret of this process, or "" if it has none.
 func (c *cli) loadSecret() (string, error) {
-	text, err := c.ReadSecret(c.env, flagName)
+	text, err := c.ReadSecret(c.lookupEnv, flagName)
 	if err != nil {
 		return "", usageError{err}
 	}
@@ -36,7 +36,7 @@ func (c *cli) loadSecret() (string, error) {
 	return text, nil
 }
 
-// followSecretFile passes the secret to set whenever its file changes, until ctx ends or stop is called.
+// followSecretFile calls set with the new secret whenever the secret file changes, until ctx ends or stop is called.
 func (c *cli) followSecretFile(ctx context.Context, set func(string) error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	current := c.currentSecret

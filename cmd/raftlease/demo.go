@@ -67,10 +67,10 @@ func (c *cli) demoNodeCommand() *cobra.Command {
 
 // useColor reports whether stdout is a terminal and the environment allows colors.
 func (c *cli) useColor() bool {
-	if none, ok := c.env("NO_COLOR"); ok && none != "" {
+	if none, ok := c.lookupEnv("NO_COLOR"); ok && none != "" {
 		return false
 	}
-	if term, _ := c.env("TERM"); term == "" || term == "dumb" {
+	if term, _ := c.lookupEnv("TERM"); term == "" || term == "dumb" {
 		return false
 	}
 	return isTerminal(c.out)

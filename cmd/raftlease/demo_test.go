@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// The demo, started as a newcomer would start it, runs every scenario, passes every check and leaves no files.
-// Three of its checks also have a time limit, which a slow machine may exceed. The test accepts only that
-// failure, and then expects exit code 1.
+// The demo runs every scenario, passes every check and leaves no files behind. Three of its checks have a time limit,
+// which a slow machine may exceed. The test tolerates that kind of failure only, and then expects exit code 1.
 func TestCommand_Demo(t *testing.T) {
 	t.Parallel()
 	cmd := newProcess(t, "demo", "--once", "--json")
@@ -45,7 +44,7 @@ func TestCommand_Demo(t *testing.T) {
 	if got, want := strings.Join(names, " "), "G1 G2 G3 G4 G5 G7 SQL"; got != want {
 		t.Errorf("checks %s, want %s\n%s", got, want, &out)
 	}
-	result{code: cmd.ProcessState.ExitCode(), err: errs.String()}.want(t, wantCode)
+	cliResult{code: cmd.ProcessState.ExitCode(), err: errs.String()}.want(t, wantCode)
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}

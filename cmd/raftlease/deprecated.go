@@ -17,13 +17,13 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// addDeprecatedNodeFlags adds the hidden flags of the first release. The node logs the deprecation.
+// addDeprecatedNodeFlags adds --peers, --join and --advertise as hidden flags. The node logs that they are deprecated.
 func addDeprecatedNodeFlags(flags *pflag.FlagSet, cfg *raftlease.Config) {
 	flags.Var((*peersFlag)(&cfg.Peers), "peers", "deprecated: use --cluster founders:host:port,…")
 	flags.StringVar(&cfg.Join, "join", "", "deprecated: use the same --cluster as the other nodes")
 	flags.StringVar(&cfg.Advertise, "advertise", "", "deprecated: a node learns its own address")
 	for _, name := range []string{"peers", "join", "advertise"} {
-		bindVariables(flags, name)
+		bindEnvVariables(flags, name)
 		flags.Lookup(name).Hidden = true
 	}
 }

@@ -9,7 +9,7 @@ import (
 func TestDeprecated_ClusterAddAndPromote(t *testing.T) {
 	addr := openSingleNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
-	if got := runCLI(t, env, "cluster", "add", "d", "d.example:7400", "-o", "json").want(t, exitOK, "deprecated").json(t); got["id"] != "d" || got["address"] != "d.example:7400" {
+	if got := runCLI(t, env, "cluster", "add", "d", "d.example:7400", "-o", "json").want(t, exitOK, "deprecated").parseJSON(t); got["id"] != "d" || got["address"] != "d.example:7400" {
 		t.Errorf("cluster add: %v", got)
 	}
 	runCLI(t, env, "cluster", "add", "d", addr).want(t, exitUsage, `member "a" has this one`)

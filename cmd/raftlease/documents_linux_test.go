@@ -18,8 +18,8 @@ var (
 	indentedCommand = regexp.MustCompile(`(?m)^    (?:\$ )?((?:raftlease|curl) .*)`)
 	inlineCommand   = regexp.MustCompile("`raftlease ([a-z][^`]*)`")
 
-	// testedElsewhere matches the commands that this test skips: the demo (see TestCommand_Demo), a command that
-	// needs a database (see test/external/sql), and contributors' commands, which .ci/run covers or which take
+	// testedElsewhere matches the commands that this test skips: the demo (see TestCommand_Demo), a command that needs
+	// a database (see test/external/sql), and the commands for contributors. Those are either run by .ci/run or take
 	// hours.
 	testedElsewhere = regexp.MustCompile(`^(go run ./cmd/raftlease demo|\$ raftlease sql check|go test|go -C|make|cd) `)
 )
@@ -55,14 +55,14 @@ func TestDocuments_CommandsWork(t *testing.T) {
 			t.Parallel()
 			s := newShell(t)
 			if strings.Contains(text, "go install ./cmd/raftlease ") {
-				// The shell's deadlines do not allow for compiling or linking, so its install must be up to date.
+				// Install the command in advance, because the shell's timeouts leave no time for compiling or linking.
 				install := exec.Command("go", "install", ".")
 				install.Env = s.cmd.Env
 				if out, err := install.CombinedOutput(); err != nil {
 					t.Fatalf("go install: %v\n%s", err, out)
 				}
 			} else {
-				s.send(s.localize.Replace("PATH=/usr/local/bin/:$PATH"))
+				s.send(s.testEnvReplacer.Replace("PATH=/usr/local/bin/:$PATH"))
 			}
 			for _, b := range blocks {
 				s.runBlock(b[0], b[1])
@@ -75,13 +75,13 @@ func TestDocuments_CommandsWork(t *testing.T) {
 	}
 }
 
-// The commands in running text and in tables exist, and have the flags that they are shown with.
+// Every command that the documents mention in prose or in a table exists, and accepts the flags shown with it.
 func TestDocuments_InlineCommandsParse(t *testing.T) {
 	found := 0
 	for path, text := range readDocuments(t) {
 		for _, m := range inlineCommand.FindAllStringSubmatch(text, -1) {
 			found++
-			c := &cli{flagVariables: map[string]string{}}
+			c := &cli{envVariableByFlag: map[string]string{}}
 			cmd, args, err := c.rootCommand().Find(strings.Fields(m[1]))
 			if err == nil {
 				err = cmd.ParseFlags(args)

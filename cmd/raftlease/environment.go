@@ -12,21 +12,22 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// variableAnnotation is the pflag annotation that holds the name of a flag's environment variable.
-const variableAnnotation = "raftlease_variable"
+// envVariableAnnotation is the pflag annotation that holds the name of a flag's environment variable.
+const envVariableAnnotation = "raftlease_variable"
 
-// bindVariables lets an environment variable set each of the named flags: RAFTLEASE_LOG_LEVEL for --log-level.
-func bindVariables(flags *pflag.FlagSet, names ...string) {
+// bindEnvVariables lets an environment variable set each of the named flags: RAFTLEASE_LOG_LEVEL for --log-level.
+func bindEnvVariables(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		v := nodeconfig.Variable(name)
-		if err := flags.SetAnnotation(name, variableAnnotation, []string{v}); err != nil {
+		if err := flags.SetAnnotation(name, envVariableAnnotation, []string{v}); err != nil {
 			panic("variable: " + err.Error())
 		}
 		flags.Lookup(name).Usage += " [" + v + "]"
 	}
 }
 
-// addSettingFlags adds a flag and a variable for each setting. The current value of its target is the default.
+// addSettingFlags adds a flag and an environment variable for each setting. The flag's default is the current value of
+// the setting's Target.
 func addSettingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 	for _, s := range settings {
 		switch target := s.Target.(type) {
@@ -41,21 +42,22 @@ func addSettingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 		}
 		f := flags.Lookup(s.Name)
 		f.Value = normalizedValue{f.Value, s.Normalize}
-		bindVariables(flags, s.Name)
+		bindEnvVariables(flags, s.Name)
 	}
 }
 
-// applyEnvironment sets the flags of cmd that are not on the command line from their variables. An empty
-// variable counts as unset. If the command line has --addr or --store, the variables of both are ignored.
+// applyEnvironment sets each flag of cmd that is not on the command line from its environment variable. An empty
+// variable counts as unset. If the command line has --addr or --store, both RAFTLEASE_ADDR and RAFTLEASE_STORE are
+// ignored.
 func (c *cli) applyEnvironment(cmd *cobra.Command) error {
 	storeGiven := cmd.Flags().Changed("addr") || cmd.Flags().Changed("store")
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		names := f.Annotations[variableAnnotation]
+		names := f.Annotations[envVariableAnnotation]
 		if len(names) == 0 || f.Changed || storeGiven && (f.Name == "addr" || f.Name == "store") {
 			return
 		}
-		value, ok := nodeconfig.Lookup(c.env, names[0])
+		value, ok := nodeconfig.Lookup(c.lookupEnv, names[0])
 		if !ok {
 			return
 		}
@@ -64,7 +66,7 @@ func (c *cli) applyEnvironment(cmd *cobra.Command) error {
 			return
 		}
 		f.Changed = true
-		c.flagVariables[f.Name] = names[0]
+		c.envVariableByFlag[f.Name] = names[0]
 	})
 	return errors.Join(errs...)
 }
@@ -78,13 +80,13 @@ func (c *cli) translateFieldNames(cmd *cobra.Command, err error) error {
 	}
 	translated := &lease.InvalidError{}
 	for _, f := range invalid.Faults {
-		f.Field, f.Allowed = c.describeField(cmd, f.Field), fieldsAsFlags.Replace(f.Allowed)
+		f.Field, f.Allowed = c.describeField(cmd, f.Field), fieldToFlagReplacer.Replace(f.Allowed)
 		translated.Faults = append(translated.Faults, f)
 	}
 	return translated
 }
 
-var fieldsAsFlags = strings.NewReplacer("set Secret ", "use --secret-file with a secret ", "or Insecure ", "or --insecure ")
+var fieldToFlagReplacer = strings.NewReplacer("set Secret ", "use --secret-file with a secret ", "or Insecure ", "or --insecure ")
 
 // describeField returns the flag, variable or argument through which the user set a configuration field.
 func (c *cli) describeField(cmd *cobra.Command, field string) string {
@@ -104,8 +106,8 @@ func (c *cli) describeField(cmd *cobra.Command, field string) string {
 		part = " " + strings.TrimSuffix(part, "]")
 	}
 	switch flag := cmd.Flags().Lookup(name); {
-	case c.flagVariables[name] != "":
-		return "variable " + c.flagVariables[name] + part
+	case c.envVariableByFlag[name] != "":
+		return "variable " + c.envVariableByFlag[name] + part
 	case flag != nil:
 		return "--" + name + part
 	}

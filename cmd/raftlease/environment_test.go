@@ -11,7 +11,8 @@ import (
 	"github.com/raftlease/raftlease/envconfig"
 )
 
-// Services would silently ignore a variable that was added only to the command.
+// Package envconfig must read the same variables as "raftlease node". Otherwise a service that embeds a node would
+// silently ignore a variable that the command supports.
 func TestNode_SharesItsVariablesWithEnvconfig(t *testing.T) {
 	root := (&cli{}).rootCommand()
 	node, _, err := root.Find([]string{"node"})
@@ -20,7 +21,7 @@ func TestNode_SharesItsVariablesWithEnvconfig(t *testing.T) {
 	}
 	unread := map[string]bool{}
 	collect := func(f *pflag.Flag) {
-		for _, name := range f.Annotations[variableAnnotation] {
+		for _, name := range f.Annotations[envVariableAnnotation] {
 			unread[name] = true
 		}
 	}

@@ -6,21 +6,21 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Exit codes. Those from 64 to 78 are the closest matches in sysexits.h. Those from 124 up follow timeout(1) and
-// the shells.
+// Exit codes. The codes from 64 to 78 are the closest matches in sysexits.h. The codes from 124 up have the same
+// meanings as in timeout(1) and shells.
 const (
-	exitOK          = 0
-	exitFailed      = 1
-	exitUsage       = 2
-	exitRemoved     = 67 // the node was removed from its cluster
-	exitUnavailable = 69
-	exitUnknown     = 70
-	exitLost        = 74
-	exitHeld        = 75
-	exitDenied      = 77
-	exitTooLong     = 124
-	exitNotRunnable = 126
-	exitNotFound    = 127
+	exitOK              = 0
+	exitFailed          = 1
+	exitUsage           = 2
+	exitRemoved         = 67 // the node was removed from its cluster
+	exitUnavailable     = 69
+	exitOutcomeUnknown  = 70
+	exitLost            = 74
+	exitHeld            = 75
+	exitDenied          = 77
+	exitMaxTimeExceeded = 124
+	exitNotRunnable     = 126
+	exitProgramNotFound = 127
 )
 
 // usageError reports an invalid command line.
@@ -53,7 +53,7 @@ func exitCode(err error) int {
 	case errors.As(err, &coded):
 		return coded.code
 	case errors.Is(err, lease.ErrUnknownOutcome):
-		return exitUnknown
+		return exitOutcomeUnknown
 	case errors.Is(err, lease.ErrDenied):
 		return exitDenied
 	case errors.Is(err, errInterrupted):

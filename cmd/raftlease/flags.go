@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 )
 
-// A normalizer rewrites a value as a person typed it into the one spelling that the flag's own parser expects.
-// Its errors begin with "want", and become the cause of a spellingError.
+// A normalizer converts a flag value, as the user typed it, to the canonical spelling that the flag's parser expects.
+// Its error messages begin with "want", and are wrapped in a spellingError.
 type normalizer func(text string) (string, error)
 
 // normalizedValue is a flag value that passes its input through a normalizer, whether the input comes from the
@@ -31,7 +31,7 @@ func (v normalizedValue) Set(text string) error {
 	if err == nil {
 		err = v.Value.Set(text)
 	}
-	// After normalization, these errors mean a whole number that the type cannot hold.
+	// The text is a valid whole number by now, so these errors mean that it is out of range for the flag's type.
 	if errors.Is(err, strconv.ErrRange) || errors.Is(err, strconv.ErrSyntax) {
 		err = input.ErrRange
 	}
@@ -51,7 +51,7 @@ func normalizeFlags(cmd *cobra.Command) {
 			return
 		}
 		f.Value = normalizedValue{f.Value, normalizerFor(f)}
-		if f.DefValue == "0s" || f.DefValue == "[]" { // pflag recognizes only these two by the value's type
+		if f.DefValue == "0s" || f.DefValue == "[]" { // hide zero defaults in the help; pflag cannot detect these two in a wrapped value
 			f.DefValue = ""
 		}
 	}
@@ -63,8 +63,8 @@ func normalizeFlags(cmd *cobra.Command) {
 }
 
 var (
-	pathFlag     = regexp.MustCompile(`^(.*-)?(file|dir)$`)
-	spacedEquals = regexp.MustCompile(`\s*=\s*`)
+	pathFlagPattern      = regexp.MustCompile(`^(.*-)?(file|dir)$`)
+	equalsSignWithSpaces = regexp.MustCompile(`\s*=\s*`)
 )
 
 // normalizerFor chooses a normalizer by the flag's name, its placeholder in the help, and its type.
@@ -72,16 +72,16 @@ func normalizerFor(f *pflag.Flag) normalizer {
 	placeholder, _ := pflag.UnquoteUsage(f)
 	switch kind := f.Value.Type(); {
 	case f.Name == "addr":
-		return infallible(func(text string) string { return strings.Join(input.Addresses(text), ",") })
+		return asNormalizer(func(text string) string { return strings.Join(input.Addresses(text), ",") })
 	case f.Name == "peers":
-		return infallible(func(text string) string {
-			return strings.Join(input.List(spacedEquals.ReplaceAllString(text, "=")), ",")
+		return asNormalizer(func(text string) string {
+			return strings.Join(input.List(equalsSignWithSpaces.ReplaceAllString(text, "=")), ",")
 		})
 	case f.Name == "output", f.Name == "dialect", f.Name == "log-level":
-		return infallible(normalizeKeyword)
+		return asNormalizer(normalizeKeyword)
 	case f.Name == "on-lost": // a command line, so its quotes must stay
-		return infallible(strings.TrimSpace)
-	case pathFlag.MatchString(f.Name), placeholder == "file", placeholder == "dir":
+		return asNormalizer(strings.TrimSpace)
+	case pathFlagPattern.MatchString(f.Name), placeholder == "file", placeholder == "dir":
 		return nodeconfig.Path
 	case kind == "duration":
 		return normalizeDuration
@@ -92,16 +92,16 @@ func normalizerFor(f *pflag.Flag) normalizer {
 	case kind == "int", kind == "int64", kind == "uint", kind == "uint64":
 		return input.Integer
 	}
-	return infallible(input.Value)
+	return asNormalizer(input.Value)
 }
 
-// infallible adapts a function that cannot fail to a normalizer.
-func infallible(f func(string) string) normalizer {
+// asNormalizer adapts a function that cannot fail to a normalizer.
+func asNormalizer(f func(string) string) normalizer {
 	return func(text string) (string, error) { return f(text), nil }
 }
 
-// normalizeArgs rewrites the positional arguments of cmd in place. Those that its usage line calls
-// FILE or DIR are paths. The program that follows "--" in run stays as it is.
+// normalizeArgs normalizes the positional arguments of cmd in place. An argument that the usage line calls FILE or DIR
+// is treated as a path. The arguments after "--" in the run command are left unchanged.
 func normalizeArgs(cmd *cobra.Command, args []string) (err error) {
 	if strings.Contains(cmd.Use, " -- ") {
 		args = args[:max(cmd.ArgsLenAtDash(), 0)]
@@ -133,7 +133,8 @@ func normalizeDuration(text string) (string, error) {
 	return d.String(), err
 }
 
-// normalizeSlot accepts a period as any duration, and a time with a space before the hour.
+// normalizeSlot normalizes the value of --once. A period may use any spelling of a duration, and a time may have a
+// space instead of the T between the date and the hour.
 func normalizeSlot(text string) (string, error) {
 	if period, err := normalizeDuration(text); err == nil {
 		return period, nil

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// parseFlag passes text to a flag of a command, and returns the flag's value. With inVariable it uses the flag's
-// environment variable if there is one.
+// parseFlag sets a flag of a command to text, and returns the flag's resulting value. If inVariable is set and the flag
+// has an environment variable, text is passed in that variable instead.
 func parseFlag(t *testing.T, command, flag, text string, inVariable bool) (string, error) {
 	t.Helper()
-	c := &cli{flagVariables: map[string]string{}}
+	c := &cli{envVariableByFlag: map[string]string{}}
 	cmd, _, err := c.rootCommand().Find([]string{command})
 	if err != nil {
 		t.Fatal(err)
@@ -23,8 +23,8 @@ func parseFlag(t *testing.T, command, flag, text string, inVariable bool) (strin
 		t.Fatal(err)
 	}
 	f := cmd.Flags().Lookup(flag)
-	if names := f.Annotations[variableAnnotation]; inVariable && len(names) > 0 {
-		c.env = func(name string) (string, bool) { return text, name == names[0] }
+	if names := f.Annotations[envVariableAnnotation]; inVariable && len(names) > 0 {
+		c.lookupEnv = func(name string) (string, bool) { return text, name == names[0] }
 		err = c.applyEnvironment(cmd)
 	} else if err = cmd.ParseFlags([]string{"--" + flag + "=" + text}); err != nil {
 		err = explainFlagError(cmd, err)
@@ -80,7 +80,7 @@ func TestFlags_AmbiguousSpellings(t *testing.T) {
 	}
 }
 
-// A node whose data directory was created under a literal spelling keeps it.
+// A path is not normalized if it exists exactly as typed, so that a node keeps its existing data directory.
 func TestFlags_AnExistingPathStaysAsTyped(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, dir := range []string{"~/data", `"data"`, "data\r"} {

@@ -16,8 +16,8 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// maxShownData is the length in bytes above which a table shows only the size of a lease's data.
-const maxShownData = 200
+// maxShownDataBytes is the largest lease data that a table prints. For larger data, the table shows only the size.
+const maxShownDataBytes = 200
 
 func (c *cli) getCommand() *cobra.Command {
 	var stale, raw bool
@@ -100,10 +100,10 @@ func writeRecord(w io.Writer, r lease.Record) {
 	}
 }
 
-// formatData returns short text as it is, and the size of any other data.
+// formatData returns data as text if it is short and valid UTF-8. Otherwise it returns the size of data.
 func formatData(data []byte) string {
 	text := string(data)
-	if len(text) > maxShownData || !utf8.ValidString(text) {
+	if len(text) > maxShownDataBytes || !utf8.ValidString(text) {
 		return formatBytes(len(data))
 	}
 	for _, r := range text {

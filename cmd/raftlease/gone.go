@@ -70,6 +70,6 @@ seconds.`,
 		}),
 	}
 	cmd.Flags().StringVar(&clusterFlag, "cluster", "", "`database#name` of the cluster record, as given to the nodes")
-	bindVariables(cmd.Flags(), "cluster")
+	bindEnvVariables(cmd.Flags(), "cluster")
 	return cmd
 }

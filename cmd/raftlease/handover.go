@@ -45,11 +45,11 @@ the host name, is enough for --to.`,
 			if errors.Is(err, lease.ErrUnknownOutcome) && ctx.Err() == context.DeadlineExceeded {
 				return fmt.Errorf("hand lease %q over to %q: %w: no release was reported within %v", args[0], target, lease.ErrUnknownOutcome, wait)
 			} else if errors.Is(err, lease.ErrNotFound) {
-				return explainFree(ctx, cluster, args[0], err)
+				return explainIfFree(ctx, cluster, args[0], err)
 			} else if err != nil {
 				return err
 			}
-			return c.show(viewGrant(lease.Grant{Name: args[0], Owner: target, Token: token}), func(w io.Writer) {
+			return c.show(newGrantView(lease.Grant{Name: args[0], Owner: target, Token: token}), func(w io.Writer) {
 				fmt.Fprintf(w, "Handed over lease %q to %q with token %d.\n", args[0], target, token)
 			})
 		}),
@@ -59,27 +59,29 @@ the host name, is enough for --to.`,
 	return cmd
 }
 
-// freeError reports a lease that exists, because it has data, but that has neither a holder nor waiters.
-// It matches lease.ErrNotFound, as the cluster's response does.
-type freeError struct{ name string }
+// freeLeaseError reports that a lease has stored data, but neither a holder nor waiters. Like the cluster's own error
+// in that case, it matches lease.ErrNotFound.
+type freeLeaseError struct{ name string }
 
-func (e freeError) Error() string {
+func (e freeLeaseError) Error() string {
 	return fmt.Sprintf("lease %q is free: it has no holder, only stored data", e.name)
 }
 
-func (freeError) Unwrap() error { return lease.ErrNotFound }
+func (freeLeaseError) Unwrap() error { return lease.ErrNotFound }
 
-// explainFree replaces notFound with a freeError if "raftlease ls" lists the lease.
-func explainFree(ctx context.Context, from store, name string, notFound error) error {
+// explainIfFree returns a freeLeaseError if the lease exists but has no holder, because "not found" would contradict
+// "raftlease ls". Otherwise it returns notFound.
+func explainIfFree(ctx context.Context, from store, name string, notFound error) error {
 	r, err := from.Get(ctx, name)
 	if err != nil || r.Held() {
 		return notFound
 	}
-	return freeError{name}
+	return freeLeaseError{name}
 }
 
-// resolveOwner returns the first waiter, or else the holder, whose owner is prefix or begins with prefix and a
-// slash. Without a match it returns prefix, which the cluster then rejects.
+// resolveOwner expands an abbreviated owner, such as a host name, to a full owner name. An owner matches if it equals
+// prefix, or begins with prefix and a slash. The waiters are tried first, and then the holder. Without a match,
+// resolveOwner returns prefix, which the cluster then rejects.
 func resolveOwner(ctx context.Context, cluster *client.Client, name, prefix string) (string, error) {
 	if err := lease.CheckHandover(name, prefix); err != nil {
 		return "", err

@@ -17,7 +17,7 @@ func TestHandover_ExplainsAFreeLease(t *testing.T) {
 	if strings.Contains(got.err, "not found") {
 		t.Errorf("stderr denies a lease that ls lists: %s", got.err)
 	}
-	if code := got.json(t)["error"].(map[string]any)["code"]; code != "not_found" {
+	if code := got.parseJSON(t)["error"].(map[string]any)["code"]; code != "not_found" {
 		t.Errorf("JSON code is %v, want not_found, on which scripts rely", code)
 	}
 	runCLI(t, env, "cluster", "break", "nightly", "--yes").want(t, exitFailed, `lease "nightly" is free`)
@@ -32,6 +32,6 @@ func TestCommand_HandoverThatTimesOut(t *testing.T) {
 	// --wait also covers the lookup of the waiter.
 	withGrowingLimit(t, 200*time.Millisecond, func(wait time.Duration) error {
 		got := runCLI(t, env, "handover", "job", "--to", "y", "--wait", wait.String())
-		return got.match(exitUnknown, "no release was reported within "+wait.String())
+		return got.checkExit(exitOutcomeUnknown, "no release was reported within "+wait.String())
 	})
 }

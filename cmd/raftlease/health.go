@@ -28,7 +28,8 @@ type health struct {
 	CriticalMachine string `json:"criticalMachine,omitempty"`
 }
 
-// errGrantDelay reports a cluster that has replaced a lost one, and waits for the old leases to expire.
+// errGrantDelay reports that the cluster has replaced a lost cluster, and is waiting for that cluster's leases to
+// expire.
 var errGrantDelay = fmt.Errorf("%w: the cluster cannot grant leases yet", lease.ErrUnavailable)
 
 func (c *cli) healthCommand() *cobra.Command {
@@ -50,10 +51,10 @@ the access rules cannot be loaded. A warning changes the exit code only with --s
 		Args:    cobra.NoArgs,
 		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {
 			s := surveyMembers(ctx, backend, c.addrs)
-			if len(s.status) == 0 {
-				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errs))...))
+			if len(s.statusByAddr) == 0 {
+				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(s.errByAddr))...))
 			}
-			best := s.best()
+			best := s.bestStatus()
 			h := assessHealth(best)
 			view := struct {
 				health
@@ -187,7 +188,8 @@ func isOrAre(n int) string {
 	return "are"
 }
 
-// formatAge returns d in the largest unit of which it has at least two, or in seconds.
+// formatAge formats d as a whole number of days, hours, minutes or seconds. It uses the largest unit that gives a
+// number of at least 2, so 90 minutes is "90m".
 func formatAge(d time.Duration) string {
 	for _, unit := range []struct {
 		length time.Duration

@@ -9,7 +9,8 @@ import (
 )
 
 func TestHealth(t *testing.T) {
-	// The members are named a, b and so on. The numbers are the minutes for which each has been unreachable.
+	// members returns a status with members named a, b and so on. Each element of missing is the number of minutes for
+	// which one member has been unreachable.
 	members := func(voters int, missing ...time.Duration) client.Status {
 		s := client.Status{ID: "a", Leader: "a"}
 		for i, minutes := range missing {
@@ -19,14 +20,14 @@ func TestHealth(t *testing.T) {
 	}
 	leaderless := members(3, 0, 0, 0)
 	leaderless.Leader = ""
-	after := members(1, 0) // it replaces a lost cluster
-	after.Waiting = "nothing is granted for another 30s"
+	inGrantDelay := members(1, 0) // a cluster that has replaced a lost cluster
+	inGrantDelay.Waiting = "nothing is granted for another 30s"
 	cutOff := members(3, 0, 0, 0)
 	cutOff.Members[1].Problem = "it cannot reach its leader"
-	crowded := members(3, 0, 0, 0)
-	crowded.Members[0].Machine, crowded.Members[2].Machine = "m1", "m1"
-	warned := members(3, 0, 0, 0)
-	warned.Warnings = []cluster.Warning{
+	sharedMachine := members(3, 0, 0, 0)
+	sharedMachine.Members[0].Machine, sharedMachine.Members[2].Machine = "m1", "m1"
+	withWarnings := members(3, 0, 0, 0)
+	withWarnings.Warnings = []cluster.Warning{
 		{Kind: "certificate", Node: "a", Text: "renew a"}, {Kind: "registry", Node: "a", Text: "no record"}, {Kind: "certificate", Node: "c", Text: "renew c"},
 	}
 	stalled := members(1, 1, 0)
@@ -46,12 +47,12 @@ func TestHealth(t *testing.T) {
 		{members(5, 0, 9, 9, 9, 9), health{5, 1, 0, 2, ""},
 			"1 of 5 voters is up: no quorum, so leases cannot be granted or renewed until 2 more voters are up; b has been unreachable for 9m, c has been unreachable for 9m, d has been unreachable for 9m, e has been unreachable for 9m"},
 		{cutOff, health{3, 2, 0, 0, ""}, "2 of 3 voters are up: cannot tolerate a failure; b cannot serve its jobs (it cannot reach its leader)"},
-		{crowded, health{3, 3, 1, 0, "m1"},
+		{sharedMachine, health{3, 3, 1, 0, "m1"},
 			"3 of 3 voters are up: can tolerate 1 failure; warning: machine m1 hosts a majority of the voters, so spread the replicas over more machines"},
 		{stalled, health{1, 0, 0, 1, ""}, "0 of 1 voters are up: no quorum, so leases cannot be granted or renewed until 1 more voter is up; a has been unreachable for 60s; run kubectl"},
-		{warned, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: can tolerate 1 failure; warning: renew a (similar on 1 other node); warning: no record"},
+		{withWarnings, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: can tolerate 1 failure; warning: renew a (similar on 1 other node); warning: no record"},
 		{leaderless, health{3, 3, 1, 0, ""}, "3 of 3 voters are up: the cluster has no leader yet"},
-		{after, health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
+		{inGrantDelay, health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
 		{client.Status{ID: "a", Waiting: "waiting for b"}, health{}, "a has not joined a cluster yet: waiting for b"},
 	} {
 		if got := assessHealth(c.of); got != c.want {

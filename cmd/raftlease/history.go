@@ -70,7 +70,8 @@ func formatTime(t time.Time) string {
 	return t.Format(time.DateTime)
 }
 
-// formatHeldTime returns how long h lasted, or has lasted so far. Its times may come from different clocks.
+// formatHeldTime returns how long the grant h lasted, or has lasted so far. The start and the end may come from
+// different clocks, so a negative result is shown as 0.
 func formatHeldTime(h lease.Holding) string {
 	switch {
 	case h.Since.IsZero():

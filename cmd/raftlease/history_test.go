@@ -24,12 +24,12 @@ func TestCommand_History(t *testing.T) {
 			t.Errorf("line %d of the history: %q, want %s", i, lines[i], want)
 		}
 	}
-	all, _ := runCLI(t, env, "history", "job", "--since", "1h", "-o", "json").want(t, exitOK).json(t)["holdings"].([]any)
+	all, _ := runCLI(t, env, "history", "job", "--since", "1h", "-o", "json").want(t, exitOK).parseJSON(t)["holdings"].([]any)
 	oldest, _ := all[0].(map[string]any)
 	if now := float64(time.Now().UnixMilli()); len(all) != 2 || oldest["end"] != "broken" || oldest["since"].(float64) > now || oldest["until"].(float64) < began {
 		t.Errorf("history as JSON: %v, want two grants with their times", all)
 	}
-	if all, _ := runCLI(t, env, "history", "job", "--since", "1ns", "-o", "json").want(t, exitOK).json(t)["holdings"].([]any); len(all) != 1 {
+	if all, _ := runCLI(t, env, "history", "job", "--since", "1ns", "-o", "json").want(t, exitOK).parseJSON(t)["holdings"].([]any); len(all) != 1 {
 		t.Errorf("history --since 1ns: %v, want only the live grant", all)
 	}
 	runCLI(t, env, "history", "--since", "-1s").want(t, exitUsage, "since")
@@ -38,7 +38,7 @@ func TestCommand_History(t *testing.T) {
 	if !regexp.MustCompile(`^Lease "job" is held by y with token \d+. It was acquired at 2.* \(\d+[sm] ago\). The holder waited .*s for it, until an operator broke the grant of x. There are no waiters.\n$`).MatchString(got) {
 		t.Errorf("why: %q", got)
 	}
-	if v := runCLI(t, env, "why", "nothing", "-o", "json").want(t, exitOK).json(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
+	if v := runCLI(t, env, "why", "nothing", "-o", "json").want(t, exitOK).parseJSON(t); v["owner"] != "" || v["why"] != `Lease "nothing" is free: it has no waiters and does not appear in the history.` {
 		t.Errorf("why as JSON: %v", v)
 	}
 }

@@ -24,8 +24,8 @@ const httpShutdownTimeout = time.Second
 
 // httpOptions are the flags that configure a node's status page.
 type httpOptions struct {
-	addr     string // "" disables the page
-	profiles bool   // also serve Go profiles at /debug/pprof
+	addr          string // "" disables the page
+	serveProfiles bool   // also serve Go profiles at /debug/pprof
 }
 
 // listenHTTP opens the port of the status page. The page is unauthenticated, so the default host is loopback:
@@ -47,12 +47,12 @@ func listenHTTP(addr string) (net.Listener, error) {
 	return ln, nil
 }
 
-// newStatusHandler serves the status page, the probes and the Prometheus metrics of n. With profiles it also
-// serves Go profiles. With private it serves the status page only to localhost.
+// newStatusHandler returns a handler for the status page, the probes and the Prometheus metrics of n. If profiles is
+// set, the handler also serves Go profiles. If private is set, it serves the status page only to localhost.
 func newStatusHandler(n *raftlease.Node, profiles, private bool) http.Handler {
 	registry := upstream.NewRegistry()
 	registry.MustRegister(prometheus.New(n), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(prometheus.NewJobStatus(localLeases{n}, ""))
+	registry.MustRegister(prometheus.NewJobStatus(localLeaseLister{n}, ""))
 	mux := http.NewServeMux()
 	page := n.Handler()
 	for _, probe := range []string{"GET /livez", "GET /started", "GET /readyz"} {
@@ -73,12 +73,12 @@ func newStatusHandler(n *raftlease.Node, profiles, private bool) http.Handler {
 	return mux
 }
 
-// localLeases lists a node's own state, so that scrapes cause no load on the leader. An unhealthy
-// node lists nothing: its records may be old, and would make jobs appear overdue.
-type localLeases struct{ *raftlease.Node }
+// localLeaseLister lists leases from the node's own state, so that metric scrapes cause no load on the leader. On an
+// unhealthy node, List fails: the node's records may be out of date, and would make jobs appear overdue.
+type localLeaseLister struct{ *raftlease.Node }
 
 // List implements lease.Inspector.
-func (n localLeases) List(ctx context.Context, prefix string) ([]lease.Record, error) {
+func (n localLeaseLister) List(ctx context.Context, prefix string) ([]lease.Record, error) {
 	if err := n.Health(); err != nil {
 		return nil, err
 	}

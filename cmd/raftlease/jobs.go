@@ -39,7 +39,7 @@ commands need the right to hold it.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return c.runGroup(cmd, args)
+				return c.runCommandGroup(cmd, args)
 			}
 			return list.RunE(cmd, nil)
 		},
@@ -64,7 +64,7 @@ func (c *cli) jobsListCommand() *cobra.Command {
 				return err
 			}
 			for i := range all {
-				all[i].Recent = nil // most of a record; show prints it
+				all[i].Recent = nil // the recent runs are most of the output, so only "jobs show" prints them
 			}
 			return c.show(map[string]any{"jobs": all}, func(w io.Writer) { writeJobList(w, all, prefix, time.Now()) })
 		}),
@@ -101,9 +101,9 @@ func jobsAdvice(cmd *cobra.Command, err error, storeFlag string) string {
 	case !isJobsCommand(cmd):
 	case code == exitHeld:
 		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
-	case code == exitUnknown && cmd.Name() == "trigger":
+	case code == exitOutcomeUnknown && cmd.Name() == "trigger":
 		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + storeFlag
-	case code == exitLost: // the grant on the job's record, which the operator knows nothing about
+	case code == exitLost: // the command lost its internal grant on the job's record, which the operator never sees
 		return "The job's record was not changed in time. It is safe to retry the same command."
 	case errors.Is(err, lease.ErrNotFound):
 		return "List the existing jobs with: raftlease jobs" + storeFlag

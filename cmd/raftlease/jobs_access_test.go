@@ -31,30 +31,30 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 	}
 	operator, oncall, reader, other := as("--operator"), as("--client", "oncall"), as("--client", "reports"), as("--client", "other")
 	awaitJobs(t, operator, `"jobs": []`, "-o", "json")
-	stop := startBilling(t, openStore(t, operator))
+	stop := startBillingJobs(t, openStore(t, operator))
 	awaitJobs(t, operator, "billing/report idle")
 	awaitJobs(t, operator, "mail running")
 	stop()
 
-	if got := jobsCommand(t, reader).want(t, exitOK).out; !strings.Contains(got, "billing/report") || strings.Contains(got, "mail") {
+	if got := runJobsCommand(t, reader).want(t, exitOK).out; !strings.Contains(got, "billing/report") || strings.Contains(got, "mail") {
 		t.Errorf("a reader of billing sees:\n%s", got)
 	}
-	if got := jobsCommand(t, other).want(t, exitOK).out; !strings.HasPrefix(got, "No jobs") {
+	if got := runJobsCommand(t, other).want(t, exitOK).out; !strings.HasPrefix(got, "No jobs") {
 		t.Errorf("a client without rules sees:\n%s", got)
 	}
-	before := jobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitOK).out
+	before := runJobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitOK).out
 	changes := []string{"pause", "resume", "trigger", "forget"}
 	for _, verb := range changes {
-		jobsCommand(t, reader, verb, "billing/report").want(t, exitDenied, "access rule")
-		jobsCommand(t, oncall, verb, "billing/poller").want(t, exitDenied, "access rule")
+		runJobsCommand(t, reader, verb, "billing/report").want(t, exitDenied, "access rule")
+		runJobsCommand(t, oncall, verb, "billing/poller").want(t, exitDenied, "access rule")
 	}
 	for _, name := range []string{"billing/report", "unknown"} { // the response does not reveal which exists
-		jobsCommand(t, other, "show", name).want(t, exitDenied)
+		runJobsCommand(t, other, "show", name).want(t, exitDenied)
 	}
-	if after := jobsCommand(t, reader, "show", "billing/report", "-o", "json").out; after != before {
+	if after := runJobsCommand(t, reader, "show", "billing/report", "-o", "json").out; after != before {
 		t.Errorf("denied commands changed the job from\n%s\nto\n%s", before, after)
 	}
 	for _, verb := range changes {
-		jobsCommand(t, oncall, verb, "billing/report").want(t, exitOK)
+		runJobsCommand(t, oncall, verb, "billing/report").want(t, exitOK)
 	}
 }

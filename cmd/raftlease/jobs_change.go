@@ -13,9 +13,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// changeJob turns change into a cobra RunE function. change gets the job's status from before the change, and
-// returns a message for the operator. The status is read first, so that no error can follow a change that took
-// effect.
+// changeJob returns a cobra RunE function that reads a job's status, passes it to change, and prints the message that
+// change returns. Reading the status first ensures that the command cannot fail after the change has taken effect.
 func (c *cli) changeJob(change func(ctx context.Context, backend store, job jobs.Status) (string, error)) func(*cobra.Command, []string) error {
 	return c.withStore(func(ctx context.Context, backend store, args []string) error {
 		job, err := jobs.Get(ctx, backend, args[0])
@@ -81,7 +80,7 @@ func (c *cli) jobsResumeCommand() *cobra.Command {
 			if job.State != jobrecord.StatePaused {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
 			}
-			return message, jobs.Resume(ctx, backend, job.Name) // in any case: a replica's clock may be behind this one
+			return message, jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
 		}),
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// Every string of a job's record passes through escapeLine here. Error texts quote what the job has read, and
-// any client that may hold the name can write the rest.
+// This file passes every string of a job's record through escapeLine, because none can be trusted. An error message may
+// quote the job's input, and any client that may hold the job's lease can write the other fields.
 
-// listErrorLength is the number of characters of an error that the list shows.
-const listErrorLength = 60
+// maxListedErrorLength is how many characters of an error message "jobs list" shows.
+const maxListedErrorLength = 60
 
 func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 	switch {
@@ -32,24 +32,25 @@ func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) 
 			success = relativeTime(r.Ended, now)
 		}
 		if r := job.LastFailure; r != nil {
-			failure = escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), listErrorLength))
+			failure = escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
 			if !r.Ended.IsZero() {
 				failure = relativeTime(r.Ended, now) + ": " + failure
 			}
 		}
-		writeRow(w, escapeLine(job.Name), job.State, jobHolder(job), success, nextRun(job, now), failure)
+		writeRow(w, escapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), failure)
 	}
 }
 
-func jobHolder(job jobs.Status) string {
+func describeJobHolder(job jobs.Status) string {
 	if job.Kind == jobrecord.KindShards {
 		return fmt.Sprintf("%d of %s", job.ShardsHeld, plural(job.Shards, "shard"))
 	}
 	return cmp.Or(escapeLine(job.Holder), "-")
 }
 
-// nextRun describes when the job starts next, which need not be its next scheduled time.
-func nextRun(job jobs.Status, now time.Time) string {
+// describeNextRun describes when the job starts next. A retry, a trigger or a pause can make that differ from the next
+// scheduled time.
+func describeNextRun(job jobs.Status, now time.Time) string {
 	next := job.Next
 	if !job.RetryAt.IsZero() && (next.IsZero() || job.RetryAt.Before(next)) {
 		next = job.RetryAt
@@ -67,7 +68,7 @@ func nextRun(job jobs.Status, now time.Time) string {
 	return relativeTime(next, now)
 }
 
-// writeJob writes the facts of a job, one per line, and a table of its runs.
+// writeJob writes the fields of a job's status, one per line, followed by a table of its runs.
 func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	field := func(label, value string) {
 		if value != "" {
@@ -87,7 +88,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Paused since", when(job.PausedSince))
 		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
 	}
-	field("Holder", jobHolder(job))
+	field("Holder", describeJobHolder(job))
 	field("URL", escapeLine(job.URL))
 	field("Schedule", escapeLine(job.Schedule))
 	field("Time zone", escapeLine(job.Zone))

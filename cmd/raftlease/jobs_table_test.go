@@ -26,7 +26,7 @@ func TestNextRun(t *testing.T) {
 		{jobs.Status{Next: soon, State: jobrecord.StatePaused, PausedUntil: later}, "resumes in 5h59m"},
 		{jobs.Status{Next: later, State: jobrecord.StatePaused, Triggered: true}, "triggered"},
 	} {
-		if got := nextRun(c.job, now); got != c.want {
+		if got := describeNextRun(c.job, now); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.job, got, c.want)
 		}
 	}
@@ -77,7 +77,7 @@ func BenchmarkJobs_List5000(b *testing.B) {
 		for _, format := range []string{"table", "json"} {
 			b.Run(name+"/"+format, func(b *testing.B) {
 				for b.Loop() {
-					if n := strings.Count(jobsCommand(b, storeFlags, "-o", format).want(b, exitOK).out, "job-"); n != 5000 {
+					if n := strings.Count(runJobsCommand(b, storeFlags, "-o", format).want(b, exitOK).out, "job-"); n != 5000 {
 						b.Fatalf("listed %d jobs", n)
 					}
 				}

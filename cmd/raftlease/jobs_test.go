@@ -18,7 +18,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// markupError has markup, an escape sequence, a C1 control, a direction override and a forged row.
+// markupError is an error text that must be escaped. It contains HTML, a terminal escape sequence, a C1 control, a text
+// direction override and a forged table row.
 const markupError = "<b>x</b> \x1b[2J\u009b31m\u202e\tbad\r\nfake  idle"
 
 func sqliteFlags(t testing.TB) []string {
@@ -28,7 +29,7 @@ func sqliteFlags(t testing.TB) []string {
 	return storeFlags
 }
 
-// forEachJobStore runs test with the flags that select a cluster, and with those of a SQL store.
+// forEachJobStore runs test twice: with the flags that select a cluster, and with the flags that select a SQL store.
 func forEachJobStore(t *testing.T, test func(t *testing.T, storeFlags []string)) {
 	if testing.Short() {
 		t.Skip("slow: waits for runners")
@@ -38,15 +39,16 @@ func forEachJobStore(t *testing.T, test func(t *testing.T, storeFlags []string))
 	t.Run("sqlite", func(t *testing.T) { test(t, sqliteFlags(t)) })
 }
 
-func jobsCommand(t testing.TB, storeFlags []string, args ...string) result {
+func runJobsCommand(t testing.TB, storeFlags []string, args ...string) cliResult {
 	t.Helper()
 	return runCLI(t, nil, slices.Concat([]string{"jobs"}, args, storeFlags)...)
 }
 
-// awaitJobs repeats a jobs command until its output, with single spaces between words, contains want.
+// awaitJobs repeats a "raftlease jobs" command until its output contains want, and returns the output. Runs of white
+// space in the output count as one space.
 func awaitJobs(t testing.TB, storeFlags []string, want string, args ...string) string {
 	t.Helper()
-	var got result
+	var got cliResult
 	found := false
 	defer func() {
 		if !found {
@@ -54,7 +56,7 @@ func awaitJobs(t testing.TB, storeFlags []string, want string, args ...string) s
 		}
 	}()
 	waitUntil(t, fmt.Sprintf("jobs %v prints %q", args, want), func() bool {
-		got = jobsCommand(t, storeFlags, args...)
+		got = runJobsCommand(t, storeFlags, args...)
 		found = strings.Contains(strings.Join(strings.Fields(got.out), " "), want) && !strings.HasPrefix(got.out, "No jobs")
 		return found
 	})
@@ -64,11 +66,11 @@ func awaitJobs(t testing.TB, storeFlags []string, want string, args ...string) s
 // openStore opens the store that storeFlags select.
 func openStore(t testing.TB, storeFlags []string) store {
 	t.Helper()
-	c := &cli{streams: streams{err: io.Discard}, env: func(string) (string, bool) { return "", false }}
+	c := &cli{streams: streams{err: io.Discard}, lookupEnv: func(string) (string, bool) { return "", false }}
 	if err := c.rootCommand().ParseFlags(append([]string{"--timeout", "1h"}, storeFlags...)); err != nil {
 		t.Fatal(err)
 	}
-	backend, err := c.open()
+	backend, err := c.openStore()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,8 +78,9 @@ func openStore(t testing.TB, storeFlags []string) store {
 	return backend
 }
 
-// startBilling runs a job of each kind. The first run of billing/report fails. stop returns the log.
-func startBilling(t *testing.T, backend store) (stop func() string) {
+// startBillingJobs runs one job of each kind. The first run of billing/report fails. stop stops the jobs and returns
+// the runner's log.
+func startBillingJobs(t *testing.T, backend store) (stop func() string) {
 	var log strings.Builder
 	runner := jobs.New(backend, jobs.Config{Replica: "web-1", TTL: time.Hour, Require: lease.Eventual, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	idle := func(ctx context.Context, _ *jobs.Run) error {
@@ -121,11 +124,11 @@ func assertPlainText(t *testing.T, what, text string) {
 
 func TestJobs_OperatesEachKind(t *testing.T) {
 	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
-		do := func(args ...string) result { return jobsCommand(t, storeFlags, args...) }
+		do := func(args ...string) cliResult { return runJobsCommand(t, storeFlags, args...) }
 		if got := do("-o", "json").want(t, exitOK).out; got != "{\n  \"jobs\": []\n}\n" {
 			t.Errorf("without jobs: %s", got)
 		}
-		stop := startBilling(t, openStore(t, storeFlags))
+		stop := startBillingJobs(t, openStore(t, storeFlags))
 		for _, want := range []string{"billing/migrate done", "billing/poller running web-1", "billing/report idle", "mail running 2 of 2 shards"} {
 			awaitJobs(t, storeFlags, want)
 		}
@@ -138,7 +141,7 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 		assertPlainText(t, "show", awaitJobs(t, storeFlags, "(triggered) failed 1", "show", "billing/report"))
 		shown := do("show", "billing/report", "-o", "json").want(t, exitOK)
 		assertPlainText(t, "JSON", shown.out)
-		if got := shown.json(t)["lastFailure"].(map[string]any)["error"]; got != markupError {
+		if got := shown.parseJSON(t)["lastFailure"].(map[string]any)["error"]; got != markupError {
 			t.Errorf("JSON has the error %q, want it unchanged", got)
 		}
 

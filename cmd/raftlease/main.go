@@ -37,7 +37,8 @@ func main() {
 // errInterrupted is the cause of a context that a signal ended.
 var errInterrupted = errors.New("interrupted")
 
-// interruptedBy returns errInterrupted with the conventional name of s. A closed channel yields a nil s.
+// interruptedBy returns an error that wraps errInterrupted and names the signal s, such as "SIGINT". s is nil if the
+// caller received it from a closed channel.
 func interruptedBy(s os.Signal) error {
 	names := map[os.Signal]string{os.Interrupt: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
 	return fmt.Errorf("%w by %s", errInterrupted, cmp.Or(names[s], fmt.Sprint(s)))

@@ -22,12 +22,12 @@ import (
 const runMainVariable = "TEST_AS_RAFTLEASE"
 
 func TestMain(m *testing.M) {
-	// These limits have no flags. Child processes get the same values, because they run this function too.
+	// These timeouts have no flags, so raise them here. Child processes run TestMain too, and get the same values.
 	finalAttemptTimeout, statusTimeout, completionTimeout, duplicateSignalWindow = time.Hour, time.Hour, time.Hour, time.Hour
 	if os.Getenv(runMainVariable) != "" {
 		main() // does not return
 	}
-	// Most tests wait for processes; package test/bubble sets it to 1.
+	// Run tests in parallel, because most of them wait for processes. Importing test/bubble has set the limit to 1.
 	_ = flag.Set("test.parallel", "3")
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	// A shell starts background jobs with these signals ignored, and child processes inherit that. The tests'
@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// result is the exit code and the output of a command line.
-type result struct {
+// cliResult is the exit code and the output of one raftlease invocation.
+type cliResult struct {
 	code     int
 	out, err string
 }
@@ -49,12 +49,12 @@ type result struct {
 // mustAcquire acquires a lease for an hour, and returns its token.
 func mustAcquire(t testing.TB, env map[string]string, name, owner string) (token string) {
 	t.Helper()
-	got := runCLI(t, env, "acquire", name, "--owner", owner, "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)
+	got := runCLI(t, env, "acquire", name, "--owner", owner, "--ttl", "1h", "-o", "json").want(t, exitOK).parseJSON(t)
 	return fmt.Sprintf("%.0f", got["token"])
 }
 
 // runCLI executes a command line in this process. --timeout defaults to an hour.
-func runCLI(t testing.TB, env map[string]string, args ...string) result {
+func runCLI(t testing.TB, env map[string]string, args ...string) cliResult {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
@@ -66,7 +66,7 @@ func runCLI(t testing.TB, env map[string]string, args ...string) result {
 		}
 		return v, ok
 	})
-	return result{code, out.String(), errs.String()}
+	return cliResult{code, out.String(), errs.String()}
 }
 
 // openSingleNode opens a cluster of one node and returns its address.
@@ -85,8 +85,8 @@ func openSingleNode(t testing.TB) string {
 	return n.Addr()
 }
 
-// match returns an error unless the exit code is code and stderr contains each of the given texts.
-func (r result) match(code int, stderr ...string) error {
+// checkExit returns an error unless the exit code is code and stderr contains each of the given texts.
+func (r cliResult) checkExit(code int, stderr ...string) error {
 	if r.code != code {
 		return fmt.Errorf("exit code %d, want %d; stderr: %s", r.code, code, r.err)
 	}
@@ -99,16 +99,16 @@ func (r result) match(code int, stderr ...string) error {
 }
 
 // want fails the test unless the exit code is code and stderr contains each of the given texts.
-func (r result) want(t testing.TB, code int, stderr ...string) result {
+func (r cliResult) want(t testing.TB, code int, stderr ...string) cliResult {
 	t.Helper()
-	if err := r.match(code, stderr...); err != nil {
+	if err := r.checkExit(code, stderr...); err != nil {
 		t.Error(err)
 	}
 	return r
 }
 
-// json parses stdout as one JSON document.
-func (r result) json(t testing.TB) map[string]any {
+// parseJSON parses stdout as one JSON document.
+func (r cliResult) parseJSON(t testing.TB) map[string]any {
 	t.Helper()
 	var m map[string]any
 	if err := json.Unmarshal([]byte(r.out), &m); err != nil {
@@ -131,14 +131,14 @@ func TestCommand_LeaseCommands(t *testing.T) {
 // testLeaseCommands runs each lease command on the store that env selects. Afterwards "y" holds the lease "job".
 func testLeaseCommands(t *testing.T, env map[string]string) {
 	t.Helper()
-	got := runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).json(t)
+	got := runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "1h", "-o", "json").want(t, exitOK).parseJSON(t)
 	number, _ := got["token"].(float64) // exact: tokens are below 2^53
 	if number < 1 {
 		t.Errorf("acquire: %v, want a token", got)
 	}
 	token, other := fmt.Sprintf("%.0f", number), fmt.Sprintf("%.0f", number+1)
 	runCLI(t, env, "acquire", "job", "--owner", "y", "--ttl", "10s").want(t, exitHeld, `held by "x"`, "token "+token)
-	refused, _ := runCLI(t, env, "acquire", "job", "--owner", "y", "-o", "json").want(t, exitHeld).json(t)["error"].(map[string]any)
+	refused, _ := runCLI(t, env, "acquire", "job", "--owner", "y", "-o", "json").want(t, exitHeld).parseJSON(t)["error"].(map[string]any)
 	if refused["code"] != "held" || refused["owner"] != "x" || refused["token"] != number {
 		t.Errorf("acquire: %v, want held by x with token %s", refused, token)
 	}
@@ -152,7 +152,7 @@ func testLeaseCommands(t *testing.T, env map[string]string) {
 	if r := runCLI(t, env, "ls").want(t, exitOK); !strings.Contains(r.out, "job") {
 		t.Errorf("ls: %s", r.out)
 	}
-	runCLI(t, env, "ls", "-o", "json").want(t, exitOK).json(t)
+	runCLI(t, env, "ls", "-o", "json").want(t, exitOK).parseJSON(t)
 	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
 	runCLI(t, env, "acquire", "job", "--owner", "y", "--ttl", "1h", "--wait", "1h").want(t, exitOK)
 	runCLI(t, env, "get", "nothing").want(t, exitFailed, "not found")

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// returnMemory returns unused memory to the operating system after a load spike, until ctx ends. An idle Go
-// process would take four minutes to do that. The library does not do this, because the garbage collector
-// belongs to the program that embeds it.
-func returnMemory(ctx context.Context) {
+// freeMemoryAfterSpikes returns unused memory to the operating system after each load spike, until ctx ends. An idle Go
+// process would take four minutes to release that memory. The library does not do this itself, because the program that
+// embeds it should control the garbage collector.
+func freeMemoryAfterSpikes(ctx context.Context) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/sched/goroutines:goroutines"}}
 	var detector loadDropDetector
 	for tick := time.Tick(5 * time.Second); ; {
@@ -28,20 +28,20 @@ func returnMemory(ctx context.Context) {
 
 // loadDropDetector detects the end of a load spike. Under a steady load, high or low, it requests no collection.
 type loadDropDetector struct {
-	allocated, goroutines uint64 // at the previous sample
-	peak                  uint64 // the most bytes allocated between two samples since the last drop
-	pendingCollections    int    // collections still to run
+	allocatedBytes, goroutines uint64 // at the previous sample
+	peakBytesPerSample         uint64 // the most bytes allocated between two samples since the last drop
+	pendingCollections         int    // collections still to run
 }
 
 // shouldCollect takes a sample of the total bytes allocated and the number of goroutines, and reports whether to
 // collect now.
 func (e *loadDropDetector) shouldCollect(allocated, goroutines uint64) bool {
-	fresh := allocated - e.allocated
-	e.peak = max(e.peak, fresh)
-	if e.peak > 2*fresh+16<<20 || e.goroutines > 2*goroutines+256 {
-		e.peak, e.pendingCollections = fresh, 2 // a sync.Pool is emptied only by the second collection
+	fresh := allocated - e.allocatedBytes
+	e.peakBytesPerSample = max(e.peakBytesPerSample, fresh)
+	if e.peakBytesPerSample > 2*fresh+16<<20 || e.goroutines > 2*goroutines+256 {
+		e.peakBytesPerSample, e.pendingCollections = fresh, 2 // a sync.Pool is emptied only by the second collection
 	}
-	e.allocated, e.goroutines = allocated, goroutines
+	e.allocatedBytes, e.goroutines = allocated, goroutines
 	if e.pendingCollections == 0 {
 		return false
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// parseCluster returns the cluster that --cluster names, and a closer to call after its last use. Errors do not
-// show text, which may contain a password.
+// parseCluster parses the value of --cluster. The caller must close closer when it no longer uses the cluster. Errors
+// never quote the value, which may contain a password.
 func parseCluster(text string) (parsed raftlease.Cluster, closer io.Closer, err error) {
 	closer = io.NopCloser(nil)
 	parsed, err = nodeconfig.ParseCluster(text, func(url, name string) (raftlease.Cluster, error) {

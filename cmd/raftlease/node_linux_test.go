@@ -33,8 +33,8 @@ func fullPipe(t *testing.T) (read, write *os.File) {
 	return read, write
 }
 
-// A node whose stderr is blocked serves, and closes on SIGTERM. The blocked log keeps the process alive after
-// that, so the test can also check that a duplicate signal, as timeout(1) sends it, does no harm.
+// A node whose stderr is blocked still serves requests, and closes on SIGTERM. The blocked log then keeps the process
+// alive. That lets the test also check that a duplicate signal, such as timeout(1) sends, does no harm.
 func TestNode_ClosesWhileStderrIsBlocked(t *testing.T) {
 	read, write := fullPipe(t)
 	addr := loopback.Addr(t)

@@ -42,7 +42,8 @@ func TestNode_ReportsFullQuota(t *testing.T) {
 	runCLI(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")
 }
 
-// The status page is exposed only by an explicit address. That address does not relax the checks of --listen.
+// The status page listens beyond loopback only if --http names such an address. Doing so does not relax the security
+// checks of --listen.
 func TestNode_StatusPageListenAddress(t *testing.T) {
 	t.Parallel()
 	for addr, loopback := range map[string]bool{":0": true, "127.0.0.1:0": true, "0.0.0.0:0": false} {

@@ -38,7 +38,7 @@ func (c *cli) show(v any, table func(w io.Writer)) error {
 	return err
 }
 
-// marshalJSON encodes v. A protobuf message gets the same form as over HTTP.
+// marshalJSON encodes v as JSON. A protobuf message is encoded as in the HTTP API.
 func marshalJSON(v any) ([]byte, error) {
 	if m, ok := v.(proto.Message); ok {
 		return rpc.MarshalJSON(m)
@@ -46,8 +46,8 @@ func marshalJSON(v any) ([]byte, error) {
 	return json.Marshal(v)
 }
 
-// escapeUnprintable returns an equivalent JSON text without the characters that encoding/json keeps
-// although a terminal acts on them, such as the C1 controls and those that reverse the text direction.
+// escapeUnprintable replaces the unprintable characters in a JSON text with \u escapes. encoding/json leaves some
+// characters unescaped that a terminal acts on, such as C1 controls and text direction overrides.
 func escapeUnprintable(text []byte) []byte {
 	escaped := make([]byte, 0, len(text))
 	for _, r := range string(text) {
@@ -83,12 +83,12 @@ type grantView struct {
 	Remaining int64  `json:"remaining,omitzero"`
 }
 
-func viewGrant(g lease.Grant) grantView {
+func newGrantView(g lease.Grant) grantView {
 	return grantView{g.Name, g.Owner, g.Token, g.TTL.Milliseconds(), g.Remaining().Milliseconds()}
 }
 
 func (c *cli) showGrant(g lease.Grant) error {
-	v := viewGrant(g)
+	v := newGrantView(g)
 	return c.show(v, func(w io.Writer) {
 		writeRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING")
 		writeRow(w, v.Name, v.Owner, v.Token, g.TTL, formatDuration(g.Remaining()))

@@ -26,7 +26,7 @@ func TestCommand_JSONIsTheSameOverHTTP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return result{out: string(text)}.json(t)
+		return cliResult{out: string(text)}.parseJSON(t)
 	}
 	got := call("LeaseService/Acquire", `{"name":"job","owner":"x","ttl":3600000}`)
 	token, _ := got["token"].(float64)
@@ -47,13 +47,13 @@ func TestCommand_JSONIsTheSameOverHTTP(t *testing.T) {
 			t.Errorf("the command prints\n%v, but HTTP returns\n%v", a, b)
 		}
 	}
-	same(runCLI(t, env, "get", "job").want(t, exitOK).json(t), call("LeaseService/Get", `{"name":"job"}`))
-	same(runCLI(t, env, "acquire", "job", "--owner", "y").want(t, exitHeld).json(t)["error"].(map[string]any),
+	same(runCLI(t, env, "get", "job").want(t, exitOK).parseJSON(t), call("LeaseService/Get", `{"name":"job"}`))
+	same(runCLI(t, env, "acquire", "job", "--owner", "y").want(t, exitHeld).parseJSON(t)["error"].(map[string]any),
 		call("LeaseService/Acquire", `{"name":"job","owner":"y","ttl":10000}`)["error"].(map[string]any))
-	same(runCLI(t, env, "get", "nothing").want(t, exitFailed).json(t)["error"].(map[string]any),
+	same(runCLI(t, env, "get", "nothing").want(t, exitFailed).parseJSON(t)["error"].(map[string]any),
 		call("LeaseService/Get", `{"name":"nothing"}`)["error"].(map[string]any))
 
-	status, over := runCLI(t, env, "cluster", "status").want(t, exitOK).json(t), call("ClusterService/Status", `{}`)
+	status, over := runCLI(t, env, "cluster", "status").want(t, exitOK).parseJSON(t), call("ClusterService/Status", `{}`)
 	for _, name := range slices.Sorted(maps.Keys(over)) {
 		if name != "members" && reflect.TypeOf(status[name]) != reflect.TypeOf(over[name]) {
 			t.Errorf("status: %s is %v, over HTTP %v", name, status[name], over[name])

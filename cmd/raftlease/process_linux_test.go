@@ -14,17 +14,17 @@ import (
 
 // cliProcess is a raftlease command that runs as a separate process.
 type cliProcess struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	lines  chan string   // the lines of stdout
-	closed chan struct{} // closed after the last line
-	stderr strings.Builder
+	t            testing.TB
+	cmd          *exec.Cmd
+	stdoutLines  chan string   // the lines of stdout
+	stdoutClosed chan struct{} // closed after the last line
+	stderr       strings.Builder
 }
 
 // startCLI starts a raftlease command line as a process.
 func startCLI(t testing.TB, args ...string) *cliProcess {
 	t.Helper()
-	r := &cliProcess{t: t, cmd: newProcess(t, args...), lines: make(chan string, 100), closed: make(chan struct{})}
+	r := &cliProcess{t: t, cmd: newProcess(t, args...), stdoutLines: make(chan string, 100), stdoutClosed: make(chan struct{})}
 	out, err := r.cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -34,10 +34,10 @@ func startCLI(t testing.TB, args ...string) *cliProcess {
 		t.Fatal(err)
 	}
 	go func() { // runs until every process has closed stdout
-		defer close(r.closed)
-		defer close(r.lines)
+		defer close(r.stdoutClosed)
+		defer close(r.stdoutLines)
 		for s := bufio.NewScanner(out); s.Scan(); {
-			r.lines <- s.Text()
+			r.stdoutLines <- s.Text()
 		}
 	}()
 	return r
@@ -53,7 +53,7 @@ func startRun(t testing.TB, args ...string) *cliProcess {
 func (r *cliProcess) readLine() string {
 	r.t.Helper()
 	select {
-	case l := <-r.lines:
+	case l := <-r.stdoutLines:
 		return l
 	case <-time.After(hangTimeout):
 		r.t.Fatal("no line on stdout")
@@ -94,20 +94,20 @@ func (r *cliProcess) signal(s syscall.Signal) {
 // hasExited reports whether the process and all others that share its stdout have exited.
 func (r *cliProcess) hasExited() bool {
 	select {
-	case <-r.closed:
+	case <-r.stdoutClosed:
 		return true
 	default:
 		return false
 	}
 }
 
-// wait waits for the process to exit. The result has the lines of stdout that have not been read. A negative
-// code stands for the signal that terminated the process.
-func (r *cliProcess) wait() result {
+// wait waits for the process to exit. The result contains the unread lines of stdout. If a signal terminated the
+// process, the exit code is the negated signal number.
+func (r *cliProcess) wait() cliResult {
 	r.t.Helper()
 	waitUntil(r.t, fmt.Sprintf("%q exits", r.cmd.Args[1:]), r.hasExited)
 	var out strings.Builder
-	for l := range r.lines {
+	for l := range r.stdoutLines {
 		fmt.Fprintln(&out, l)
 	}
 	_ = r.cmd.Wait() // ProcessState has the result
@@ -115,7 +115,7 @@ func (r *cliProcess) wait() result {
 	if s := r.cmd.ProcessState.Sys().(syscall.WaitStatus); s.Signaled() {
 		code = -int(s.Signal())
 	}
-	return result{code: code, out: out.String(), err: r.stderr.String()}
+	return cliResult{code: code, out: out.String(), err: r.stderr.String()}
 }
 
 // wantExit waits for the process to exit, and checks its exit code and stderr.
@@ -140,8 +140,8 @@ func waitForDeath(t testing.TB, what string, pid int) {
 	waitUntil(t, what+" has exited", func() bool { return !isAlive(pid) })
 }
 
-// childOf returns the PID of a child of the process parent, or 0 if it has none. The child of a run command is
-// its keeper.
+// childOf returns the PID of a child of the process parent, or 0 if there is none. For "raftlease run", the child is
+// the keeper process.
 func childOf(t testing.TB, parent int) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
@@ -171,8 +171,9 @@ func signalPID(pid int, s syscall.Signal) error {
 	return syscall.Kill(pid, s)
 }
 
-// frontPID is a shell expression for the PID of the front process, from within its program.
-const frontPID = `$(cut -d" " -f4 /proc/$PPID/stat)`
+// frontPIDExpression is a shell expression with which a program under "raftlease run" finds the PID of the front
+// process.
+const frontPIDExpression = `$(cut -d" " -f4 /proc/$PPID/stat)`
 
-// keeperKilled is part of the message that the front process prints when its keeper was killed.
-const keeperKilled = "the lease-keeper process"
+// keeperKilledMessage is part of the message that the front process prints when its keeper was killed.
+const keeperKilledMessage = "the lease-keeper process"

@@ -17,7 +17,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// exitStatus is a non-zero exit code that needs no error message, such as that of the program under run.
+// exitStatus is an error that sets the exit code without printing a message. The run command uses it to pass on the
+// exit code of its program.
 type exitStatus struct{ code int }
 
 func (e exitStatus) Error() string { return fmt.Sprintf("the program exited with code %d", e.code) }
@@ -33,20 +34,20 @@ type jobControl interface {
 
 // program runs one program under a grant.
 type program struct {
-	argv       []string
-	env        []string // in addition to the variables that describe the grant
-	guarded    bool     // one of many programs, as with --shards and --cron: it has a guard process and no terminal
-	streams    streams
-	grace      time.Duration // between SIGTERM and SIGKILL while the lease is held
-	maxRunTime time.Duration // 0 means no limit
-	margin     time.Duration // between the end of the job's context and the grant's deadline
-	keeper     *supervise.Keeper
-	interrupt  context.CancelCauseFunc
+	argv        []string
+	env         []string // extra variables, in addition to those that describe the grant
+	usesGuard   bool     // set for --shards and --cron: the program runs under a guard process, without a terminal
+	streams     streams
+	gracePeriod time.Duration // between SIGTERM and SIGKILL while the lease is held
+	maxRunTime  time.Duration // 0 means no limit
+	margin      time.Duration // between the end of the job's context and the grant's deadline
+	keeper      *supervise.Keeper
+	interrupt   context.CancelCauseFunc
 
 	mu      sync.Mutex
 	grant   lease.Grant
 	started bool           // the program was started
-	job     *supervise.Job // while it runs
+	job     *supervise.Job // nil unless the program is running
 
 	stopRequested bool // SIGTERM or SIGINT was forwarded
 }
@@ -57,7 +58,7 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	// must therefore stay until the program has exited.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if !p.guarded {
+	if !p.usesGuard {
 		if err := p.keeper.BeginWithNote(ctx, encodeNote(g)); err != nil {
 			return err
 		}
@@ -70,10 +71,10 @@ func (p *program) run(ctx context.Context, g lease.Grant) error {
 	go func() { exited <- job.Wait(p.reportError) }()
 	code, err := p.waitForExit(ctx, g, job, exited)
 	stopped := p.stopForwarding()
-	job.Close() // before End: from then on the front does not expect this process to be killed
-	if !p.guarded {
-		// Ending ctx makes the outcome "interrupted". The exit code reveals signals that
-		// reached the program directly, such as Ctrl-C.
+	job.Close() // must precede End, after which the front process no longer expects the kill timer to fire
+	if !p.usesGuard {
+		// If a signal stopped the program, cancel ctx so that the run's outcome is "interrupted". A signal that reached
+		// the program directly, such as Ctrl-C, shows only in the exit code.
 		signal := syscall.Signal(code - 128)
 		if err == nil && (stopped || signal == syscall.SIGINT || signal == syscall.SIGTERM || signal == syscall.SIGHUP) {
 			p.interrupt(fmt.Errorf("%w by a signal", errInterrupted))
@@ -110,7 +111,7 @@ func (p *program) forwardSignal(s os.Signal) bool {
 	var err error
 	if s == syscall.SIGTERM || s == os.Interrupt {
 		p.stopRequested = true
-		err = p.job.Shutdown(s, p.grace)
+		err = p.job.Shutdown(s, p.gracePeriod)
 	} else {
 		err = p.job.Forward(s)
 	}
@@ -129,7 +130,7 @@ func (p *program) start(ctx context.Context, g lease.Grant) (*supervise.Job, err
 	}
 	p.grant = g
 	start, cmd := p.keeper.Start, p.command(p.argv)
-	if p.guarded {
+	if p.usesGuard {
 		start, cmd.Stdin = p.keeper.StartApart, nil
 	}
 	// This process may be frozen as soon as the program runs, so a kill timer must be armed before that.
@@ -173,7 +174,7 @@ func (p *program) waitForExit(ctx context.Context, g lease.Grant, job jobControl
 		case <-ctx.Done():
 			return p.stop(g, job, exited), nil
 		case <-timeout:
-			return p.stop(g, job, exited), exitCodeError{fmt.Errorf("the program was stopped because it exceeded --max %v", p.maxRunTime), exitTooLong}
+			return p.stop(g, job, exited), exitCodeError{fmt.Errorf("the program was stopped because it exceeded --max %v", p.maxRunTime), exitMaxTimeExceeded}
 		case <-ticker.C:
 		}
 	}
@@ -187,14 +188,15 @@ func (p *program) armKillTimer(g lease.Grant, job jobControl) {
 	}
 }
 
-// killTimerDelay leaves the last quarter of the margin to the front process, which may be slow.
+// killTimerDelay returns the delay after which the kill timer should fire. It leaves the last quarter of the margin for
+// the front process to kill the program, because the front process may be slow.
 func (p *program) killTimerDelay(g lease.Grant) time.Duration { return g.Remaining() + p.margin*3/4 }
 
 // stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
 // deadline even if the grace period has not passed.
 func (p *program) stop(g lease.Grant, job jobControl, exited <-chan int) int {
 	p.signalJob(job, syscall.SIGTERM)
-	kill := time.NewTimer(p.grace)
+	kill := time.NewTimer(p.gracePeriod)
 	defer kill.Stop()
 	ticker := time.NewTicker(grantCheckInterval)
 	defer ticker.Stop()
@@ -204,14 +206,14 @@ func (p *program) stop(g lease.Grant, job jobControl, exited <-chan int) int {
 		}
 		if err := g.Check(); err != nil && !grantEnded {
 			grantEnded = true
-			kill.Reset(min(p.timeUntilKill(g, err), p.grace))
+			kill.Reset(min(p.timeUntilKill(g, err), p.gracePeriod))
 		}
 		select {
 		case code := <-exited:
 			return code
 		case <-kill.C:
 			p.signalJob(job, syscall.SIGKILL)
-			if !p.guarded { // a guard has not acted on the signal yet, so its timer stays armed
+			if !p.usesGuard { // a guard may not have passed the signal on yet, so a guarded program keeps its kill timer
 				killed = true
 				job.KillIn(0)
 			}
@@ -220,24 +222,24 @@ func (p *program) stop(g lease.Grant, job jobControl, exited <-chan int) int {
 	}
 }
 
-// timeUntilKill returns how long the program may keep running after err ended its grant. lease.Run ends a grant
-// one margin before its deadline at the store. If the store ended the grant earlier, at least one margin
-// remains.
+// timeUntilKill returns how long the program may keep running after its grant has ended with err. On expiry, lease.Run
+// ends the grant one margin before the store does. If the grant ended for another reason, at least one margin remains
+// until the store's deadline.
 func (p *program) timeUntilKill(g lease.Grant, err error) time.Duration {
 	left := p.margin
 	var lost *lease.LostError
 	if errors.As(err, &lost) && lost.Reason == lease.ReasonExpired {
 		left += time.Until(g.Deadline()) // a process that was frozen notices the expiry late
 	}
-	if p.guarded {
+	if p.usesGuard {
 		return left - p.margin*3/5 // all shards are lost at once, and their guards compete for the CPU
 	}
 	return left - p.margin*2/5
 }
 
-// forwardSignals forwards signals to the program. A stop signal before the program has started ends the wait for
-// the lease, and one after it has exited ends the wait of --at-least. When the channel closes, the front process
-// has exited, and the program is killed.
+// forwardSignals forwards signals to the program. If the program has not started yet, a stop signal cancels the wait
+// for the lease. If the program has exited, a stop signal cancels the wait for --at-least. The channel closes when the
+// front process exits, and forwardSignals then kills the program.
 func (p *program) forwardSignals(signals <-chan os.Signal) {
 	for s := range signals {
 		if !p.forwardSignal(s) && (s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGHUP || s == syscall.SIGQUIT) {

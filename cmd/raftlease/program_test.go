@@ -18,13 +18,13 @@ import (
 
 // fakeJob is a program that ignores SIGTERM. It records when it gets each signal.
 type fakeJob struct {
-	signaled map[os.Signal]time.Time
-	killAt   time.Time // the latest time to which the kill timer was set
-	exited   chan int
+	signalTimes map[os.Signal]time.Time
+	killAt      time.Time // the latest time to which the kill timer was set
+	exited      chan int
 }
 
 func (j *fakeJob) Signal(s os.Signal) error {
-	j.signaled[s] = time.Now()
+	j.signalTimes[s] = time.Now()
 	if s == syscall.SIGKILL {
 		j.exited <- 128 + 9
 	}
@@ -37,14 +37,15 @@ func (j *fakeJob) KillIn(d time.Duration) {
 	}
 }
 
-// failingRenewals is a store that records the deadline of a grant, and stops responding at a given time.
-type failingRenewals struct {
+// failingRenewalStore is a store that stops responding to renewals at failFrom. It records the deadline of the last
+// successful renewal.
+type failingRenewalStore struct {
 	lease.Store
 	failFrom time.Time // zero for never
 	deadline time.Time
 }
 
-func (s *failingRenewals) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+func (s *failingRenewalStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
 	if !s.failFrom.IsZero() && time.Now().After(s.failFrom) {
 		<-ctx.Done()
 		return lease.Grant{}, lease.ErrUnknownOutcome
@@ -67,18 +68,18 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						memory := memstore.New()
 						defer memory.Close()
-						backend := &failingRenewals{Store: memory}
+						backend := &failingRenewalStore{Store: memory}
 						if reason == lease.ReasonExpired {
 							backend.failFrom = time.Now().Add(lossAfter)
 						} else {
 							time.AfterFunc(lossAfter, func() { _, _ = memory.Break(t.Context(), "job") })
 						}
-						o := runOptions{job: lease.Job{Name: "job", TTL: ttl, Logger: slog.New(slog.DiscardHandler)}, grace: grace}
+						o := runOptions{job: lease.Job{Name: "job", TTL: ttl, Logger: slog.New(slog.DiscardHandler)}, gracePeriod: grace}
 						if err := o.validate([]string{os.Args[0]}); err != nil {
 							t.Fatal(err)
 						}
-						p := &program{grace: grace, margin: o.job.Margin, guarded: guarded}
-						job := &fakeJob{signaled: map[os.Signal]time.Time{}, exited: make(chan int, 1)}
+						p := &program{gracePeriod: grace, margin: o.job.Margin, usesGuard: guarded}
+						job := &fakeJob{signalTimes: map[os.Signal]time.Time{}, exited: make(chan int, 1)}
 						err := lease.Run(t.Context(), backend, o.job, func(ctx context.Context, g lease.Grant) error {
 							_, err := p.waitForExit(ctx, g, job, job.exited)
 							return err
@@ -86,7 +87,7 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 						if lost, ok := errors.AsType[*lease.LostError](err); !ok || lost.Reason != reason {
 							t.Fatalf("got %v, want a lease that was lost because it was %s", err, reason)
 						}
-						term, kill := job.signaled[syscall.SIGTERM], job.signaled[syscall.SIGKILL]
+						term, kill := job.signalTimes[syscall.SIGTERM], job.signalTimes[syscall.SIGKILL]
 						if d := kill.Sub(term); term.IsZero() || d < 500*time.Millisecond {
 							t.Errorf("SIGKILL came %v after SIGTERM, want time to stop", d)
 						}
@@ -100,8 +101,8 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 	}
 }
 
-// After a signal, a command that is still waiting exits before the release, which may take 5 s, has timed out.
-// A command whose program has started does not.
+// After a signal, a command that is still waiting for the lease exits without waiting for the release, which may take 5
+// s. A command whose program has started does not exit early.
 func TestProgram_AbandonsTheWait(t *testing.T) {
 	for _, started := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

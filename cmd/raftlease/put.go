@@ -51,12 +51,12 @@ means that the grant has ended and nothing was written.`,
 		if err := backend.Put(ctx, g, data); err != nil {
 			return err
 		}
-		return c.show(viewGrant(g), func(w io.Writer) {
+		return c.show(newGrantView(g), func(w io.Writer) {
 			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", formatBytes(len(data)), g.Name, g.Token)
 		})
 	})
 	addGrantFlags(cmd.Flags(), &g)
-	bindVariables(cmd.Flags(), "owner", "token")
+	bindEnvVariables(cmd.Flags(), "owner", "token")
 	cmd.Flags().StringVar(&v.text, "data", "", "data to store")
 	cmd.Flags().StringVar(&v.file, "file", "", "file with the data, or - for standard input")
 	return cmd

@@ -7,7 +7,8 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// redact removes secrets and passwords from a message, which may quote a misplaced argument.
+// redact removes secrets and passwords from a message. An error message can contain them if it quotes an argument that
+// the user put in the wrong position.
 func redact(text string) string {
 	const example = "://user:password@"
 	parts := strings.Split(secure.Hide(text), example)

@@ -27,16 +27,16 @@ import (
 
 var updateReference = flag.Bool("update", false, "rewrite the generated pages in docs/reference")
 
-const regenerate = "go test ./cmd/raftlease -run TestReference -update"
+const regenerateCommand = "go test ./cmd/raftlease -run TestReference -update"
 
 // The pages in docs/reference that are generated from the code are up to date.
 func TestReference(t *testing.T) {
-	for name, generate := range map[string]func(*testing.T, *markdown){
+	for name, generate := range map[string]func(*testing.T, *markdownPage){
 		"cli.md": cliReference, "configuration.md": configurationReference, "metrics.md": metricsReference,
 	} {
 		t.Run(name, func(t *testing.T) {
-			var page markdown
-			page.paragraph("<!-- Generated from the code. Do not edit; run: " + regenerate + " -->")
+			var page markdownPage
+			page.paragraph("<!-- Generated from the code. Do not edit; run: " + regenerateCommand + " -->")
 			generate(t, &page)
 			path, want := filepath.Join("../../docs/reference", name), strings.TrimLeft(page.String(), "\n")
 			if *updateReference {
@@ -47,32 +47,32 @@ func TestReference(t *testing.T) {
 			if got, err := os.ReadFile(path); err != nil {
 				t.Fatal(err)
 			} else if strings.ReplaceAll(string(got), "\r\n", "\n") != want {
-				t.Errorf("docs/reference/%s is out of date; run: %s", name, regenerate)
+				t.Errorf("docs/reference/%s is out of date; run: %s", name, regenerateCommand)
 			}
 		})
 	}
 }
 
-// markdown builds a page.
-type markdown struct{ strings.Builder }
+// markdownPage builds the Markdown text of a reference page.
+type markdownPage struct{ strings.Builder }
 
-func (m *markdown) paragraph(text string) { fmt.Fprintf(m, "\n%s\n", text) }
+func (m *markdownPage) paragraph(text string) { fmt.Fprintf(m, "\n%s\n", text) }
 
-func (m *markdown) table(columns ...string) {
+func (m *markdownPage) table(columns ...string) {
 	m.WriteString("\n")
 	m.row(columns...)
 	m.WriteString(strings.Repeat("|---", len(columns)) + "|\n")
 }
 
-func (m *markdown) row(cells ...string) {
+func (m *markdownPage) row(cells ...string) {
 	for _, cell := range cells {
 		fmt.Fprintf(m, "| %s ", strings.ReplaceAll(strings.Join(strings.Fields(cell), " "), "|", `\|`))
 	}
 	m.WriteString("|\n")
 }
 
-// plainText keeps Markdown from interpreting a comment or a help text.
-var plainText = strings.NewReplacer("*", `\*`, "<", "&lt;", "[", `\[`).Replace
+// escapeMarkdown escapes the characters of a comment or a help text that Markdown would interpret.
+var escapeMarkdown = strings.NewReplacer("*", `\*`, "<", "&lt;", "[", `\[`).Replace
 
 func codeSpan(text string) string {
 	if text == "" {
@@ -81,7 +81,7 @@ func codeSpan(text string) string {
 	return "`" + text + "`"
 }
 
-// inspectSource visits the syntax of the Go files in dir, except for tests.
+// inspectSource calls visit for each syntax node of the non-test Go files in dir.
 func inspectSource(t *testing.T, dir string, visit func(ast.Node)) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -102,7 +102,7 @@ func inspectSource(t *testing.T, dir string, visit func(ast.Node)) {
 	}
 }
 
-func configurationReference(t *testing.T, page *markdown) {
+func configurationReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Configuration")
 	page.paragraph("These structs configure the Go API. The [command line](cli.md) has its own page.")
 	for _, s := range []struct{ dir, name, about string }{
@@ -124,7 +124,7 @@ func configurationReference(t *testing.T, page *markdown) {
 				if text == "" {
 					t.Errorf("%s.%s has no comment", s.name, name)
 				}
-				page.row(codeSpan(name.Name), codeSpan(types.ExprString(field.Type)), plainText(text))
+				page.row(codeSpan(name.Name), codeSpan(types.ExprString(field.Type)), escapeMarkdown(text))
 			}
 		}
 	}
@@ -148,21 +148,21 @@ func structFields(t *testing.T, dir, qualified string) (fields []*ast.Field) {
 
 // exitMeanings describes every exit code of the command.
 var exitMeanings = map[int]string{
-	exitOK:          "Success.",
-	exitFailed:      "Any other error, including a lease that was not found.",
-	exitUsage:       "The command line or a value is invalid.",
-	exitRemoved:     "`node`: the node was removed from its cluster. It joins as a new server when restarted.",
-	exitUnavailable: "The store is unavailable or full. Nothing was executed.",
-	exitUnknown:     "The outcome is unknown. Repeating the command is safe, except for `cluster break` without `--token`.",
-	exitLost:        "The lease was lost, or the token is stale.",
-	exitHeld:        "Another owner holds the lease.",
-	exitDenied:      "The credentials or the access rules do not permit the call.",
-	exitTooLong:     "`run`: the program exceeded `--max`.",
-	exitNotRunnable: "`run`: the program cannot be executed.",
-	exitNotFound:    "`run`: the program was not found.",
+	exitOK:              "Success.",
+	exitFailed:          "Any other error, including a lease that was not found.",
+	exitUsage:           "The command line or a value is invalid.",
+	exitRemoved:         "`node`: the node was removed from its cluster. It joins as a new server when restarted.",
+	exitUnavailable:     "The store is unavailable or full. Nothing was executed.",
+	exitOutcomeUnknown:  "The outcome is unknown. Repeating the command is safe, except for `cluster break` without `--token`.",
+	exitLost:            "The lease was lost, or the token is stale.",
+	exitHeld:            "Another owner holds the lease.",
+	exitDenied:          "The credentials or the access rules do not permit the call.",
+	exitMaxTimeExceeded: "`run`: the program exceeded `--max`.",
+	exitNotRunnable:     "`run`: the program cannot be executed.",
+	exitProgramNotFound: "`run`: the program was not found.",
 }
 
-func cliReference(t *testing.T, page *markdown) {
+func cliReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Command line")
 	page.paragraph("Each command's `--help` adds details and examples. A flag takes precedence over its environment variable.\n" +
 		"[Accepted input](input.md) lists the spellings of values.")
@@ -184,34 +184,34 @@ func cliReference(t *testing.T, page *markdown) {
 		}
 	})
 
-	root := (&cli{flagVariables: map[string]string{}}).rootCommand()
+	root := (&cli{envVariableByFlag: map[string]string{}}).rootCommand()
 	page.paragraph("## Global flags")
-	flagTable(page, root.PersistentFlags())
+	writeFlagTable(page, root.PersistentFlags())
 	page.paragraph("The secret has no flag, because other users can see a process's arguments. Set `" + secretVariable + "` or use `--secret-file`.")
 	page.paragraph("## Commands")
-	commandSections(page, root)
+	writeCommandSections(page, root)
 }
 
-func commandSections(page *markdown, parent *cobra.Command) {
+func writeCommandSections(page *markdownPage, parent *cobra.Command) {
 	for _, cmd := range parent.Commands() {
 		switch {
 		case !cmd.IsAvailableCommand():
 		case cmd.HasSubCommands() && cmd.Name() != "completion":
-			commandSections(page, cmd)
+			writeCommandSections(page, cmd)
 		default:
 			page.paragraph("### " + strings.TrimPrefix(cmd.CommandPath(), "raftlease "))
-			page.paragraph(plainText(cmd.Short) + ".")
+			page.paragraph(escapeMarkdown(cmd.Short) + ".")
 			usage := parent.CommandPath() + " " + cmd.Use
 			if cmd.HasSubCommands() {
 				usage += " " + strings.Join(strings.Fields(commandNames(cmd)), "|")
 			}
 			page.paragraph("```text\n" + usage + "\n```")
-			flagTable(page, cmd.LocalFlags())
+			writeFlagTable(page, cmd.LocalFlags())
 		}
 	}
 }
 
-func flagTable(page *markdown, flags *pflag.FlagSet) {
+func writeFlagTable(page *markdownPage, flags *pflag.FlagSet) {
 	if !flags.HasAvailableFlags() {
 		return
 	}
@@ -225,16 +225,16 @@ func flagTable(page *markdown, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
-		variable := strings.Join(f.Annotations[variableAnnotation], "")
+		variable := strings.Join(f.Annotations[envVariableAnnotation], "")
 		value := strings.Trim(f.DefValue, "[]")
 		if value == "0" || value == "false" {
 			value = ""
 		}
-		page.row(codeSpan(name), codeSpan(variable), codeSpan(value), plainText(strings.TrimSuffix(usage, " ["+variable+"]")))
+		page.row(codeSpan(name), codeSpan(variable), codeSpan(value), escapeMarkdown(strings.TrimSuffix(usage, " ["+variable+"]")))
 	})
 }
 
-func metricsReference(t *testing.T, page *markdown) {
+func metricsReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Metrics")
 	page.paragraph("[Monitoring](../operations/monitoring.md#metrics) explains how to export them.")
 
@@ -250,7 +250,7 @@ func metricsReference(t *testing.T, page *markdown) {
 	}
 	page.paragraph("## Node")
 	page.paragraph("Only the current leader counts grants, renewals and expiries, so sum those over all nodes.")
-	metricTable(t, page, prometheus.New(node))
+	writeMetricTable(t, page, prometheus.New(node))
 
 	jobs := prometheus.NewJobs()
 	for _, kind := range []lease.HoldEventKind{lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldFailed, lease.HoldLost} {
@@ -258,7 +258,7 @@ func metricsReference(t *testing.T, page *markdown) {
 	}
 	page.paragraph("## Jobs")
 	page.paragraph("`prometheus.NewJobs` collects these in the process that runs the job, on any store.")
-	metricTable(t, page, jobs)
+	writeMetricTable(t, page, jobs)
 
 	now := time.Now()
 	record := jobrecord.Record{Kind: jobrecord.KindCron, Next: now, Pause: &jobrecord.Pause{Since: now}, LastSuccess: &jobrecord.Result{Ended: now}}
@@ -275,11 +275,12 @@ func metricsReference(t *testing.T, page *markdown) {
 	}
 	page.paragraph("## Job status")
 	page.paragraph("`prometheus.NewJobStatus` reads these from the store, so aggregate them with `max`. With `--http`, a node includes them.")
-	metricTable(t, page, prometheus.NewJobStatus(node, ""))
+	writeMetricTable(t, page, prometheus.NewJobStatus(node, ""))
 }
 
-// metricTable lists the metrics of c. Each needs a sample, because only a sample shows its type.
-func metricTable(t *testing.T, page *markdown, c upstream.Collector) {
+// writeMetricTable writes a table of the metrics of c. Every metric must have a sample, because only a sample reveals
+// the metric's type.
+func writeMetricTable(t *testing.T, page *markdownPage, c upstream.Collector) {
 	t.Helper()
 	registry := upstream.NewRegistry()
 	registry.MustRegister(c)
@@ -295,7 +296,7 @@ func metricTable(t *testing.T, page *markdown, c upstream.Collector) {
 			labels = append(labels, codeSpan(label.GetName()))
 		}
 		names = append(names, family.GetName())
-		page.row(codeSpan(family.GetName()), strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), plainText(family.GetHelp()))
+		page.row(codeSpan(family.GetName()), strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), escapeMarkdown(family.GetHelp()))
 	}
 	described := make(chan *upstream.Desc)
 	go func() {

@@ -41,7 +41,7 @@ the token is wrong.`,
 			if err := backend.Release(ctx, g); err != nil {
 				return err
 			}
-			return c.show(viewGrant(g), func(w io.Writer) {
+			return c.show(newGrantView(g), func(w io.Writer) {
 				fmt.Fprintf(w, "Released lease %q, which was held by %q with token %d.\n", g.Name, g.Owner, g.Token)
 			})
 		}),
@@ -50,7 +50,7 @@ the token is wrong.`,
 	return cmd
 }
 
-// addGrantFlags adds the flags that identify a grant. Such a grant has no deadline in this process.
+// addGrantFlags adds --owner and --token, which identify the grant g. The flags do not give g a deadline.
 func addGrantFlags(f *pflag.FlagSet, g *lease.Grant) {
 	f.StringVar(&g.Owner, "owner", "", "owner that acquired the lease")
 	f.Uint64Var(&g.Token, "token", 0, "token that acquire printed")

@@ -21,9 +21,9 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-var addReleased = flag.String("released.add", "", "write testdata/released/NAME.txt with what this build offers")
+var newReleaseName = flag.String("released.add", "", "write testdata/released/NAME.txt with what this build offers")
 
-// commandSurface lists the commands, flags and variables of cmd and its subcommands.
+// commandSurface returns one line for each command, flag and environment variable of cmd and its subcommands.
 func commandSurface(cmd *cobra.Command, inherited bool) (lines []string) {
 	path := cmd.CommandPath()
 	lines = append(lines, "command "+path)
@@ -35,7 +35,7 @@ func commandSurface(cmd *cobra.Command, inherited bool) (lines []string) {
 		if f.Shorthand != "" {
 			lines = append(lines, "flag "+path+" -"+f.Shorthand)
 		}
-		for _, name := range f.Annotations[variableAnnotation] {
+		for _, name := range f.Annotations[envVariableAnnotation] {
 			lines = append(lines, "variable "+path+" "+name)
 		}
 	}
@@ -67,12 +67,12 @@ func protocolSurface() (lines []string) {
 	return lines
 }
 
-func surface(inherited bool) []string {
+func compatibilitySurface(inherited bool) []string {
 	lines := slices.Concat(commandSurface((&cli{}).rootCommand(), inherited), protocolSurface())
 	for name, code := range map[string]int{
-		"done": exitOK, "failed": exitFailed, "usage": exitUsage, "unavailable": exitUnavailable, "unknown": exitUnknown,
-		"lost": exitLost, "held": exitHeld, "denied": exitDenied, "removed": exitRemoved, "too-long": exitTooLong,
-		"not-runnable": exitNotRunnable, "not-found": exitNotFound,
+		"done": exitOK, "failed": exitFailed, "usage": exitUsage, "unavailable": exitUnavailable, "unknown": exitOutcomeUnknown,
+		"lost": exitLost, "held": exitHeld, "denied": exitDenied, "removed": exitRemoved, "too-long": exitMaxTimeExceeded,
+		"not-runnable": exitNotRunnable, "not-found": exitProgramNotFound,
 	} {
 		lines = append(lines, fmt.Sprint("exit ", name, " ", code))
 	}
@@ -85,9 +85,9 @@ func surface(inherited bool) []string {
 
 // Every command, flag, variable, exit code, route and message field of a release still exists.
 func TestReleased_SurfaceStillExists(t *testing.T) {
-	if *addReleased != "" {
-		text := strings.Join(surface(false), "\n") + "\n"
-		if err := os.WriteFile(filepath.Join("testdata", "released", *addReleased+".txt"), []byte(text), 0o644); err != nil {
+	if *newReleaseName != "" {
+		text := strings.Join(compatibilitySurface(false), "\n") + "\n"
+		if err := os.WriteFile(filepath.Join("testdata", "released", *newReleaseName+".txt"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 		_, _ = io.Copy(io.Discard, res.Body)
 		return res.StatusCode
 	}
-	now := surface(true)
+	now := compatibilitySurface(true)
 	lists, _ := filepath.Glob("testdata/released/*.txt")
 	if len(lists) < 3 {
 		t.Fatalf("found the lists %v, want one for each release", lists)
@@ -123,7 +123,7 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 		for line := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
 			exists := slices.Contains(now, line)
 			switch kind, path, _ := strings.Cut(line, " "); kind {
-			case "route": // they all take POST
+			case "route": // every route accepts only POST, so a GET tells an existing route from a missing one
 				exists = status("http://"+n.Addr()+path) == http.StatusMethodNotAllowed
 			case "page":
 				exists = status(pages.URL+path) != http.StatusNotFound
@@ -150,7 +150,7 @@ func TestReleased_SQLTablesOpen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := os.ReadFile(golden + ".token") // of the lease "kept", which has expired since
+		want, err := os.ReadFile(golden + ".token") // the token of the lease "kept", which has expired by now
 		if err != nil {
 			t.Fatal(err)
 		}

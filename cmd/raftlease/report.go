@@ -13,24 +13,24 @@ import (
 	"github.com/raftlease/raftlease/transport/rpc"
 )
 
-// reportError prints err and the next step on stderr. With -o json, a command that has printed no document also
-// prints the error on stdout. The run command does not, because its stdout belongs to the program.
+// reportError prints err and advice about it on stderr. With -o json, it also prints err as JSON on stdout, unless the
+// command has already printed a result. The run command is an exception, because its program uses stdout.
 func (c *cli) reportError(cmd *cobra.Command, err error) {
 	if c.output == "json" && !c.resultPrinted && cmd.Name() != "run" {
 		_ = c.show(map[string]any{"error": errorJSON(err)}, nil) // the error also goes to stderr
 	}
 	fmt.Fprintf(c.err, "raftlease: %s\n", errorText(err))
-	if advice := c.advice(cmd, err); advice != "" {
+	if advice := c.adviceFor(cmd, err); advice != "" {
 		fmt.Fprintln(c.err, redact(advice))
 	}
 }
 
 // errorText returns the message of err, without repetitions and secrets.
-func errorText(err error) string { return redact(dropRepeats(err.Error())) }
+func errorText(err error) string { return redact(dropRepeatedErrorParts(err.Error())) }
 
-// dropRepeats removes repeated parts from the message of an error chain. They occur because a store and its
+// dropRepeatedErrorParts removes repeated parts from the message of an error chain. They occur because a store and its
 // caller both name the lease.
-func dropRepeats(text string) string {
+func dropRepeatedErrorParts(text string) string {
 	var parts []string
 	for part := range strings.SplitSeq(text, ": ") {
 		if !slices.Contains(parts, part) {
@@ -40,7 +40,7 @@ func dropRepeats(text string) string {
 	return strings.Join(parts, ": ")
 }
 
-// errorJSON returns err in the JSON form that a node uses over HTTP.
+// errorJSON returns err in the JSON format of the HTTP API's errors.
 func errorJSON(err error) map[string]any {
 	detail := wire.Detail(err)
 	for _, f := range detail.GetFaults() {

@@ -25,7 +25,7 @@ type streams struct {
 // cli holds the flags and the state of one invocation.
 type cli struct {
 	streams
-	env func(string) (string, bool)
+	lookupEnv func(string) (string, bool)
 
 	addrs   []string
 	store   string // the URL of a database, or "" for a cluster
@@ -34,15 +34,15 @@ type cli struct {
 	output  string // table or json
 	credentials
 
-	flagVariables map[string]string // maps a flag to the environment variable that set it
-	parsed        bool              // the command line was parsed successfully
-	resultPrinted bool              // a result has been written to stdout
-	nameWidth     int               // the length of the longest name that watch has printed
+	envVariableByFlag map[string]string // maps a flag to the environment variable that set it
+	argsParsed        bool              // the command line was parsed successfully
+	resultPrinted     bool              // a result has been written to stdout
+	watchNameWidth    int               // the length of the longest name that watch has printed
 }
 
 // run executes a command line and returns the exit code. The command stops when ctx ends.
 func run(ctx context.Context, args []string, s streams, env func(string) (string, bool)) int {
-	c := &cli{streams: s, env: env, flagVariables: map[string]string{}}
+	c := &cli{streams: s, lookupEnv: env, envVariableByFlag: map[string]string{}}
 	root := c.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(s.in)
@@ -52,7 +52,7 @@ func run(ctx context.Context, args []string, s streams, env func(string) (string
 	if err == nil {
 		return exitOK
 	}
-	if !c.parsed {
+	if !c.argsParsed {
 		err = usageError{err}
 	}
 	if _, ended := err.(exitStatus); !ended { // the program has reported its own error
@@ -85,15 +85,15 @@ permission denied.`,
 			}
 			return c.applyEnvironment(cmd)
 		},
-		RunE: c.runGroup,
+		RunE: c.runCommandGroup,
 	}
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&c.addrs, "addr", []string{"127.0.0.1:7400"}, "addresses of cluster members, as host:port,…")
-	flags.StringVar(&c.store, "store", "", "use a SQL table instead of a cluster: "+storeForms)
+	flags.StringVar(&c.store, "store", "", "use a SQL table instead of a cluster: "+storeURLFormats)
 	flags.StringVar(&c.table, "table", sqlstore.DefaultTable, "name of the table at --store, optionally with its schema")
 	flags.DurationVar(&c.timeout, "timeout", defaultTimeout, "how long to retry before the store counts as unavailable")
 	flags.StringVarP(&c.output, "output", "o", "table", "output `format`: table or json")
-	bindVariables(flags, "addr", "store", "table", "timeout", "output")
+	bindEnvVariables(flags, "addr", "store", "table", "timeout", "output")
 	c.credentials.addFlags(flags)
 	root.AddCommand(
 		c.nodeCommand(), c.acquireCommand(), c.renewCommand(), c.releaseCommand(), c.getCommand(), c.listCommand(),
@@ -102,27 +102,27 @@ permission denied.`,
 		c.authCommand(), c.benchCommand(), c.jobsCommand(),
 	)
 	root.SetFlagErrorFunc(explainFlagError)
-	explainArgs(root)
+	explainArgErrors(root)
 	normalizeFlags(root)
 	c.registerCompletions(root)
 	c.rejectUnknownTopics(root)
 	return root
 }
 
-// rejectUnknownTopics makes cobra's help and completion commands reject unknown arguments. By default they print
-// the help, which would end up in a shell's completion file.
+// rejectUnknownTopics makes cobra's help and completion commands reject unknown arguments. By default they print the
+// help instead, which a user could unknowingly save as a shell completion script.
 func (c *cli) rejectUnknownTopics(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "completion":
-			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, c.runGroup
+			cmd.Args, cmd.RunE = cobra.ArbitraryArgs, c.runCommandGroup
 		case "help":
 			cmd.Run, cmd.RunE = nil, func(_ *cobra.Command, args []string) error {
 				about, rest, err := root.Find(args)
 				if err == nil && about.HasSubCommands() {
-					return c.runGroup(about, rest)
+					return c.runCommandGroup(about, rest)
 				}
 				return errors.Join(err, about.Help())
 			}
@@ -130,8 +130,9 @@ func (c *cli) rejectUnknownTopics(root *cobra.Command) {
 	}
 }
 
-// runGroup runs a command that only groups subcommands. It prints the help, or reports an unknown subcommand.
-func (c *cli) runGroup(cmd *cobra.Command, args []string) error {
+// runCommandGroup is the RunE function of a command that only groups subcommands. It prints the help, or reports an
+// unknown subcommand.
+func (c *cli) runCommandGroup(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cmd.Help()
 	}
@@ -148,20 +149,20 @@ func commandNames(cmd *cobra.Command) string {
 	return names
 }
 
-// withSignals is like action, and also cancels the context of f on SIGINT, SIGTERM or SIGHUP.
+// withSignals is like newRunE, and also cancels the context of f on SIGINT, SIGTERM or SIGHUP.
 func (c *cli) withSignals(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
-	return c.action(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+	return c.newRunE(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		ctx, stop := cancelOnSignal(ctx)
 		defer stop()
 		return f(ctx, cmd, args)
 	})
 }
 
-// action turns f into a cobra RunE function. Errors that occur before that function is called count as usage
-// errors.
-func (c *cli) action(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+// newRunE wraps f in a cobra RunE function, which validates --output and makes validation errors name flags instead of
+// Go fields. An error that cobra returns before it calls that function counts as a usage error.
+func (c *cli) newRunE(f func(ctx context.Context, cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		c.parsed = true
+		c.argsParsed = true
 		var faults lease.Faults
 		if c.output != "table" && c.output != "json" {
 			faults.Add("output", c.output, "table or json")

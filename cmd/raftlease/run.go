@@ -21,9 +21,9 @@ import (
 
 const (
 	defaultGrace  = 5 * time.Second
-	onLostTimeout = 30 * time.Second // for the --on-lost command
-	noWaitTimeout = 5 * time.Second  // for the store's first response with --no-wait
-	abandonDelay  = time.Second      // from a signal to the exit of a run that is still waiting
+	onLostTimeout = 30 * time.Second // how long the --on-lost command may run
+	noWaitTimeout = 5 * time.Second  // how long --no-wait waits for the store's first response
+	abandonDelay  = time.Second      // how long run may take to exit after a signal has canceled its wait for the lease
 )
 
 func (c *cli) runCommand() *cobra.Command {
@@ -101,7 +101,7 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
   0 3 * * *    raftlease run nightly --once 24h --max 2h -- /usr/local/bin/nightly
   0 3-8 * * *  raftlease run backup --once 24h --until-success -- /usr/local/bin/backup`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.action(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		RunE: c.newRunE(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			args, err := o.parseArgs(cmd, args)
 			if err != nil {
 				return err
@@ -117,7 +117,7 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	flags.StringVar(&o.job.Owner, "owner", "", "human-readable holder name, to which a random suffix is added (default: the host name)")
 	flags.IntVar(&o.job.Slots, "slots", 0, "number of permits: how many hosts may run the program at once; 0 means one, under NAME itself")
 	flags.StringVar(&o.job.Name, "shards", "", "run the program for each of this host's shards of the job `NAME`")
-	flags.IntVar(&o.shards, "count", 0, "number of shards; the same on all hosts")
+	flags.IntVar(&o.shardCount, "count", 0, "number of shards; the same on all hosts")
 	flags.DurationVar(&o.job.TTL, "ttl", lease.DefaultTTL, "how long the lease remains held if this machine fails")
 	flags.DurationVar(&o.job.MaxWait, "wait", 0, "how long to wait for the lease or the store; 0 means no limit")
 	flags.BoolVar(&o.job.NoWait, "no-wait", false, "exit at once if another owner holds the lease; the store must respond within 5s, or within --timeout if given")
@@ -126,39 +126,39 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	flags.BoolVar(&o.job.UntilSuccess, "until-success", false, "with --once: keep the slot open until a run exits with 0 without being interrupted")
 	flags.DurationVar(&o.job.AtLeast, "at-least", 0, "minimum time to hold the lease")
 	flags.DurationVar(&o.maxRunTime, "max", 0, "maximum run time of the program; 0 means no limit")
-	flags.DurationVar(&o.grace, "grace", defaultGrace, "time between SIGTERM and SIGKILL; after a lost lease, at most a fifth of the TTL")
-	flags.StringVar(&o.onLost, "on-lost", "", "program and arguments, separated by spaces, to run after the lease is lost and CMD has ended")
-	flags.IntVar(&o.conflictCode, "conflict-exit-code", exitHeld, "exit code when another owner holds the lease; 0 also suppresses the message")
+	flags.DurationVar(&o.gracePeriod, "grace", defaultGrace, "time between SIGTERM and SIGKILL; after a lost lease, at most a fifth of the TTL")
+	flags.StringVar(&o.onLostCommand, "on-lost", "", "program and arguments, separated by spaces, to run after the lease is lost and CMD has ended")
+	flags.IntVar(&o.conflictExitCode, "conflict-exit-code", exitHeld, "exit code when another owner holds the lease; 0 also suppresses the message")
 	return cmd
 }
 
-// startError adds the exit code that a shell would use to the error of a program that could not be started.
+// startError wraps the error from starting a program, and adds the exit code that a shell would use: 126 or 127.
 func startError(err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return exitCodeError{err, exitNotFound}
+		return exitCodeError{err, exitProgramNotFound}
 	}
 	return exitCodeError{err, exitNotRunnable}
 }
 
-// applyConflictCode replaces the exit code for a held lease with --conflict-exit-code. It leaves the result
-// alone if the program itself exited with that code.
+// applyConflictCode replaces exit code 75 (lease held) with the value of --conflict-exit-code. It returns err unchanged
+// if the program itself exited with 75.
 func (c *cli) applyConflictCode(cmd *cobra.Command, o runOptions, err error) error {
-	if exitCode(err) != exitHeld || !errors.Is(err, lease.ErrHeld) || o.conflictCode == exitHeld {
+	if exitCode(err) != exitHeld || !errors.Is(err, lease.ErrHeld) || o.conflictExitCode == exitHeld {
 		return err
 	}
-	if o.conflictCode != 0 {
+	if o.conflictExitCode != 0 {
 		c.reportError(cmd, err)
 	}
-	return exitStatus{o.conflictCode}
+	return exitStatus{o.conflictExitCode}
 }
 
 func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error {
-	onLost := strings.Fields(o.onLost)
+	onLost := strings.Fields(o.onLostCommand)
 	keeper, err := supervise.SplitWithNote(exitLost, func(note []byte) { c.onKeeperKilled(onLost, note) })
 	if err != nil {
 		return localError{err}
 	}
-	quiet := o.once.given() && !isTerminal(c.err) // with --once, waiting is routine, and cron would mail the message
+	quiet := o.once.isSet() && !isTerminal(c.err) // with --once, waiting is routine, and cron would mail the message
 	o.job.Events = func(e lease.HoldEvent) {
 		if e.Kind != lease.HoldWaiting || !quiet {
 			c.showHoldEvent(e)
@@ -167,7 +167,7 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 	if c.store != "" {
 		o.job.Require = lease.Eventual // the user chose a SQL store, which guarantees no more
 	}
-	backend, err := c.open()
+	backend, err := c.openStore()
 	if err != nil {
 		return err
 	}
@@ -177,14 +177,14 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if o.shards > 0 {
+	if o.shardCount > 0 {
 		return c.runShards(ctx, cancel, backend, o, keeper, argv)
 	}
-	if o.cron.given {
+	if o.cron.enabled {
 		return c.runCron(ctx, cancel, backend, o, keeper, argv)
 	}
 	p := &program{
-		argv: argv, streams: c.streams, grace: o.grace, maxRunTime: o.maxRunTime, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
+		argv: argv, streams: c.streams, gracePeriod: o.gracePeriod, maxRunTime: o.maxRunTime, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
 	}
 	go p.forwardSignals(keeper.Signals()) // ends with the process
 	defer context.AfterFunc(ctx, func() { p.abandonWait(ctx, os.Exit) })()
@@ -218,9 +218,9 @@ func (c *cli) onKeeperKilled(onLost []string, note []byte) {
 	}
 }
 
-// abandonWait exits the process soon after a signal has ended the wait for the lease. lease.Run first tries to
-// release a grant that may have been in flight, which is slow if no member responds. Such a grant is rare, and
-// expires with its TTL.
+// abandonWait exits the process abandonDelay after a signal has canceled the wait for the lease, unless the program has
+// started. Without it, the exit could be slow: lease.Run first tries to release any grant that was in flight, which
+// takes long if no member responds. Such a grant is rare, and expires after its TTL.
 func (p *program) abandonWait(ctx context.Context, exit func(code int)) {
 	time.Sleep(abandonDelay)
 	p.mu.Lock()
@@ -246,12 +246,12 @@ func (c *cli) checkReachable(ctx context.Context, backend store, o runOptions) e
 
 // runUnderLease calls f while it holds the lease.
 func (c *cli) runUnderLease(ctx context.Context, backend store, o runOptions, f func(context.Context, lease.Grant) error) error {
-	if !o.once.given() {
+	if !o.once.isSet() {
 		return lease.Run(ctx, backend, o.job, f)
 	}
 	began := time.Now().Round(0) // use the wall clock, which also advances during a suspend
-	at := o.once.at(began)
-	o.job.Latest = func(own time.Time) time.Time { return o.once.after(own, time.Since(began)) }
+	at := o.once.slotAt(began)
+	o.job.Latest = func(own time.Time) time.Time { return o.once.slotAfterWait(own, time.Since(began)) }
 	ran, err := lease.Once(ctx, backend, o.job, at, f)
 	if !ran && err == nil && isTerminal(c.err) { // cron would mail the message
 		fmt.Fprintf(c.err, "raftlease: skipping %s: it has already run for the slot %s\n", o.job.Name, at.Format(time.RFC3339))

@@ -22,15 +22,15 @@ import (
 
 // cronOptions are the flags of run that define a cron job.
 type cronOptions struct {
-	given      bool // --cron was given, even if it is empty
+	enabled    bool // --cron was given, even if it is empty
 	expression string
 	zone       string
 	options    jobs.Options
 }
 
 var (
-	onlyWithCron = []string{"zone", "attempts", "catch-up"}
-	notWithCron  = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
+	flagsRequiringCron       = []string{"zone", "attempts", "catch-up"}
+	flagsConflictingWithCron = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
 )
 
 func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
@@ -40,11 +40,11 @@ func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
 }
 
-// parse rejects flags that do not go together with --cron or without it, and loads the zone.
+// parse checks that the other flags are compatible with the presence or absence of --cron, and loads the time zone.
 func (o *cronOptions) parse(cmd *cobra.Command) error {
-	o.given = cmd.Flags().Changed("cron")
-	if !o.given {
-		for _, flag := range onlyWithCron {
+	o.enabled = cmd.Flags().Changed("cron")
+	if !o.enabled {
+		for _, flag := range flagsRequiringCron {
 			if cmd.Flags().Changed(flag) {
 				return usageError{fmt.Errorf(`--%s requires --cron, such as --cron "30 2 * * *"`, flag)}
 			}
@@ -54,7 +54,7 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 	if cmd.ArgsLenAtDash() != 1 {
 		return usageError{errors.New(`expected one job name and a quoted expression: raftlease run NAME --cron "30 2 * * *" -- CMD [ARG…]`)}
 	}
-	for _, flag := range notWithCron {
+	for _, flag := range flagsConflictingWithCron {
 		if err := checkExclusiveFlags(cmd, "cron", flag); err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 	return f.Err()
 }
 
-// cronRunner returns a runner that has f as its only job. With a nil store it can only be validated.
+// cronRunner returns a runner whose only job is f. If backend is nil, the runner can be validated but not run.
 func (o *runOptions) cronRunner(backend jobs.Store, log *slog.Logger, f func(context.Context, *jobs.Run) error) *jobs.Runner {
 	runner := jobs.New(backend, jobs.Config{Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, Logger: log})
 	options := o.cron.options
@@ -100,7 +100,8 @@ func (o *runOptions) checkCron() error {
 	return invalid
 }
 
-// runCron runs argv at each scheduled time that this host wins, until a stop signal arrives.
+// runCron competes with the other hosts for each scheduled time, and runs argv when this host gets the lease. It
+// returns when a stop signal arrives.
 func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map
 	go c.handleServiceSignals(keeper, interrupt, &running)
@@ -114,7 +115,7 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 	}
 	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
 	return o.cronRunner(backend, log, func(ctx context.Context, run *jobs.Run) error {
-		p := &program{argv: argv, guarded: true, streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper}
+		p := &program{argv: argv, usesGuard: true, streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper}
 		p.env = []string{
 			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),
 			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),

@@ -34,8 +34,8 @@ func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 		for len(seen) < 3 {
 			var got string
 			select {
-			case got = <-a.lines:
-			case got = <-b.lines:
+			case got = <-a.stdoutLines:
+			case got = <-b.stdoutLines:
 			case <-time.After(hangTimeout):
 				t.Fatal("no run")
 			}
@@ -62,7 +62,7 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	trigger := func(job string, flags ...string) *cliProcess {
 		r := startRun(t, slices.Concat([]string{job, "--cron", "@yearly"}, storeFlags, flags, []string{"--", "sh", "-c", "sleep 1000 & echo $!; wait"})...)
 		awaitJobs(t, storeFlags, job)
-		jobsCommand(t, storeFlags, "trigger", job).want(t, exitOK)
+		runJobsCommand(t, storeFlags, "trigger", job).want(t, exitOK)
 		return r
 	}
 
@@ -75,7 +75,7 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 		}
 		r.signal(syscall.SIGTERM)
 		got := r.wait().want(t, exitOK, "failed")
-		wantDead(t, got.out)
+		wantPIDsDead(t, got.out)
 		if got.out == "" {
 			return errors.New("the worker did not start")
 		}
@@ -94,7 +94,7 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	r.signal(syscall.SIGKILL)
 	waitForDeath(t, "the worker of the killed command", worker)
 	r.wantExit(-int(syscall.SIGKILL))
-	// The break stands in for the expiry of the lease.
+	// Break the lease instead of waiting for it to expire.
 	runCLI(t, nil, "cluster", "break", "job", "--addr", addr, "--yes").want(t, exitOK)
 	awaitJobs(t, storeFlags, "1 crashed", "show", "job")
 }

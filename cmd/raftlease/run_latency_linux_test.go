@@ -46,7 +46,7 @@ func startDelayProxy(t *testing.T, addr string, delay time.Duration) string {
 	return ln.Addr().String()
 }
 
-// TestRun_NoWaitAllowsForADistantCluster checks the default timeout, in virtual time.
+// This test uses real connections. TestRun_NoWaitAllowsForADistantCluster checks the default timeout, in virtual time.
 func TestRun_NoWaitOnADistantCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: every round trip takes 600 ms")

@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// stubbornScript starts a child process and prints its PID. Neither of them exits on SIGTERM.
-const stubbornScript = `trap '' TERM; sleep 1000 & trap 'echo term' TERM; echo $!; while :; do sleep 0.02; done`
+// ignoreTermScript is a shell script that starts a child process and prints the child's PID. Neither process exits on
+// SIGTERM.
+const ignoreTermScript = `trap '' TERM; sleep 1000 & trap 'echo term' TERM; echo $!; while :; do sleep 0.02; done`
 
 func TestRun_PassesExitCodeThrough(t *testing.T) {
 	addr := openSingleNode(t)
@@ -33,7 +34,7 @@ func TestRun_PassesExitCodeThrough(t *testing.T) {
 	startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--", "true").wantExit(exitHeld, `held by "another"`)
 	// The first response must arrive within --wait.
 	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error {
-		return startRun(t, "job", "--addr", addr, "--wait", wait.String(), "--", "true").wait().match(exitHeld, `held by "another"`)
+		return startRun(t, "job", "--addr", addr, "--wait", wait.String(), "--", "true").wait().checkExit(exitHeld, `held by "another"`)
 	})
 	startRun(t, "free", "--addr", loopback.Addr(t), "--no-wait", "--", "true").wantExit(exitUnavailable)
 }
@@ -52,10 +53,10 @@ func TestRun_ValidatesBeforeAcquiring(t *testing.T) {
 	} {
 		runCLI(t, env, args...).want(t, exitUsage, want)
 	}
-	runCLI(t, env, "run", "job", "--", "no-such-program").want(t, exitNotFound, "no-such-program")
-	runCLI(t, env, "run", "job", "--", "./no-such-program").want(t, exitNotFound, "no-such-program")
+	runCLI(t, env, "run", "job", "--", "no-such-program").want(t, exitProgramNotFound, "no-such-program")
+	runCLI(t, env, "run", "job", "--", "./no-such-program").want(t, exitProgramNotFound, "no-such-program")
 	runCLI(t, env, "run", "job", "--", os.DevNull).want(t, exitNotRunnable, os.DevNull)
-	runCLI(t, env, "run", "job", "--on-lost", "no-such-command x", "--", "true").want(t, exitNotFound, "no-such-command")
+	runCLI(t, env, "run", "job", "--on-lost", "no-such-command x", "--", "true").want(t, exitProgramNotFound, "no-such-command")
 }
 
 func TestRun_ForwardsSignals(t *testing.T) {
@@ -77,8 +78,8 @@ func TestRun_ForwardsSignals(t *testing.T) {
 	r.wantExit(-int(syscall.SIGTERM), "interrupted") // systemd does not count this as a failure
 }
 
-// The command behaves like env or nice. systemd treats death by SIGTERM as a stop, but exit code 143 as a
-// failure.
+// When a signal kills the program, the command dies of the same signal, as under env or nice. This matters because
+// systemd treats death by SIGTERM as a clean stop, but exit code 143 as a failure.
 func TestRun_EndsByTheSignalThatEndedItsProgram(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
@@ -90,7 +91,7 @@ func TestRun_EndsByTheSignalThatEndedItsProgram(t *testing.T) {
 	}
 }
 
-// A closed stderr, as after "2>&1 | head", ends neither the wait nor the program.
+// If stderr is closed, as after "2>&1 | head", the command still waits for the lease and runs the program.
 func TestRun_SurvivesClosedStderr(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
@@ -107,15 +108,14 @@ func TestRun_SurvivesClosedStderr(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// By then it has reported the wait on stderr.
-	waitForWaiter(t, addr, "job", "me/") // by then it has reported the wait on stderr
+	waitForWaiter(t, addr, "job", "me/") // by now the command has written its waiting message to stderr
 	runCLI(t, env, "release", "job", "--owner", "another", "--token", token).want(t, exitOK)
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)
 	}
 }
 
-// The processes in the program's group are killed when it exits, because the lease is then released.
+// When the program exits, the other processes in its group are killed, because the lease is about to be released.
 func TestRun_KillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	r := startRun(t, "job", "--addr", openSingleNode(t), "--", "sh", "-c", "sleep 1000 & echo $!")

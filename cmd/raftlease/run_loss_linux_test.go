@@ -12,20 +12,20 @@ import (
 	"time"
 )
 
-// A holder learns of a break or a handover only when it renews, so these tests need a short TTL. The grace
-// period stays at an hour where they show that the deadline, and not the grace period, causes the SIGKILL.
+// A holder learns of a break or a handover only when it renews, so these tests need a short TTL. Some keep a grace
+// period of an hour, to show that SIGKILL is caused by the lease's deadline and not by the grace period.
 // TestProgram_StopsBeforeTheDeadline checks the exact times.
 
-// checkTerminated returns an error unless stubbornScript has reported a SIGTERM.
-func checkTerminated(got result) error {
+// checkGotSIGTERM returns an error unless the output shows that the script received SIGTERM.
+func checkGotSIGTERM(got cliResult) error {
 	if !strings.Contains(got.out, "term\n") {
 		return fmt.Errorf("the program did not report SIGTERM; stdout %q, stderr %q", got.out, got.err)
 	}
 	return nil
 }
 
-// wantDead fails the test if a process whose PID is among the words of text is running.
-func wantDead(t *testing.T, text string) {
+// wantPIDsDead fails the test if any number in text is the PID of a running process.
+func wantPIDsDead(t *testing.T, text string) {
 	t.Helper()
 	for word := range strings.FieldsSeq(text) {
 		if pid, err := strconv.Atoi(word); err == nil && isAlive(pid) {
@@ -41,15 +41,15 @@ func TestRun_StopsProgramWhenLeaseIsBroken(t *testing.T) {
 	addr := openSingleNode(t)
 	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
 		job, onLost := "job-"+ttl.String(), filepath.Join(t.TempDir(), "on-lost")
-		r := startRun(t, job, "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", stubbornScript)
+		r := startRun(t, job, "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", ignoreTermScript)
 		child := r.readLine()
 		if err := os.WriteFile(onLost, []byte("kill -0 "+child+" 2>/dev/null && echo too early || echo on-lost"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		breakErr := runCLI(t, nil, "--addr", addr, "cluster", "break", job, "--yes").match(exitOK)
+		breakErr := runCLI(t, nil, "--addr", addr, "cluster", "break", job, "--yes").checkExit(exitOK)
 		got := r.wait()
-		wantDead(t, child)
-		if err := errors.Join(breakErr, got.match(exitLost, "broken"), checkTerminated(got)); err != nil {
+		wantPIDsDead(t, child)
+		if err := errors.Join(breakErr, got.checkExit(exitLost, "broken"), checkGotSIGTERM(got)); err != nil {
 			return err
 		}
 		if !strings.HasSuffix(got.out, "term\non-lost\n") {
@@ -64,14 +64,14 @@ func TestRun_StopsProgramWhenClusterIsUnreachable(t *testing.T) {
 	t.Parallel()
 	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
 		addr, node, _ := startNode(t)
-		r := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "sh", "-c", stubbornScript)
+		r := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "sh", "-c", ignoreTermScript)
 		child := r.readLine()
 		if err := node.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		got := r.wait().want(t, exitLost)
-		wantDead(t, child)
-		return errors.Join(got.match(exitLost, "expired", "jeopardy"), checkTerminated(got))
+		wantPIDsDead(t, child)
+		return errors.Join(got.checkExit(exitLost, "expired", "jeopardy"), checkGotSIGTERM(got))
 	})
 }
 
@@ -87,7 +87,7 @@ func TestRun_HandsOver(t *testing.T) {
 		code   int
 	}{
 		"the program exits":       {`trap 'echo term; exit 4' TERM; echo ready; while :; do sleep 0.02; done`, 4},
-		"the program gets killed": {stubbornScript, 128 + 9},
+		"the program gets killed": {ignoreTermScript, 128 + 9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
@@ -100,10 +100,10 @@ func TestRun_HandsOver(t *testing.T) {
 				got, token := a.wait(), b.readLine()
 				b.signal(syscall.SIGTERM)
 				b.wantExit(-int(syscall.SIGTERM))
-				if err := errors.Join(got.match(c.code, `handed over to "b/`), checkTerminated(got)); err != nil {
+				if err := errors.Join(got.checkExit(c.code, `handed over to "b/`), checkGotSIGTERM(got)); err != nil {
 					return err
 				}
-				if v := handover.want(t, exitOK).json(t); !strings.HasPrefix(fmt.Sprint(v["owner"]), "b/") || fmt.Sprintf("%.0f", v["token"]) != token {
+				if v := handover.want(t, exitOK).parseJSON(t); !strings.HasPrefix(fmt.Sprint(v["owner"]), "b/") || fmt.Sprintf("%.0f", v["token"]) != token {
 					t.Errorf("handover: %v, want the token of b", v)
 				}
 				return nil

@@ -15,14 +15,14 @@ import (
 
 // runOptions are the flags of the run command.
 type runOptions struct {
-	job          lease.Job
-	grace        time.Duration
-	maxRunTime   time.Duration
-	onLost       string
-	once         slotFlag
-	cron         cronOptions
-	shards       int // the number of shards, each with its own program; 0 runs a single program
-	conflictCode int // the exit code when another owner holds the lease
+	job              lease.Job
+	gracePeriod      time.Duration
+	maxRunTime       time.Duration
+	onLostCommand    string
+	once             slotFlag
+	cron             cronOptions
+	shardCount       int // the number of shards, each with its own program; 0 runs a single program
+	conflictExitCode int // the exit code when another owner holds the lease
 
 	responseTimeout time.Duration // for the store's first response; 0 means no limit
 }
@@ -38,15 +38,15 @@ func (o *runOptions) parseArgs(cmd *cobra.Command, args []string) (argv []string
 	if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 		return nil, usageError{errors.New("expected one lease name, then --, then the program: raftlease run NAME -- CMD [ARG…]")}
 	}
-	if o.job.UntilSuccess && !o.once.given() {
+	if o.job.UntilSuccess && !o.once.isSet() {
 		return nil, usageError{errors.New("--until-success requires --once, such as --once 24h")}
 	}
 	o.job.Name = args[0]
 	return args[1:], cmp.Or(checkExclusiveFlags(cmd, "wait", "no-wait"), checkExclusiveFlags(cmd, "slots", "once"))
 }
 
-// applyTimeout sets the limit for the store's first response. The default of --timeout does not apply to run,
-// which waits for an unavailable store unless a flag says otherwise.
+// applyTimeout sets how long run waits for the store's first response. By default, run waits indefinitely for an
+// unavailable store, so --timeout counts only if the user set it explicitly.
 func (o *runOptions) applyTimeout(timeout time.Duration, given bool) {
 	if given {
 		o.responseTimeout = min(timeout, cmp.Or(o.job.MaxWait, timeout))
@@ -69,9 +69,9 @@ func (o *runOptions) validate(argv []string) error {
 	}
 	f.NotNegative("at-least", o.job.AtLeast)
 	f.NotNegative("max", o.maxRunTime)
-	f.NotNegative("grace", o.grace)
-	if o.conflictCode < 0 || o.conflictCode > 255 {
-		f.Add("conflict-exit-code", o.conflictCode, "0 to 255")
+	f.NotNegative("grace", o.gracePeriod)
+	if o.conflictExitCode < 0 || o.conflictExitCode > 255 {
+		f.Add("conflict-exit-code", o.conflictExitCode, "0 to 255")
 	}
 	if o.job.Owner != "" {
 		f.Owner(o.job.Owner)
@@ -79,15 +79,15 @@ func (o *runOptions) validate(argv []string) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	// The margin is the time in which the program is stopped.
-	o.job.Margin = min(max(o.grace*3/2, o.job.TTL/10), o.job.TTL/3)
-	if o.cron.given {
+	// The margin is the time that is reserved for stopping the program before the lease expires.
+	o.job.Margin = min(max(o.gracePeriod*3/2, o.job.TTL/10), o.job.TTL/3)
+	if o.cron.enabled {
 		if err := o.checkCron(); err != nil {
 			return err
 		}
 	}
 	programs := argv[:1:1]
-	if onLost := strings.Fields(o.onLost); len(onLost) > 0 {
+	if onLost := strings.Fields(o.onLostCommand); len(onLost) > 0 {
 		programs = append(programs, onLost[0])
 	}
 	for _, command := range programs {

@@ -50,8 +50,8 @@ func TestRun_Limits(t *testing.T) {
 	if d := time.Since(began); d < time.Second {
 		t.Errorf("the lease was released after %v, want at least 1s", d)
 	}
-	startRun(t, "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").wantExit(exitTooLong, "--max")
-	startRun(t, "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", stubbornScript).wantExit(exitTooLong)
+	startRun(t, "job", "--addr", addr, "--max", "200ms", "--", "sleep", "1000").wantExit(exitMaxTimeExceeded, "--max")
+	startRun(t, "job", "--addr", addr, "--max", "200ms", "--grace", "100ms", "--", "sh", "-c", ignoreTermScript).wantExit(exitMaxTimeExceeded)
 
 	runCLI(t, nil, "acquire", "job", "--addr", addr, "--owner", "another", "--ttl", "1h").want(t, exitOK)
 	r := startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--conflict-exit-code", "0", "--", "true")
@@ -78,7 +78,7 @@ func TestRun_ReportsHolderWhileWaiting(t *testing.T) {
 	// The first response must arrive within --wait.
 	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error {
 		got := startRun(t, "job", "--store", store, "--wait", wait.String(), "--", "true").wait()
-		return got.match(exitHeld, "waiting for job, held by host-2 (expires in 1h")
+		return got.checkExit(exitHeld, "waiting for job, held by host-2 (expires in 1h")
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 func historyOutcomes(t *testing.T, addr, name string) string {
 	t.Helper()
 	var all []string
-	for _, h := range runCLI(t, nil, "history", name, "--addr", addr, "-o", "json").want(t, exitOK).json(t)["holdings"].([]any) {
+	for _, h := range runCLI(t, nil, "history", name, "--addr", addr, "-o", "json").want(t, exitOK).parseJSON(t)["holdings"].([]any) {
 		if outcome, ok := h.(map[string]any)["outcome"].(string); ok {
 			all = append(all, outcome)
 		}
@@ -29,7 +29,7 @@ func TestRun_RecordsTheOutcome(t *testing.T) {
 	}
 	job("--", "true").wantExit(0)
 	job("--", "false").wantExit(1)
-	job("--max", "100ms", "--", "sleep", "1000").wantExit(exitTooLong)
+	job("--max", "100ms", "--", "sleep", "1000").wantExit(exitMaxTimeExceeded)
 	reloaded := job("--", "sh", "-c", `trap 'exit 0' HUP; echo ready; while :; do sleep 0.02; done`)
 	reloaded.wantLine("ready")
 	reloaded.signal(syscall.SIGHUP)
@@ -72,7 +72,7 @@ func TestRun_UntilSuccess(t *testing.T) {
 	runCLI(t, nil, "run", "nightly", "--until-success", "--", "true").want(t, exitUsage, "--once 24h")
 }
 
-// A host whose clock is years ahead does not stop the others.
+// A run on a host whose clock is years ahead does not prevent the other hosts from running the current slot.
 func TestRun_OnceAfterAFutureSlot(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)

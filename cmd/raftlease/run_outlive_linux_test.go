@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// scatteredScript is for bash. It starts three processes that ignore SIGTERM, and prints their PIDs. One is in
-// the program's process group, one is in its own session, and one is an orphan.
-const scatteredScript = `trap '' TERM
+// scatteredProcessesScript is a bash script that starts three processes which ignore SIGTERM, and prints their PIDs.
+// One is in the program's process group, one is in its own session, and one is an orphan.
+const scatteredProcessesScript = `trap '' TERM
 sleep 1000 & echo $!
 read pid < <(exec setsid sh -c 'echo $$; exec sleep 1000'); echo $pid
 echo $(setsid sh -c 'echo $$; exec sleep 1000 >/dev/null' &)
 `
 
-// Whatever happens to the command's processes, all of the program has exited when another owner gets the lease.
-// The TTL is an hour, so the program cannot have been stopped by an expiry.
+// Whichever process of the command is killed, the program and all its descendants have exited before another owner gets
+// the lease. The TTL is an hour, so an expiry cannot be what stopped the program.
 func TestRun_NothingOutlivesTheLease(t *testing.T) {
 	addr := openSingleNode(t)
 	signalKeeper := func(t *testing.T, r *cliProcess, s syscall.Signal) {
@@ -45,7 +45,7 @@ func TestRun_NothingOutlivesTheLease(t *testing.T) {
 			t.Parallel()
 			const loop = `trap 'echo term' TERM; trap 'echo usr1' USR1; echo ready; while :; do sleep 0.02; done`
 			job := strings.ReplaceAll(name, " ", "-")
-			r := startRun(t, job, "--addr", addr, "--grace", "100ms", "--", "bash", "-c", scatteredScript+loop)
+			r := startRun(t, job, "--addr", addr, "--grace", "100ms", "--", "bash", "-c", scatteredProcessesScript+loop)
 			pids := []int{r.readPID(), r.readPID(), r.readPID()}
 			r.wantLine("ready")
 			if slices.ContainsFunc(pids, func(pid int) bool { return !isAlive(pid) }) {
@@ -67,25 +67,25 @@ func TestRun_NothingOutlivesTheLease(t *testing.T) {
 	}
 }
 
-// The kernel kills a frozen keeper, and the front then kills all of the program.
+// The kernel kills a frozen keeper, and the front then kills the program and all its descendants.
 // TestProgram_StopsBeforeTheDeadline checks that the kill timer is set to a time before the deadline.
 func TestRun_NothingOutlivesAFrozenKeeper(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	withGrowingLimit(t, time.Second, func(ttl time.Duration) error {
 		const freeze = `kill -STOP $PPID; echo frozen; exec sleep 1000`
-		got := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "bash", "-c", scatteredScript+freeze).wait()
-		wantDead(t, got.out)
+		got := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "bash", "-c", scatteredProcessesScript+freeze).wait()
+		wantPIDsDead(t, got.out)
 		if !strings.HasSuffix(got.out, "frozen\n") {
 			return fmt.Errorf("the program did not freeze the keeper; stderr: %s", got.err)
 		}
-		got.want(t, exitLost, keeperKilled)
+		got.want(t, exitLost, keeperKilledMessage)
 		return nil
 	})
 }
 
-// The kill timer is armed before the program starts. Otherwise a keeper that is frozen at that moment would never
-// be killed, and its program would run forever. Concurrent commands make that moment likely to be hit.
+// The kill timer is armed before the program starts. Otherwise a keeper that is frozen just as the program starts would
+// never be killed, and the program would run forever. The test runs ten commands at once to make that timing likely.
 func TestRun_KeeperFrozenAsTheProgramStarts(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)

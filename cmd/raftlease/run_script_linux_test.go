@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// These cases arise when run is used in shell scripts, or runs one.
+// This test covers cases in which a shell script calls "raftlease run", or is the program that it runs.
 func TestRun_InScripts(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)

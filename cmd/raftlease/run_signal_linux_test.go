@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// masterScript is a server that handles signals itself. Any signal would kill its worker.
-const masterScript = `sleep 1000 & worker=$!
+// serverWithWorkerScript imitates a server that handles signals itself. It has a worker process that any signal would
+// kill.
+const serverWithWorkerScript = `sleep 1000 & worker=$!
 trap 'sleep 0.2; kill -0 $worker && ! grep -q "^State:.*Z" /proc/$worker/status && echo worker lives' HUP USR1 TERM
 echo ready; while :; do sleep 0.02; done`
 
 func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
-	r := startRun(t, "job", "--addr", addr, "--", "sh", "-c", masterScript)
+	r := startRun(t, "job", "--addr", addr, "--", "sh", "-c", serverWithWorkerScript)
 	r.wantLine("ready")
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGTERM} {
 		r.signal(s)
@@ -25,7 +26,7 @@ func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	r.signal(syscall.SIGKILL)
 	r.wantExit(-int(syscall.SIGKILL))
 
-	r = startRun(t, "--shards", "parts", "--count", "1", "--grace", "100ms", "--addr", addr, "--", "sh", "-c", masterScript)
+	r = startRun(t, "--shards", "parts", "--count", "1", "--grace", "100ms", "--addr", addr, "--", "sh", "-c", serverWithWorkerScript)
 	r.wantLine("ready")
 	r.signal(syscall.SIGHUP)
 	r.wantLine("worker lives")
@@ -33,13 +34,13 @@ func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	r.wantExit(exitOK)
 }
 
-// The front and the keeper are both frozen, as in a paused container.
+// The --on-lost command also runs after both the front and the keeper were frozen, as in a paused container.
 func TestRun_OnLostAfterAFreeze(t *testing.T) {
 	t.Parallel()
 	addr := openSingleNode(t)
 	onLost := writeTempFile(t, "on-lost", `echo "$RAFTLEASE_NAME $RAFTLEASE_TOKEN"`, 0o600)
 	withGrowingLimit(t, time.Second, func(ttl time.Duration) error {
-		const script = `echo $RAFTLEASE_TOKEN $PPID; kill -STOP ` + frontPID + ` $PPID; exec sleep 1000`
+		const script = `echo $RAFTLEASE_TOKEN $PPID; kill -STOP ` + frontPIDExpression + ` $PPID; exec sleep 1000`
 		r := startRun(t, "jöb", "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", script)
 		var token, keeper int
 		_, err := fmt.Sscan(r.readLine(), &token, &keeper)
@@ -48,7 +49,7 @@ func TestRun_OnLostAfterAFreeze(t *testing.T) {
 		}
 		r.signal(syscall.SIGCONT)
 		got := r.wait()
-		if err := errors.Join(err, got.match(exitLost, keeperKilled)); err != nil {
+		if err := errors.Join(err, got.checkExit(exitLost, keeperKilledMessage)); err != nil {
 			return err
 		}
 		if want := fmt.Sprintln("jöb", token); got.out != want {
@@ -58,7 +59,8 @@ func TestRun_OnLostAfterAFreeze(t *testing.T) {
 	})
 }
 
-// TestProgram_AbandonsTheWait checks that the command does not wait for the release to time out.
+// A signal ends the wait for the lease even if no member responds. TestProgram_AbandonsTheWait checks that the command
+// does not wait for the release to time out.
 func TestRun_SignalEndsTheWaitWhileMembersAreFrozen(t *testing.T) {
 	t.Parallel()
 	addr, node, _ := startNode(t)

@@ -13,13 +13,13 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// memoryStore adapts a memstore to the interface of the command, and can delay reads.
-type memoryStore struct {
+// slowReadStore is an in-memory store whose Get responds after readDelay.
+type slowReadStore struct {
 	*memstore.Store
 	readDelay time.Duration
 }
 
-func (s memoryStore) Get(ctx context.Context, name string) (lease.Record, error) {
+func (s slowReadStore) Get(ctx context.Context, name string) (lease.Record, error) {
 	select {
 	case <-time.After(s.readDelay):
 		return s.Store.Get(ctx, name)
@@ -28,11 +28,12 @@ func (s memoryStore) Get(ctx context.Context, name string) (lease.Record, error)
 	}
 }
 
-// With a round trip of 600 ms, the handshakes and the first request take three seconds.
+// The default timeout of --no-wait is long enough for a distant cluster. With a round trip of 600 ms, the handshakes
+// and the first request take three seconds.
 func TestRun_NoWaitAllowsForADistantCluster(t *testing.T) {
 	for delay, wantErr := range map[time.Duration]bool{3 * time.Second: false, time.Minute: true} {
 		synctest.Test(t, func(t *testing.T) {
-			backend := memoryStore{memstore.New(), delay}
+			backend := slowReadStore{memstore.New(), delay}
 			defer backend.Close()
 			o := runOptions{job: lease.Job{Name: "job", NoWait: true}}
 			o.applyTimeout(defaultTimeout, false)
@@ -43,10 +44,11 @@ func TestRun_NoWaitAllowsForADistantCluster(t *testing.T) {
 	}
 }
 
-// Cron starts the command in three periods while the lease is held for maintenance.
+// Cron starts the command in three consecutive periods while the lease is held for maintenance. After the release, only
+// one of the three invocations runs the job.
 func TestRunOnce_QueuedStartsCauseOneRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		backend := memoryStore{Store: memstore.New()}
+		backend := slowReadStore{Store: memstore.New()}
 		defer backend.Close()
 		maintenance, err := backend.Acquire(t.Context(), "report", "maintenance", time.Hour)
 		if err != nil {

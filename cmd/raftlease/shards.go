@@ -22,8 +22,8 @@ import (
 const (
 	maxShards = 10000
 
-	// The delay before a shard's program is restarted doubles each time. A run longer than stableRunTime resets
-	// it.
+	// The delay before a shard's program is restarted doubles with each restart. It is reset when the program has run
+	// for longer than stableRunTime.
 	initialRestartDelay, maxRestartDelay = time.Second, 16 * time.Second
 	stableRunTime                        = time.Minute
 )
@@ -31,22 +31,22 @@ const (
 // shardPlaceholder is replaced with the shard's number in the program's arguments.
 const shardPlaceholder = "{shard}"
 
-// notWithShards lists the flags of run that cannot be combined with --shards.
-var notWithShards = []string{"owner", "wait", "no-wait", "slots", "once", "until-success", "at-least", "max", "on-lost", "conflict-exit-code"}
+// flagsConflictingWithShards lists the flags of run that cannot be combined with --shards.
+var flagsConflictingWithShards = []string{"owner", "wait", "no-wait", "slots", "once", "until-success", "at-least", "max", "on-lost", "conflict-exit-code"}
 
 // checkShards validates a command line that has --shards or --count.
 func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 	if cmd.ArgsLenAtDash() != 0 || len(args) == 0 || o.job.Name == "" {
 		return usageError{errors.New("expected --shards NAME --count N, then --, then the program: raftlease run --shards NAME --count N -- CMD [ARG…]")}
 	}
-	for _, flag := range notWithShards {
+	for _, flag := range flagsConflictingWithShards {
 		if err := checkExclusiveFlags(cmd, "shards", flag); err != nil {
 			return err
 		}
 	}
 	var f lease.Faults
-	if o.shards < 1 || o.shards > maxShards {
-		f.Add("count", o.shards, fmt.Sprintf("1 to %d shards", maxShards))
+	if o.shardCount < 1 || o.shardCount > maxShards {
+		f.Add("count", o.shardCount, fmt.Sprintf("1 to %d shards", maxShards))
 	}
 	return f.Err()
 }
@@ -60,7 +60,7 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 	}
 	o.job.Events = nil // each shard prints its own line when it starts and stops
 	o.job.Logger = slog.New(slog.NewTextHandler(c.err, nil))
-	shards := lease.Shards{Names: lease.Numbered(o.shards)}
+	shards := lease.Shards{Names: lease.Numbered(o.shardCount)}
 	return lease.Spread(ctx, backend, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
 		logf := func(format string, args ...any) {
 			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
@@ -68,8 +68,8 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		logf("started with token %d", g.Token)
 		err := runWithRestarts(ctx, func() error {
 			p := &program{
-				argv: shardArgv(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, guarded: true,
-				streams: c.streams, grace: o.grace, margin: o.job.Margin, keeper: keeper,
+				argv: shardArgv(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, usesGuard: true,
+				streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper,
 			}
 			running.Store(shard, p)
 			err := p.run(ctx, g)
@@ -79,14 +79,14 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 			return err
 		})
 		if ctx.Err() != nil {
-			logf("stopped: %s", dropRepeats(context.Cause(ctx).Error()))
+			logf("stopped: %s", dropRepeatedErrorParts(context.Cause(ctx).Error()))
 		}
 		return err
 	})
 }
 
-// handleServiceSignals handles the signals of a command that outlives its programs. It passes reloads
-// to each *program in running, and calls interrupt for a request to stop. It ends with the process.
+// handleServiceSignals handles signals for --shards and --cron, where the command outlives its programs. It forwards a
+// reload signal to each *program in running, and calls interrupt for a stop signal. It runs until the process exits.
 func (c *cli) handleServiceSignals(keeper *supervise.Keeper, interrupt context.CancelCauseFunc, running *sync.Map) {
 	file, ok := c.err.(*os.File)
 	onTerminal := ok && term.IsTerminal(int(file.Fd()))

@@ -35,8 +35,8 @@ func startThreeNodes(t *testing.T) string {
 	return all
 }
 
-// lockingScript is the program of a shard. It locks a file, and all its descendants share the lock, including
-// one that leaves the process group. None of them exits on SIGTERM.
+// lockingScript is the program that each shard runs. It locks the shard's file, and records an overlap if the file is
+// already locked. Its descendants share the lock, and one of them leaves the process group. None exits on SIGTERM.
 const lockingScript = `cd "$1"; exec 9>"$RAFTLEASE_SHARD"
 flock -n 9 || { echo "$2" >>overlaps; exit 1; }
 echo "$RAFTLEASE_OWNER" >"owner-$2"
@@ -63,8 +63,8 @@ func shardCounts(t testing.TB, dir string, shards int) (counts []int) {
 	return slices.Sorted(maps.Values(byReplica))
 }
 
-// G1, G4: the shards are spread over the live replicas, and all of a shard's program has exited before the next
-// one starts. This holds when a replica joins, gets SIGTERM, is killed, is frozen or loses a guard.
+// G1, G4: the shards are spread over the live replicas, and every process of a shard's program has exited before the
+// shard starts elsewhere. This holds when a replica joins, gets SIGTERM, is killed, is frozen or loses a guard.
 func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
 	t.Parallel()
 	addr := startThreeNodes(t)
@@ -72,14 +72,14 @@ func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
 		s := &shardScenario{t: t, addr: addr, name: "orders-" + ttl.String(), dir: t.TempDir(), ttl: ttl}
 		defer s.killAll()
 		for _, step := range []func() error{
-			func() error { return s.join(3).expect(2, 2, 2) },
-			func() error { return s.remove(frontDepth, syscall.SIGTERM, exitOK, 3, 3) },
-			func() error { return s.join(1).expect(2, 2, 2) },
-			func() error { return s.remove(frontDepth, syscall.SIGKILL, -int(syscall.SIGKILL), 3, 3) },
-			func() error { return s.remove(keeperDepth, syscall.SIGSTOP, exitLost, 6) },
-			func() error { return s.join(1).expect(3, 3) },
-			func() error { return s.remove(guardDepth, syscall.SIGKILL, exitLost, 6) },
-			func() error { return s.remove(frontDepth, syscall.SIGTERM, exitOK) },
+			func() error { return s.addReplicas(3).expectShardCounts(2, 2, 2) },
+			func() error { return s.removeReplica(frontDepth, syscall.SIGTERM, exitOK, 3, 3) },
+			func() error { return s.addReplicas(1).expectShardCounts(2, 2, 2) },
+			func() error { return s.removeReplica(frontDepth, syscall.SIGKILL, -int(syscall.SIGKILL), 3, 3) },
+			func() error { return s.removeReplica(keeperDepth, syscall.SIGSTOP, exitLost, 6) },
+			func() error { return s.addReplicas(1).expectShardCounts(3, 3) },
+			func() error { return s.removeReplica(guardDepth, syscall.SIGKILL, exitLost, 6) },
+			func() error { return s.removeReplica(frontDepth, syscall.SIGTERM, exitOK) },
 		} {
 			if err := step(); err != nil {
 				return err
@@ -89,15 +89,15 @@ func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
 	})
 }
 
-// The processes of a replica, by their depth below the one that the test started.
+// These constants select one process of a replica by its depth in the process tree. The test starts the front.
 const (
 	frontDepth = iota
 	keeperDepth
 	guardDepth
 )
 
-// shardScenario runs replicas that share six shards. Its methods return an error for a result that an untimely
-// expiry can explain.
+// shardScenario runs replicas that share six shards. Its methods return an error for a failure that a premature lease
+// expiry could explain, so that the test can retry with a longer TTL.
 type shardScenario struct {
 	t               *testing.T
 	addr, name, dir string
@@ -107,8 +107,8 @@ type shardScenario struct {
 
 const scenarioShards = 6
 
-// join starts n replicas.
-func (s *shardScenario) join(n int) *shardScenario {
+// addReplicas starts n replicas.
+func (s *shardScenario) addReplicas(n int) *shardScenario {
 	for range n {
 		s.replicas = append(s.replicas, startRun(s.t, "--shards", s.name, "--count", fmt.Sprint(scenarioShards), "--addr", s.addr,
 			"--ttl", s.ttl.String(), "--grace", (s.ttl/8).String(), "--", "bash", "-c", lockingScript, "program", s.dir, "{shard}"))
@@ -116,30 +116,33 @@ func (s *shardScenario) join(n int) *shardScenario {
 	return s
 }
 
-// expect waits until the replicas work on the given numbers of shards, and checks that no programs overlapped.
-func (s *shardScenario) expect(counts ...int) error {
+// expectShardCounts waits until the replicas have the given numbers of shards, and checks that no two programs ran for
+// one shard at once.
+func (s *shardScenario) expectShardCounts(counts ...int) error {
 	exited := -1
 	waitUntil(s.t, fmt.Sprint("the replicas have ", counts, " shards"), func() bool {
 		exited = slices.IndexFunc(s.replicas, (*cliProcess).hasExited)
 		return exited >= 0 || slices.Equal(shardCounts(s.t, s.dir, scenarioShards), counts)
 	})
 	if exited >= 0 {
-		return fmt.Errorf("a replica exited: %s", s.replicas[exited].wait().want(s.t, exitLost, keeperKilled).err)
+		return fmt.Errorf("a replica exited: %s", s.replicas[exited].wait().want(s.t, exitLost, keeperKilledMessage).err)
 	}
 	overlaps, err := os.ReadFile(filepath.Join(s.dir, "overlaps"))
 	if err != nil {
 		return nil
 	}
 	err = fmt.Errorf("two programs ran at once for the shards %q", strings.Fields(string(overlaps)))
-	// After an expiry, only the margin separates two programs. Without one, speed is no excuse.
+	// After an expiry, only the margin separates two programs, so a slow machine can cause an overlap. Without an
+	// expiry, an overlap is a bug.
 	if !strings.Contains(runCLI(s.t, nil, "history", "--addr", s.addr).want(s.t, exitOK).out, "expired") {
 		s.t.Error(err)
 	}
 	return err
 }
 
-// remove sends sig to one process of the oldest replica, checks the replica's exit code, and expects counts.
-func (s *shardScenario) remove(depth int, sig syscall.Signal, code int, counts ...int) error {
+// removeReplica sends sig to the process at the given depth of the oldest replica, and checks that replica's exit code.
+// It then waits until the remaining replicas have the given shard counts.
+func (s *shardScenario) removeReplica(depth int, sig syscall.Signal, code int, counts ...int) error {
 	r := s.replicas[0]
 	pid := r.cmd.Process.Pid
 	for i := 0; i < depth && pid != 0; i++ {
@@ -149,14 +152,14 @@ func (s *shardScenario) remove(depth int, sig syscall.Signal, code int, counts .
 		return err
 	}
 	s.replicas = s.replicas[1:]
-	stderr := map[int][]string{exitOK: {"started with token", "interrupted"}, exitLost: {keeperKilled}}[code]
-	if err := r.wait().match(code, stderr...); err != nil {
+	stderr := map[int][]string{exitOK: {"started with token", "interrupted"}, exitLost: {keeperKilledMessage}}[code]
+	if err := r.wait().checkExit(code, stderr...); err != nil {
 		return err
 	}
 	if len(s.replicas) == 0 && shardCounts(s.t, s.dir, scenarioShards) != nil {
 		s.t.Error("shard programs are still running after all replicas exited")
 	}
-	return s.expect(counts...)
+	return s.expectShardCounts(counts...)
 }
 
 func (s *shardScenario) killAll() {

@@ -16,21 +16,21 @@ import (
 )
 
 var (
-	cronFields        = regexp.MustCompile(`(?m)^(\S+ +){5}`)
-	execStart         = regexp.MustCompile(`(?m)^ExecStart=((?:.*\\\n)*.*)$`)
-	withoutSecretFile = strings.NewReplacer(" --secret-file /etc/raftlease/secret", "") // loopback needs no secret
-	leasedProgram     = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                   // a program that runs under a lease
+	cronFields            = regexp.MustCompile(`(?m)^(\S+ +){5}`)
+	execStartPattern      = regexp.MustCompile(`(?m)^ExecStart=((?:.*\\\n)*.*)$`)
+	secretFileFlagRemover = strings.NewReplacer(" --secret-file /etc/raftlease/secret", "") // loopback needs no secret
+	leasedProgramPattern  = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                   // a program that runs under a lease
 )
 
-// shell is a bash process that receives its commands one by one, as from a person.
+// shell is a bash process that receives commands one at a time, as if a user typed them.
 type shell struct {
-	t        testing.TB
-	cmd      *exec.Cmd
-	script   *os.File
-	hosts    []string // addresses that stand for port 7400 of three machines
-	localize *strings.Replacer
-	began    time.Time
-	onceOnly []string // output that only one machine may print per day
+	t                 testing.TB
+	cmd               *exec.Cmd
+	script            *os.File
+	hosts             []string // loopback addresses that replace port 7400 of the documents' three machines
+	testEnvReplacer   *strings.Replacer
+	startedAt         time.Time
+	oncePerDayOutputs []string // output that only one machine may print per day
 
 	mu  sync.Mutex
 	out strings.Builder // of all commands
@@ -39,13 +39,13 @@ type shell struct {
 func newShell(t testing.TB) *shell {
 	t.Helper()
 	dir := t.TempDir()
-	s := &shell{t: t, began: time.Now().UTC(), hosts: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
+	s := &shell{t: t, startedAt: time.Now().UTC(), hosts: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
 	var names []string
 	for i, addr := range s.hosts {
 		names = append(names, fmt.Sprintf("127.0.0.1:%d", 7400+i), addr, fmt.Sprintf("host-%d:7400", i+1), addr)
 		names = append(names, fmt.Sprintf(" %d", 7400+i), strings.Replace(addr, "127.0.0.1:", " ", 1))
 	}
-	s.localize = strings.NewReplacer(append(names, ":$((port+80))", ":0", "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
+	s.testEnvReplacer = strings.NewReplacer(append(names, ":$((port+80))", ":0", "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
 
 	// Stand-ins for the programs that the documents call.
 	s.writeScript(filepath.Join(dir, "bin", "raftlease"), "exec env "+runMainVariable+"=1 "+os.Args[0]+` "$@"`)
@@ -108,43 +108,43 @@ func (s *shell) output() string {
 	return s.out.String()
 }
 
-// runBlock runs a code block of a page. Units and crontabs are the same on all machines, so it runs them once
-// for each.
+// runBlock runs a code block from the documentation. A systemd unit or a crontab is the same on all machines, so
+// runBlock runs it once for each simulated machine.
 func (s *shell) runBlock(language, text string) {
 	s.t.Helper()
 	before := len(s.output())
 	switch language {
 	case "sh":
-		s.send(s.localize.Replace(text))
+		s.send(s.testEnvReplacer.Replace(text))
 	case "console":
 		for line := range strings.Lines(text) {
 			command, ok := strings.CutPrefix(line, "$ ")
 			if !ok && !strings.HasPrefix(line, "  ") { // an indented line continues the command
 				want, _, _ := strings.Cut(strings.Trim(line, "…\n"), "…")
-				want = s.localize.Replace(want)
+				want = s.testEnvReplacer.Replace(want)
 				s.waitFor(before, want)
 				before += strings.Index(s.output()[before:], want) // the next line must come after this one
 				continue
 			}
 			before = len(s.output())
-			s.send(s.localize.Replace(command))
+			s.send(s.testEnvReplacer.Replace(command))
 		}
 	case "ini":
-		for _, m := range execStart.FindAllStringSubmatch(text, -1) {
+		for _, m := range execStartPattern.FindAllStringSubmatch(text, -1) {
 			for i, addr := range s.hosts {
-				command := withoutSecretFile.Replace(strings.ReplaceAll(m[1], " :7400", " "+addr))
+				command := secretFileFlagRemover.Replace(strings.ReplaceAll(m[1], " :7400", " "+addr))
 				command = strings.ReplaceAll(command, "/var/lib/", fmt.Sprintf("/tmp/host-%d-", i+1))
-				s.send(fmt.Sprintf("RAFTLEASE_ID=host-%d RAFTLEASE_ADDR=%s %s &", i+1, addr, s.localize.Replace(command)))
+				s.send(fmt.Sprintf("RAFTLEASE_ID=host-%d RAFTLEASE_ADDR=%s %s &", i+1, addr, s.testEnvReplacer.Replace(command)))
 			}
 		}
 	case "cron":
 		for _, addr := range s.hosts {
-			s.send("RAFTLEASE_ADDR=" + addr + " " + s.localize.Replace(cronFields.ReplaceAllString(text, "")))
+			s.send("RAFTLEASE_ADDR=" + addr + " " + s.testEnvReplacer.Replace(cronFields.ReplaceAllString(text, "")))
 		}
 	}
-	for _, m := range leasedProgram.FindAllStringSubmatch(text, -1) {
+	for _, m := range leasedProgramPattern.FindAllStringSubmatch(text, -1) {
 		s.waitFor(before, m[1]+" begins")
-		s.onceOnly = append(s.onceOnly, m[1]+" begins")
+		s.oncePerDayOutputs = append(s.oncePerDayOutputs, m[1]+" begins")
 	}
 }
 
@@ -172,8 +172,8 @@ func (s *shell) finish() {
 	s.t.Helper()
 	s.send("echo The page ends.")
 	s.waitFor(0, "The page ends.")
-	for _, want := range s.onceOnly {
-		if n := strings.Count(s.output(), want); n != 1 && time.Now().UTC().Day() == s.began.Day() {
+	for _, want := range s.oncePerDayOutputs {
+		if n := strings.Count(s.output(), want); n != 1 && time.Now().UTC().Day() == s.startedAt.Day() {
 			s.t.Errorf("%q on %d machines, want 1\n%s", want, n, s.output())
 		}
 	}

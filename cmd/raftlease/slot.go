@@ -40,12 +40,12 @@ func (s *slotFlag) Set(text string) error {
 	return fmt.Errorf("want a scheduled time, such as %s or %s, or a period, such as 24h", "2026-12-24", "2026-12-24T18:00Z")
 }
 
-func (s *slotFlag) given() bool { return s.text != "" }
+func (s *slotFlag) isSet() bool { return s.text != "" }
 
-// at returns the slot that contains now. Periods follow the local wall clock, as cron does. Otherwise a job at
-// midnight would miss a day when daylight saving time changes. Periods of an hour or less follow UTC, so that
-// the repeated hour gets its own slots.
-func (s *slotFlag) at(now time.Time) time.Time {
+// slotAt returns the slot that contains now. Periods longer than an hour follow the local wall clock, as cron does.
+// Otherwise a job at midnight would miss a day when daylight saving time changes. Periods of an hour or less
+// follow UTC, so that the hour that repeats when the clocks go back has its own slots.
+func (s *slotFlag) slotAt(now time.Time) time.Time {
 	if s.period == 0 {
 		return s.time
 	}
@@ -55,10 +55,10 @@ func (s *slotFlag) at(now time.Time) time.Time {
 	return now.UTC().Truncate(s.period)
 }
 
-// after returns the slot that a start should run when it has waited for the lease: that of the latest
-// start that a scheduler with this period has made meanwhile. The current slot would be wrong, because
-// a start at 23:59 that waits for two minutes would use up the next day's.
-func (s *slotFlag) after(own time.Time, waited time.Duration) time.Time {
+// slotAfterWait returns the slot to run for an invocation that started in the slot own and then waited for the lease.
+// It advances by one slot for each whole period of waiting, to the slot of the scheduler's latest invocation. Using the
+// current slot would be wrong: an invocation at 23:59 that waits for two minutes would use up the next day's slot.
+func (s *slotFlag) slotAfterWait(own time.Time, waited time.Duration) time.Time {
 	if s.period == 0 {
 		return own
 	}

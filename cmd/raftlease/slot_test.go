@@ -23,10 +23,10 @@ func TestSlot_DaylightSavingTime(t *testing.T) {
 				var last time.Time
 				for run := range 366 * 24 * time.Hour / period {
 					now := time.Date(2026, 1, 1, hour+int(run)*int(period.Hours()), 0, 1, 0, in)
-					if period == time.Hour { // cron counts hours as they pass
+					if period == time.Hour { // cron runs an hourly job after each elapsed hour, whatever the wall clock shows
 						now = time.Date(2026, 1, 1, 0, 0, 1, 0, in).Add(run * period)
 					}
-					at := s.at(now)
+					at := s.slotAt(now)
 					if !at.After(last) {
 						t.Errorf("every %v: the slot at %v is %v, want a later one than the previous run's", period, now, at)
 					}
@@ -41,11 +41,11 @@ func TestSlot_MovesOnByWholePeriods(t *testing.T) {
 	const day = 24 * time.Hour
 	own := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	for waited, want := range map[time.Duration]time.Duration{-2 * day: 0, 2 * time.Minute: 0, day - 1: 0, day: day, 3*day + time.Hour: 3 * day} {
-		if got := (&slotFlag{period: day}).after(own, waited); !got.Equal(own.Add(want)) {
+		if got := (&slotFlag{period: day}).slotAfterWait(own, waited); !got.Equal(own.Add(want)) {
 			t.Errorf("after %v: slot %v, want %v", waited, got, own.Add(want))
 		}
 	}
-	if got := (&slotFlag{time: own}).after(own, 3*day); !got.Equal(own) {
+	if got := (&slotFlag{time: own}).slotAfterWait(own, 3*day); !got.Equal(own) {
 		t.Errorf("an explicit time moved to %v", got)
 	}
 }

@@ -23,7 +23,7 @@ func (c *cli) snapshotCommand() *cobra.Command {
 		Example: `  raftlease snapshot save orders.backup
   raftlease snapshot inspect orders.backup`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.runGroup,
+		RunE: c.runCommandGroup,
 	}
 	cmd.AddCommand(c.saveCommand(), c.inspectCommand(), c.restoreCommand())
 	return cmd
@@ -108,7 +108,8 @@ func addWaitFlag(flags *pflag.FlagSet, wait *time.Duration) {
 	flags.DurationVar(wait, "wait", 0, "longest TTL in use; the new cluster grants nothing for this long")
 }
 
-// offlineError classifies an error of a command that works on files and contacts no cluster.
+// offlineError gives err the right exit code for a command that works on files and contacts no cluster: 2 for invalid
+// input, and 1 otherwise.
 func offlineError(err error) error {
 	if errors.Is(err, lease.ErrInvalid) {
 		return err
@@ -182,12 +183,12 @@ type snapshotView struct {
 	NextToken uint64    `json:"nextToken"`
 }
 
-func viewSnapshot(i raftlease.SnapshotInfo) snapshotView {
+func newSnapshotView(i raftlease.SnapshotInfo) snapshotView {
 	return snapshotView{i.Saved, i.Node, i.Cluster, i.Index, i.Names, i.WithData, i.Data, i.Leases, i.Longest.Milliseconds(), i.NextToken}
 }
 
 func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
-	return c.show(viewSnapshot(i), func(w io.Writer) {
+	return c.show(newSnapshotView(i), func(w io.Writer) {
 		writeRow(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+escapeLine(i.Node))
 		writeRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
 		writeRow(w, "data", fmt.Sprintf("%s under %s", formatBytes(i.Data), plural(i.WithData, "name")))
@@ -196,7 +197,7 @@ func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 }
 
 func (c *cli) showNewCluster(i raftlease.SnapshotInfo, dir string) error {
-	return c.show(viewSnapshot(i), func(w io.Writer) {
+	return c.show(newSnapshotView(i), func(w io.Writer) {
 		fmt.Fprintf(w, "Data directory %q is ready for a new cluster. It contains the data stored under %s.\n", dir, plural(i.WithData, "name"))
 		fmt.Fprintln(w, "Start one node with this data directory, and the other nodes with empty ones.")
 	})

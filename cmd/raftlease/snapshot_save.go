@@ -32,7 +32,7 @@ any of it is written. With standard output, the summary goes to standard error.`
   raftlease snapshot save - | gzip >orders.backup.gz`,
 		Args: cobra.ExactArgs(1),
 		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
-			info, err := c.save(ctx, args[0])
+			info, err := c.saveBackup(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -41,12 +41,12 @@ any of it is written. With standard output, the summary goes to standard error.`
 	}
 }
 
-// save delivers a verified backup to path.
-func (c *cli) save(ctx context.Context, path string) (info raftlease.SnapshotInfo, err error) {
-	download := func(w io.Writer) error { return c.download(ctx, w) }
+// saveBackup downloads a backup, verifies it, and writes it to path.
+func (c *cli) saveBackup(ctx context.Context, path string) (info raftlease.SnapshotInfo, err error) {
+	download := func(w io.Writer) error { return c.downloadBackup(ctx, w) }
 	target, err := os.Stat(path)
 	switch {
-	case path == "-" || err == nil && isFile(c.out, target):
+	case path == "-" || err == nil && isSameFile(c.out, target):
 		out := c.out
 		if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 			return info, usageError{errors.New("cannot write a backup to a terminal: redirect standard output, or pass a file name")}
@@ -68,8 +68,8 @@ func (c *cli) save(ctx context.Context, path string) (info raftlease.SnapshotInf
 	return saveFile(path, download)
 }
 
-// isFile reports whether w writes to the file target, as standard output does to /dev/stdout.
-func isFile(w io.Writer, target fs.FileInfo) bool {
+// isSameFile reports whether w and target are the same file, such as standard output and /dev/stdout.
+func isSameFile(w io.Writer, target fs.FileInfo) bool {
 	f, ok := w.(*os.File)
 	if !ok {
 		return false
@@ -78,7 +78,7 @@ func isFile(w io.Writer, target fs.FileInfo) bool {
 	return err == nil && os.SameFile(own, target)
 }
 
-// followLinks returns the file to which path leads, even if that does not exist yet.
+// followLinks resolves path if it is a symbolic link. The link's target need not exist yet.
 func followLinks(path string) (string, error) {
 	const maxLinks = 40 // as in Linux
 	for range maxLinks {
@@ -95,8 +95,8 @@ func followLinks(path string) (string, error) {
 	return "", fmt.Errorf("%s: too many levels of symbolic links", path)
 }
 
-// download writes a backup to w. It gives up when no data arrives for --timeout.
-func (c *cli) download(ctx context.Context, w io.Writer) error {
+// downloadBackup writes a backup to w. It gives up when no data arrives for --timeout.
+func (c *cli) downloadBackup(ctx context.Context, w io.Writer) error {
 	backend, err := c.connect()
 	if err != nil {
 		return err
@@ -116,8 +116,8 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// saveStream passes a complete backup to deliver. It buffers the backup because a stream cannot be
-// taken back, and because a node disconnects a slow reader.
+// saveStream downloads and verifies a backup in memory, and then passes it to deliver. It buffers the backup because
+// data written to a stream cannot be retracted, and because a node disconnects a slow reader.
 func saveStream(ctx context.Context, download func(io.Writer) error, deliver func([]byte) error) (info raftlease.SnapshotInfo, err error) {
 	var backup bytes.Buffer
 	if err := download(&backup); err != nil {
@@ -166,6 +166,6 @@ func saveFile(path string, download func(io.Writer) error) (info raftlease.Snaps
 	if err != nil {
 		return info, localError{err}
 	}
-	_ = fsync.Dir(dir + ".") // the backup is complete, even in a directory that cannot be read or flushed
+	_ = fsync.Dir(dir + ".") // ignore the error: the backup is complete even if its directory cannot be read or flushed
 	return info, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// A backup is saved from a running node. New clusters are then created from it and from the node's data
+// The test saves a backup from a running node. It then creates new clusters from the backup and from the node's data
 // directory.
 func TestCommand_Snapshot(t *testing.T) {
 	dir := t.TempDir()
@@ -32,7 +32,7 @@ func TestCommand_Snapshot(t *testing.T) {
 	}
 	env := map[string]string{"RAFTLEASE_ADDR": node.Addr(), "RAFTLEASE_OUTPUT": "json"}
 	runCLI(t, env, "snapshot", "save", at("file")).want(t, exitOK)
-	got := runCLI(t, env, "snapshot", "inspect", at("file")).want(t, exitOK).json(t)
+	got := runCLI(t, env, "snapshot", "inspect", at("file")).want(t, exitOK).parseJSON(t)
 	if got["withData"] != 1.0 || got["leases"] != 1.0 || got["longest"] != 3600000.0 || got["node"] != "a" {
 		t.Errorf("inspected %v", got)
 	}

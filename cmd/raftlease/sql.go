@@ -26,7 +26,7 @@ Fencing protects against all three.`,
   raftlease acquire nightly-report --owner "$HOSTNAME/$$" --store sqlite:leases.db
   RAFTLEASE_STORE=postgres://app@db/app raftlease run nightly-report -- ./report`,
 		Args: cobra.ArbitraryArgs,
-		RunE: c.runGroup,
+		RunE: c.runCommandGroup,
 	}
 	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand())
 	return cmd
@@ -68,7 +68,7 @@ It acquires the lease "raftlease diagnosis" a few times. That row stays in the t
 		RunE: c.withSignals(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				c.store = args[0]
-				delete(c.flagVariables, "store")
+				delete(c.envVariableByFlag, "store")
 			}
 			return withBackend(c, c.openTable, &c.timeout, c.diagnose)(cmd, nil)
 		}),

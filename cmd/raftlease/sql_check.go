@@ -41,7 +41,7 @@ func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) erro
 		ClockAhead: toMilliseconds(d.ClockAhead), ClockError: toMilliseconds(d.ClockError), ClockStep: toMilliseconds(d.ClockStep),
 		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: toMilliseconds(d.Grant), Renewal: toMilliseconds(d.Renewal),
 	}
-	// Both are best effort: a user may be denied the catalog and still use the store.
+	// Errors of the next two queries are ignored: a user without access to the system catalog can still use the store.
 	if pooler, err := detectPooler(ctx, backend.db); err == nil {
 		v.Pooler = pooler
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// The output is the store's own statement, byte for byte, because it goes into migrations and pipes.
+// "sql schema" prints exactly the store's own CREATE statement, because users pipe the output into databases and
+// migrations.
 func TestCommand_SQLSchema(t *testing.T) {
 	for _, d := range sqlstore.Dialects() {
 		for _, table := range []string{"", "jobs.leases"} {
@@ -24,7 +25,7 @@ func TestCommand_SQLSchema(t *testing.T) {
 				if r.out != want || r.err != "" {
 					t.Errorf("stdout %q\nand stderr %q, want %q and nothing", r.out, r.err, want)
 				}
-				got := runCLI(t, nil, append(args, "-o", "json")...).want(t, exitOK).json(t)
+				got := runCLI(t, nil, append(args, "-o", "json")...).want(t, exitOK).parseJSON(t)
 				if table == "" {
 					table = sqlstore.DefaultTable
 				}

@@ -39,15 +39,15 @@ Its field silent is how many milliseconds the member has been unreachable.`,
 		Args: cobra.NoArgs,
 		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {
 			s := surveyMembers(ctx, backend, c.addrs)
-			if len(s.status) == 0 {
+			if len(s.statusByAddr) == 0 {
 				var all error
 				for _, addr := range c.addrs {
-					all = errors.Join(all, s.errs[addr])
+					all = errors.Join(all, s.errByAddr[addr])
 				}
 				return all
 			}
-			best := s.best()
-			view, err := s.view(best)
+			best := s.bestStatus()
+			view, err := s.toJSON(best)
 			if err != nil {
 				return err
 			}
@@ -90,7 +90,7 @@ func writeLimits(w io.Writer, members []memberReport, all bool) {
 	}
 }
 
-// shortError returns the message of err. For a dial error it omits the context that precedes it.
+// shortError returns the message of err. If the message contains "dial tcp", everything before that is dropped.
 func shortError(err error) string {
 	text := fmt.Sprint(err)
 	if i := strings.LastIndex(text, "dial tcp"); i >= 0 {
@@ -99,14 +99,14 @@ func shortError(err error) string {
 	return text
 }
 
-// view returns the JSON output: a raftlease.v1.StatusResponse, plus the cluster's health and each member's own
+// toJSON returns the JSON output: a raftlease.v1.StatusResponse, plus the cluster's health and each member's own
 // status.
-func (s survey) view(best client.Status) (json.RawMessage, error) {
-	return mergeJSON(best, assessHealth(best), map[string]any{"members": s.members(best)})
+func (s memberSurvey) toJSON(best client.Status) (json.RawMessage, error) {
+	return mergeJSON(best, assessHealth(best), map[string]any{"members": s.memberReports(best)})
 }
 
-// describeRuleProblems reports members whose access rules failed to reload or differ. A difference matters
-// because a client that one member denies can try another.
+// describeRuleProblems returns warnings about members that failed to reload their access rules, or whose rules differ.
+// Different rules matter because a client that is denied by one member can try another member.
 func describeRuleProblems(members []memberReport) (text string) {
 	idsByRules := map[string][]string{}
 	for _, m := range members {
@@ -143,13 +143,13 @@ func mergeJSON(objects ...any) (json.RawMessage, error) {
 	return json.Marshal(fields)
 }
 
-func (s survey) writeTable(w io.Writer, best client.Status, allLimits bool) {
+func (s memberSurvey) writeTable(w io.Writer, best client.Status, allLimits bool) {
 	fmt.Fprintln(w, summarizeHealth(best))
 	if len(best.Members) > 0 {
 		fmt.Fprintln(w, describeRoles(best))
 	}
 	fmt.Fprintln(w)
-	members := s.members(best)
+	members := s.memberReports(best)
 	writeRow(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
 	for _, m := range members {
 		votes := "no"

@@ -22,10 +22,10 @@ type tableStore struct {
 // Close implements io.Closer.
 func (t tableStore) Close() error { return errors.Join(t.Store.Close(), t.db.Close()) }
 
-// open returns the store that the flags select: the table at --store, or else the cluster at --addr.
-func (c *cli) open() (store, error) {
-	// Guessing is unsafe, because the two stores have separate leases.
-	if c.flagVariables["addr"] != "" && c.flagVariables["store"] != "" {
+// openStore returns the store that the flags select: the table at --store, or else the cluster at --addr.
+func (c *cli) openStore() (store, error) {
+	// Do not guess which of the two the user meant, because each store grants its own leases.
+	if c.envVariableByFlag["addr"] != "" && c.envVariableByFlag["store"] != "" {
 		return nil, usageError{errors.New("the variables RAFTLEASE_ADDR and RAFTLEASE_STORE are both set: unset one, or choose with --addr or --store")}
 	}
 	if c.store == "" {
@@ -38,7 +38,7 @@ func (c *cli) openTable() (tableStore, error) {
 	if err := c.checkTimeout(); err != nil {
 		return tableStore{}, err
 	}
-	if err := c.checkPassword("store", c.store); err != nil {
+	if err := c.checkNoPasswordInFlag("store", c.store); err != nil {
 		return tableStore{}, err
 	}
 	dialect, driver, dsn, err := parseDatabase(c.store)
@@ -60,9 +60,10 @@ func (c *cli) openTable() (tableStore, error) {
 	return tableStore{s, db}, nil
 }
 
-// checkPassword rejects a password on the command line. One in an environment variable is allowed.
-func (c *cli) checkPassword(flag, value string) error {
-	if c.flagVariables[flag] != "" || !hasPassword(value) {
+// checkNoPasswordInFlag returns an error if a flag's value contains a password and came from the command line. A
+// password from an environment variable is allowed.
+func (c *cli) checkNoPasswordInFlag(flag, value string) error {
+	if c.envVariableByFlag[flag] != "" || !hasPassword(value) {
 		return nil
 	}
 	return usageError{fmt.Errorf("--%s contains a password, which other users of this machine can see in the process list: "+

@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// remedies maps the results of databaseCode to the next step.
-var remedies = []struct {
+// adviceByErrorCode lists the advice for each database error code that databaseErrorCode may return.
+var adviceByErrorCode = []struct {
 	codes  []string
 	advice string
 }{
@@ -41,11 +41,11 @@ func databaseAdvice(err error) string {
 	switch {
 	case errors.Is(err, sqlstore.ErrUnsafeTable):
 		return "Repair the table as the message above says, and confirm it with: raftlease sql check --store …"
-	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(databaseCode(err), "sqlite"):
+	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(databaseErrorCode(err), "sqlite"):
 		return "The server is read-only. Connect to the primary; on PostgreSQL, list all hosts and add target_session_attrs=read-write."
 	}
-	code := databaseCode(err)
-	for _, r := range remedies {
+	code := databaseErrorCode(err)
+	for _, r := range adviceByErrorCode {
 		if slices.Contains(r.codes, code) {
 			return r.advice
 		}
@@ -56,10 +56,11 @@ func databaseAdvice(err error) string {
 	return "Check that the database is up, and that its address and TLS settings are right: raftlease sql check --store …"
 }
 
-// databaseCode returns the dialect and the code of the database's own error in err, or "".
-func databaseCode(err error) string {
+// databaseErrorCode returns the dialect and the database's error code, such as "postgres 42P01". It returns "" if err
+// did not come from the database.
+func databaseErrorCode(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		// PgBouncer has one code for everything.
+		// PgBouncer uses the same code for all of its errors.
 		if e.Code == "08P01" && strings.Contains(e.Message, "authentication failed") {
 			return "postgres 28P01"
 		}

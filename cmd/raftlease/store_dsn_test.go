@@ -42,7 +42,8 @@ func TestStore_SpellingsOfASQLiteFile(t *testing.T) {
 	}
 }
 
-// Earlier releases treated parameters as part of the file name. Such a file keeps its leases.
+// Earlier releases treated parameters as part of the file name. A file that they created under such a name is still
+// used, so its leases are not lost.
 func TestStore_SQLiteFileOfAnEarlierRelease(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "leases.db")
 	const parameters = "?_busy_timeout=5000"

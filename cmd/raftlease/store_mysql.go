@@ -25,21 +25,21 @@ func mysqlDSN(u *url.URL) (string, error) {
 	for name, values := range u.Query() {
 		c.Params[name] = values[0]
 	}
-	return finishMySQL(c)
+	return translateMySQLParameters(c)
 }
 
-// mysqlNativeDSN is mysqlDSN for the driver's own form, user:password@tcp(host:port)/database.
+// mysqlNativeDSN is like mysqlDSN, for the driver's own format: user:password@tcp(host:port)/database.
 func mysqlNativeDSN(text string) (string, error) {
 	c, err := mysql.ParseDSN(text)
 	if err != nil { // its message may quote a part of the password
 		return "", errors.New("not a MySQL DSN such as user@tcp(host:3306)/database?timeout=5s: check the address and the parameters")
 	}
-	return finishMySQL(c)
+	return translateMySQLParameters(c)
 }
 
-// finishMySQL translates the parameters of MySQL's own clients. The driver would send those that
-// it does not know to the server, as SET statements.
-func finishMySQL(c *mysql.Config) (string, error) {
+// translateMySQLParameters converts the parameters of MySQL's own clients, such as ssl-mode, to driver settings, and
+// returns the data source name. The driver would send unknown parameters to the server as SET statements.
+func translateMySQLParameters(c *mysql.Config) (string, error) {
 	if c.DBName == "" {
 		return "", errors.New("want a database name, as in mysql://user@host/database")
 	}
@@ -64,7 +64,7 @@ func finishMySQL(c *mysql.Config) (string, error) {
 		if c.TLSConfig != "" || c.Params["tls"] != "" {
 			return "", errors.New("want either tls or the ssl- parameters, not both")
 		}
-		if err := mysqlTLS(c, ssl); err != nil {
+		if err := configureMySQLTLS(c, ssl); err != nil {
 			return "", err
 		}
 	}
@@ -73,8 +73,8 @@ func finishMySQL(c *mysql.Config) (string, error) {
 	return dsn, err
 }
 
-// mysqlTLS configures TLS as the mysql client does for --ssl-mode, --ssl-ca, --ssl-cert and --ssl-key.
-func mysqlTLS(c *mysql.Config, ssl map[string]string) error {
+// configureMySQLTLS configures TLS as the mysql client does for --ssl-mode, --ssl-ca, --ssl-cert and --ssl-key.
+func configureMySQLTLS(c *mysql.Config, ssl map[string]string) error {
 	config := &tls.Config{InsecureSkipVerify: true} // REQUIRED and PREFERRED encrypt without authenticating the server
 	implied := "PREFERRED"
 	if file := ssl["sslca"]; file != "" {
@@ -101,7 +101,7 @@ func mysqlTLS(c *mysql.Config, ssl map[string]string) error {
 	case "PREFERRED":
 		c.AllowFallbackToPlaintext = true
 	case "REQUIRED":
-	case "VERIFY_CA": // the chain, but not the host name
+	case "VERIFY_CA": // verify the certificate chain, but not the host name
 		config.VerifyConnection = func(s tls.ConnectionState) error {
 			options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
 			for _, certificate := range s.PeerCertificates[1:] {

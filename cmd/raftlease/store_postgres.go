@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// postgresDriver is the name of pgx with the connection strings of postgresConfig.
+// postgresDriver is the database/sql name of a driver that wraps pgx and parses connection strings with postgresConfig.
 const postgresDriver = "raftlease-postgres"
 
 func init() { sql.Register(postgresDriver, postgresConnector("")) }
@@ -43,15 +43,15 @@ func (postgresConnector) OpenConnector(dsn string) (driver.Connector, error) {
 	return postgresConnector(dsn), nil
 }
 
-// behindPooler reports whether conn leads to a pooler. A server gives a new connection its own
-// process ID. A pooler makes one up, because it routes cancel requests itself.
-func behindPooler(ctx context.Context, conn *pgx.Conn) (bool, error) {
+// isBehindPooler reports whether conn goes through a connection pooler. It compares the process ID from the handshake
+// with the real backend's. A pooler sends an invented ID, because it routes cancel requests itself.
+func isBehindPooler(ctx context.Context, conn *pgx.Conn) (bool, error) {
 	var pid int64
 	err := conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&pid)
 	return err == nil && pid != int64(conn.PgConn().PID()), err
 }
 
-// detectPooler is behindPooler for a connection of db. It returns nil for drivers other than pgx.
+// detectPooler calls isBehindPooler on a connection of db. The result is nil for drivers other than pgx.
 func detectPooler(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
 	c, err := db.Conn(ctx)
 	if err != nil {
@@ -61,15 +61,15 @@ func detectPooler(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
 	err = c.Raw(func(driverConn any) (err error) {
 		if conn, ok := driverConn.(*stdlib.Conn); ok {
 			pooler = new(bool)
-			*pooler, err = behindPooler(ctx, conn.Conn())
+			*pooler, err = isBehindPooler(ctx, conn.Conn())
 		}
 		return err
 	})
 	return pooler, err
 }
 
-// listenPostgres listens for the notifications that a release sends. Behind a pooler it does not,
-// because LISTEN would stay active on a shared server connection. Waiters then only poll.
+// listenPostgres returns a listener for the notifications that a release sends. Behind a pooler, the listener stays
+// idle, because LISTEN would remain active on a shared server connection. Waiters then rely on polling.
 func listenPostgres(dsn string) sqlstore.Listener {
 	return func(ctx context.Context, channel string, notify func(string)) error {
 		config, err := postgresConfig(dsn)
@@ -86,7 +86,7 @@ func listenPostgres(dsn string) sqlstore.Listener {
 			_ = conn.Close(ending)
 		}
 		defer disconnect()
-		switch pooler, err := behindPooler(ctx, conn); {
+		switch pooler, err := isBehindPooler(ctx, conn); {
 		case err != nil:
 			return err
 		case pooler:

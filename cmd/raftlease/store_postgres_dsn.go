@@ -49,7 +49,7 @@ func parsePostgres(text string) (*pgx.ConnConfig, error) {
 	return nil, errors.New(message)
 }
 
-// withParameter returns text with a parameter that overrides an earlier one.
+// withParameter appends a parameter to the connection string text. It overrides an earlier parameter of that name.
 func withParameter(text, name, value string) string {
 	if !isPostgresURL(text) {
 		return fmt.Sprintf("%s %s='%s'", text, name, strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value))
@@ -59,11 +59,11 @@ func withParameter(text, name, value string) string {
 	return base + "?" + strings.TrimPrefix(query, "&")
 }
 
-// parseWithHostaddr is parsePostgres with hostaddr, which pgx does not know. Each address is dialed
-// in place of its host, whose name still serves for TLS and the password file.
+// parseWithHostaddr is like parsePostgres, and adds libpq's hostaddr parameter, which pgx lacks. Each address is dialed
+// instead of the corresponding host. The host name is still used for TLS and the password file.
 func parseWithHostaddr(text string) (*pgx.ConnConfig, error) {
 	config, parseErr := parsePostgres(text)
-	if parseErr != nil { // a list of ports may belong to hostaddr
+	if parseErr != nil { // pgx rejects more ports than hosts, but the ports may correspond to hostaddr's list
 		var err error
 		config, err = parsePostgres(withParameter(text, "port", ""))
 		if err != nil {
@@ -104,8 +104,8 @@ func parseWithHostaddr(text string) (*pgx.ConnConfig, error) {
 	return config, nil
 }
 
-// hostNames returns the name that belongs to each address of hostaddr. Without a host, which pgx
-// turns into its default socket directory, the name is the address.
+// hostNames returns the host name for each address of hostaddr. If no host was given, pgx has substituted its default
+// socket directory, and the address itself is used as the name.
 func hostNames(hosts []postgresHost, addresses []string) ([]string, error) {
 	isSocket := func(h postgresHost) bool {
 		network, _ := pgconn.NetworkAddress(h[0].Host, h[0].Port)
@@ -131,11 +131,11 @@ func hostNames(hosts []postgresHost, addresses []string) ([]string, error) {
 	return names, nil
 }
 
-// postgresHost has pgx's attempts to reach one host. With sslmode prefer or allow, there is one
+// postgresHost lists the connection attempts that pgx makes for one host. With sslmode prefer or allow, there is one
 // attempt with TLS and one without.
 type postgresHost []*pgconn.FallbackConfig
 
-// hostsOf returns the hosts of c in order. Changes take effect with setHosts.
+// hostsOf returns the hosts of c in order. To apply changes to the result, pass it to setHosts.
 func hostsOf(c *pgconn.Config) []postgresHost {
 	hosts := []postgresHost{{{Host: c.Host, Port: c.Port, TLSConfig: c.TLSConfig}}}
 	for _, next := range c.Fallbacks {
@@ -154,11 +154,12 @@ func setHosts(c *pgconn.Config, hosts []postgresHost) {
 	c.Host, c.Port, c.TLSConfig, c.Fallbacks = all[0].Host, all[0].Port, all[0].TLSConfig, all[1:]
 }
 
-var plainValue = regexp.MustCompile(`^[\w.-]*$`)
+var safeToPrintValue = regexp.MustCompile(`^[\w.-]*$`)
 
-// invalidParameter shows the value only if it cannot contain a misplaced password.
+// invalidParameter returns an error about a connection parameter. The error quotes the value only if the value cannot
+// contain a misplaced password.
 func invalidParameter(name, value, want string) error {
-	if !plainValue.MatchString(value) {
+	if !safeToPrintValue.MatchString(value) {
 		value = "…"
 	}
 	return fmt.Errorf("%s is %q, want %s", name, value, want)

@@ -12,7 +12,8 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// dialAttempts returns the addresses that a connection string dials, each with the name that TLS uses.
+// dialAttempts returns the addresses that a connection string dials, separated by spaces. A TLS attempt has its server
+// name in parentheses.
 func dialAttempts(t *testing.T, text string) string {
 	t.Helper()
 	_, driver, dsn, err := parseDatabase(text)
@@ -111,7 +112,7 @@ func TestPostgresConfig_NamesRejectedParameter(t *testing.T) {
 	}
 }
 
-// The server rejects a connection that sends it one of libpq's own parameters.
+// The command must not pass libpq's own parameters on to the server, which would reject the connection.
 func TestCommand_LibpqParameters(t *testing.T) {
 	skipServerTestIfShort(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

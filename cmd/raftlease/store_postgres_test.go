@@ -21,7 +21,7 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_STORE": storeURL}
 	runCLI(t, env, "sql", "create").want(t, exitOK)
 	acquire := func() (token string) {
-		return fmt.Sprintf("%.0f", runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "10h", "-o", "json").want(t, exitOK).json(t)["token"])
+		return fmt.Sprintf("%.0f", runCLI(t, env, "acquire", "job", "--owner", "x", "--ttl", "10h", "-o", "json").want(t, exitOK).parseJSON(t)["token"])
 	}
 	token := acquire()
 
@@ -64,7 +64,7 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	waitForListeners(0)
 
 	token = acquire()
-	waited := make(chan result, 1)
+	waited := make(chan cliResult, 1)
 	go func() { waited <- runCLI(t, env, "acquire", "job", "--owner", "y", "--wait", "1h") }()
 	waitForListeners(1)
 	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)

@@ -36,7 +36,8 @@ func execAsAdmin(t *testing.T, s *servers.Server, statements ...string) *sql.DB 
 	return db
 }
 
-// A plain URL works behind a transaction pooler, and leaves nothing on the shared connection.
+// An ordinary URL works behind a transaction pooler. The commands leave no LISTEN channel and no prepared statement on
+// the shared server connection.
 func TestCommand_StoreBehindPgBouncer(t *testing.T) {
 	skipServerTestIfShort(t)
 	postgres := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
@@ -54,13 +55,13 @@ func TestCommand_StoreBehindPgBouncer(t *testing.T) {
 		t.Errorf("%d channels and prepared statements are left on the server connection, error %v", left, err)
 	}
 	for s, want := range map[*servers.Server]bool{pooler: true, postgres: false} {
-		if got := runCLI(t, at(s), "sql", "check", "-o", "json").want(t, exitOK).json(t); got["pooler"] != want {
+		if got := runCLI(t, at(s), "sql", "check", "-o", "json").want(t, exitOK).parseJSON(t); got["pooler"] != want {
 			t.Errorf("JSON %v, want pooler %t", got, want)
 		}
 	}
 }
 
-// wantAdvice checks that a failed acquire gets the advice for its cause, and not that for a missing table.
+// wantAdvice checks that an acquire on store fails with the given advice, and not with the advice for a missing table.
 func wantAdvice(t *testing.T, store, advice string) {
 	t.Helper()
 	r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "a").want(t, exitUnavailable, advice)
@@ -90,17 +91,18 @@ func TestCommand_AdviceOnPostgres(t *testing.T) {
 	wantAdvice(t, at("raftlease", "nothing"), "does not exist")
 	wantAdvice(t, readOnly, "target_session_attrs")
 	wantAdvice(t, "postgres://app@"+url.QueryEscape(t.TempDir())+"/postgres", "database is up")
-	got := runCLI(t, nil, "sql", "check", readOnly, "-o", "json").want(t, exitUnavailable).json(t)
+	got := runCLI(t, nil, "sql", "check", readOnly, "-o", "json").want(t, exitUnavailable).parseJSON(t)
 	if triggers, _ := got["triggers"].([]any); got["readOnly"] != true || len(triggers) != 1 || triggers[0] != "audit" {
 		t.Errorf("JSON %v, want a read-only server and the trigger audit", got)
 	}
 
-	// A role with its own schema does not create a second table, and gets an error if there is one.
+	// For a role with its own schema, "sql create" does not create a second table in that schema. If such a table
+	// exists, "sql check" reports an error.
 	app := map[string]string{"RAFTLEASE_STORE": at("app:right", "postgres")}
 	execAsAdmin(t, s, "CREATE SCHEMA AUTHORIZATION app")
 	runCLI(t, app, "sql", "create").want(t, exitUnavailable, "lacks a privilege")
 	runCLI(t, app, "sql", "create", "--table", "app.raftlease").want(t, exitOK)
-	if got := runCLI(t, app, "sql", "check", "-o", "json").want(t, exitUnavailable, "hides another table").json(t); got["hides"] != "public" {
+	if got := runCLI(t, app, "sql", "check", "-o", "json").want(t, exitUnavailable, "hides another table").parseJSON(t); got["hides"] != "public" {
 		t.Errorf("JSON %v, want the hidden table in public", got)
 	}
 }

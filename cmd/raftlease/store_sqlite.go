@@ -16,8 +16,8 @@ import (
 // sqliteParameters matches the query that ends a file name. Any other ? is part of the name.
 var sqliteParameters = regexp.MustCompile(`\?(\w+=.*)?$`)
 
-// sqliteDSN returns the driver's name for what follows "sqlite:". Every spelling of a file has to
-// open that file: a second file would grant every lease a second time.
+// sqliteDSN converts the text after "sqlite:" to the driver's data source name. All spellings of a path must open the
+// same file, because a second file would grant every lease a second time.
 func sqliteDSN(text string) (string, error) {
 	path, query := text, ""
 	if m := sqliteParameters.FindStringSubmatchIndex(text); m != nil {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setUserTimeout makes d's TCP connections fail when sent data stays unacknowledged for that long.
+// setUserTimeout makes the TCP connections of d fail when sent data stays unacknowledged for the given time.
 func setUserTimeout(d *net.Dialer, milliseconds int) {
 	d.Control = func(network, _ string, c syscall.RawConn) error {
 		if !strings.HasPrefix(network, "tcp") {

@@ -40,12 +40,12 @@ func TestCommand_Store(t *testing.T) {
 	}
 }
 
-// testSQLCheck checks the output of "sql check" for a healthy store, which it passes as an argument.
+// testSQLCheck checks the output of "sql check" for a healthy store. It passes the store as the positional argument.
 func testSQLCheck(t *testing.T, env map[string]string, dialect string) {
 	t.Helper()
 	args := []string{"sql", "check", env["RAFTLEASE_STORE"]}
 	env = map[string]string{"RAFTLEASE_TABLE": env["RAFTLEASE_TABLE"]}
-	got := runCLI(t, env, append(args, "-o", "json")...).want(t, exitOK).json(t)
+	got := runCLI(t, env, append(args, "-o", "json")...).want(t, exitOK).parseJSON(t)
 	if got["dialect"] != dialect || got["fits"] != true {
 		t.Errorf("JSON %v, want the dialect %s and a table that fits", got, dialect)
 	}
@@ -85,7 +85,7 @@ func TestCommand_StoreHidesPasswords(t *testing.T) {
 		"postgres://app;" + password + "@" + unreachable + "/app",
 		"mysql://app:P@" + password + "@" + unreachable + "/app", "sqlserver://app:P@" + password + "@" + unreachable,
 	} {
-		for _, r := range []result{
+		for _, r := range []cliResult{
 			runCLI(t, map[string]string{"RAFTLEASE_STORE": storeURL}, "get", "x", "--timeout", "100ms"),
 			runCLI(t, nil, "get", "x", "--timeout", "100ms", "--store", storeURL),
 			runCLI(t, nil, "sql", "check", storeURL, "--timeout", "100ms", "-o", "json"),
@@ -134,7 +134,7 @@ func startServer(t testing.TB, start func() (*servers.Server, error)) *servers.S
 }
 
 func TestCommand_StoreRejectsBadInput(t *testing.T) {
-	on := func(store string, args ...string) result {
+	on := func(store string, args ...string) cliResult {
 		t.Helper()
 		r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, args...)
 		if strings.Contains(r.err+r.out, "secret") {
@@ -167,7 +167,8 @@ func TestCommand_StoreRejectsBadInput(t *testing.T) {
 	runCLI(t, nil, "sql", "create").want(t, exitUsage, "--store")
 }
 
-// RAFTLEASE_STORE does not override --addr, nor RAFTLEASE_ADDR --store. The command would use a different lease.
+// --addr takes precedence over RAFTLEASE_STORE, and --store over RAFTLEASE_ADDR. Otherwise the command would use a
+// lease in the wrong store.
 func TestStore_FlagsOverrideVariables(t *testing.T) {
 	addr, table := openSingleNode(t), "sqlite:"+filepath.Join(t.TempDir(), "leases.db")
 	runCLI(t, nil, "sql", "create", "--store", table).want(t, exitOK)

@@ -38,9 +38,9 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w%s", err, didYouMean("--"+unknown.GetSpecifiedName(), flags))
 }
 
-// explainArgs makes cmd and its subcommands report a wrong number of arguments with their usage
-// line. Cobra's own errors do not say which arguments a command takes.
-func explainArgs(cmd *cobra.Command) {
+// explainArgErrors makes cmd and its subcommands print their usage line when they get the wrong number of arguments.
+// Cobra's own errors do not say which arguments a command takes.
+func explainArgErrors(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
 			if check(cmd, args) != nil {
@@ -50,6 +50,6 @@ func explainArgs(cmd *cobra.Command) {
 		}
 	}
 	for _, sub := range cmd.Commands() {
-		explainArgs(sub)
+		explainArgErrors(sub)
 	}
 }

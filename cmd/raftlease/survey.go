@@ -17,22 +17,22 @@ import (
 // statusTimeout is how long one member may take to report its status. Tests raise it.
 var statusTimeout = 3 * time.Second
 
-// survey holds the members' responses to a status request, by address.
-type survey struct {
-	status map[string]client.Status
-	errs   map[string]error
+// memberSurvey holds the members' responses to a status request, by address.
+type memberSurvey struct {
+	statusByAddr map[string]client.Status
+	errByAddr    map[string]error
 }
 
 // surveyMembers requests the status from addrs, and from every member that the responses list.
-func surveyMembers(ctx context.Context, backend *client.Client, addrs []string) survey {
-	s := survey{status: map[string]client.Status{}, errs: map[string]error{}}
+func surveyMembers(ctx context.Context, backend *client.Client, addrs []string) memberSurvey {
+	s := memberSurvey{statusByAddr: map[string]client.Status{}, errByAddr: map[string]error{}}
 	for len(addrs) > 0 {
 		s.query(ctx, backend, addrs)
 		addrs = nil
-		for _, st := range s.status {
+		for _, st := range s.statusByAddr {
 			for _, m := range st.Members {
 				_, answered := s.statusOf(st.Cluster, m)
-				if !answered && s.errs[m.Address] == nil && !slices.Contains(addrs, m.Address) {
+				if !answered && s.errByAddr[m.Address] == nil && !slices.Contains(addrs, m.Address) {
 					addrs = append(addrs, m.Address)
 				}
 			}
@@ -43,17 +43,17 @@ func surveyMembers(ctx context.Context, backend *client.Client, addrs []string) 
 
 // statusOf returns the status of the node at the address of m, a member of the given cluster. The node may have
 // responded at another address, such as the local end of a port forward.
-func (s survey) statusOf(clusterID string, m client.Member) (client.Status, bool) {
-	for _, st := range s.status {
+func (s memberSurvey) statusOf(clusterID string, m client.Member) (client.Status, bool) {
+	for _, st := range s.statusByAddr {
 		if st.ID == m.ID && st.Address == m.Address && st.Cluster == clusterID {
 			return st, true
 		}
 	}
-	st, ok := s.status[m.Address]
+	st, ok := s.statusByAddr[m.Address]
 	return st, ok
 }
 
-func (s *survey) query(ctx context.Context, backend *client.Client, addrs []string) {
+func (s *memberSurvey) query(ctx context.Context, backend *client.Client, addrs []string) {
 	ctx, cancel := context.WithTimeoutCause(ctx, statusTimeout, fmt.Errorf("timed out after %v", statusTimeout))
 	defer cancel()
 	var mu sync.Mutex
@@ -64,18 +64,18 @@ func (s *survey) query(ctx context.Context, backend *client.Client, addrs []stri
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				s.errs[addr] = err
+				s.errByAddr[addr] = err
 			} else {
-				s.status[addr] = st
+				s.statusByAddr[addr] = st
 			}
 		})
 	}
 	wg.Wait()
 }
 
-// best returns the leader's status, or else that of the most up-to-date member, with the warnings of all
-// members.
-func (s survey) best() client.Status {
+// bestStatus returns the leader's status or, without a leader, the status of the most up-to-date member. The result
+// includes the warnings of all members.
+func (s memberSurvey) bestStatus() client.Status {
 	rank := func(st client.Status) int {
 		switch st.Leader {
 		case "":
@@ -86,8 +86,8 @@ func (s survey) best() client.Status {
 		return 1
 	}
 	var all []client.Status
-	for _, addr := range slices.Sorted(maps.Keys(s.status)) {
-		all = append(all, s.status[addr])
+	for _, addr := range slices.Sorted(maps.Keys(s.statusByAddr)) {
+		all = append(all, s.statusByAddr[addr])
 	}
 	best := slices.MaxFunc(all, func(a, b client.Status) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Term, b.Term), cmp.Compare(a.AppliedIndex, b.AppliedIndex))
@@ -124,8 +124,8 @@ type memberResponse struct {
 // MarshalJSON implements json.Marshaler.
 func (s memberReport) MarshalJSON() ([]byte, error) { return mergeJSON(s.Member, s.memberResponse) }
 
-// members returns the members that best lists, and any other nodes that responded.
-func (s survey) members(best client.Status) []memberReport {
+// memberReports returns the members that best lists, and any other nodes that responded.
+func (s memberSurvey) memberReports(best client.Status) []memberReport {
 	var all []memberReport
 	listed := map[string]bool{}
 	for _, m := range best.Members {
@@ -136,12 +136,12 @@ func (s survey) members(best client.Status) []memberReport {
 		} else if ok {
 			report.Error = fmt.Sprintf("a different node, %q, responds at its address", st.ID)
 		} else {
-			report.Error = shortError(s.errs[m.Address])
+			report.Error = shortError(s.errByAddr[m.Address])
 		}
 		all = append(all, report)
 	}
-	for _, addr := range slices.Sorted(maps.Keys(s.status)) {
-		if st := s.status[addr]; !listed[st.ID] {
+	for _, addr := range slices.Sorted(maps.Keys(s.statusByAddr)) {
+		if st := s.statusByAddr[addr]; !listed[st.ID] {
 			listed[st.ID] = true
 			all = append(all, memberReport{client.Member{ID: st.ID, Address: st.Address}, memberResponse{Status: &st}})
 		}

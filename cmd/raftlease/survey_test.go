@@ -8,14 +8,14 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 )
 
-// Through "kubectl port-forward", a member responds at another address than its own.
+// With "kubectl port-forward", a member responds at an address that differs from the one it advertises.
 func TestSurvey_MemberAtAForwardedAddress(t *testing.T) {
 	members := []client.Member{{ID: "a", Address: "10.0.0.1:7400"}, {ID: "b", Address: "10.0.0.2:7400"}}
-	s := survey{status: map[string]client.Status{
+	s := memberSurvey{statusByAddr: map[string]client.Status{
 		"127.0.0.1:7400": {ID: "a", Address: "10.0.0.1:7400", Cluster: "ours", Leader: "a", Members: members},
 		"127.0.0.1:7401": {ID: "b", Address: "10.0.0.2:7400", Cluster: "another"},
 	}}
-	got := s.members(s.best())
+	got := s.memberReports(s.bestStatus())
 	if len(got) != 2 || got[0].Status == nil || got[1].Status != nil {
 		t.Errorf("got %+v, want a status of a only", got)
 	}
@@ -24,12 +24,12 @@ func TestSurvey_MemberAtAForwardedAddress(t *testing.T) {
 func TestSurvey_CollectsWarnings(t *testing.T) {
 	warning := func(kind, node string) cluster.Warning { return cluster.Warning{Kind: kind, Node: node} }
 	leaders := []cluster.Warning{warning("settings", "a"), warning("certificate", "b")}
-	s := survey{status: map[string]client.Status{
+	s := memberSurvey{statusByAddr: map[string]client.Status{
 		"a:1": {ID: "a", Leader: "a", Warnings: leaders},
 		"b:1": {ID: "b", Leader: "a", Warnings: []cluster.Warning{warning("settings", "b"), warning("certificate", "b"), warning("rules", "b")}},
 		"c:1": {ID: "c", Cluster: "another", Warnings: []cluster.Warning{warning("registry", "c")}},
 	}}
-	if got, want := s.best().Warnings, append(leaders, warning("rules", "b")); !slices.Equal(got, want) {
+	if got, want := s.bestStatus().Warnings, append(leaders, warning("rules", "b")); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

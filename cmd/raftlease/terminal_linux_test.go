@@ -13,15 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is a pseudo-terminal with an interactive shell, in which raftlease runs this test binary.
+// terminal is a pseudo-terminal that runs an interactive shell. In that shell, the command "raftlease" runs this test
+// binary.
 type terminal struct {
 	t     testing.TB
 	pty   *os.File
 	shell *exec.Cmd
 
-	mu         sync.Mutex
-	unread     string // the output that expect has not consumed yet
-	transcript string
+	mu           sync.Mutex
+	unreadOutput string // the output that expect has not consumed yet
+	transcript   string
 }
 
 func openTerminal(t testing.TB, addr string) *terminal {
@@ -73,7 +74,7 @@ func (tty *terminal) readOutput() {
 			return
 		}
 		tty.mu.Lock()
-		tty.unread += string(b[:n])
+		tty.unreadOutput += string(b[:n])
 		tty.transcript += string(b[:n])
 		tty.mu.Unlock()
 	}
@@ -86,15 +87,16 @@ func (tty *terminal) send(keys string) {
 	}
 }
 
-// expect waits for text in the output that follows the previous match. It returns the output between the two.
+// expect waits until text appears in the output after the previous match. It returns the output between the previous
+// match and this one.
 func (tty *terminal) expect(text string) (before string) {
 	tty.t.Helper()
 	waitUntil(tty.t, fmt.Sprintf("the terminal shows %q", text), func() bool {
 		tty.mu.Lock()
 		defer tty.mu.Unlock()
-		head, tail, found := strings.Cut(tty.unread, text)
+		head, tail, found := strings.Cut(tty.unreadOutput, text)
 		if found {
-			before, tty.unread = head, tail
+			before, tty.unreadOutput = head, tail
 		}
 		return found
 	})
@@ -143,9 +145,9 @@ func TestTerminal_CtrlC(t *testing.T) {
 	tty.expect("$ ")
 	tty.send("echo code $?\n")
 	tty.expect("code 130")
-	// A program gets the signal once, and may keep running. Its SIGUSR1 passes through the front and the keeper,
-	// so it arrives after any SIGINT that they have forwarded.
-	const script = `trap "echo caught; kill -USR1 ` + frontPID + `" INT; trap "echo end; exit 0" USR1; echo ready; while :; do sleep 0.02; done`
+	// The program gets SIGINT exactly once, and may keep running. The script then sends SIGUSR1 to the front. That
+	// signal returns through the keeper, so it arrives after any duplicate SIGINT that they forwarded.
+	const script = `trap "echo caught; kill -USR1 ` + frontPIDExpression + `" INT; trap "echo end; exit 0" USR1; echo ready; while :; do sleep 0.02; done`
 	tty.send("raftlease run x --ttl 1h --grace 1h -- bash -c '" + script + "'; echo code $?\n")
 	tty.expect("ready")
 	tty.send(ctrlC)
@@ -234,7 +236,7 @@ func TestTerminal_HangupStopsProgram(t *testing.T) {
 	}
 }
 
-// Without a shell that could resume it, as in its own terminal window, Ctrl-Z does not suspend the command.
+// Ctrl-Z does not suspend the command if no shell could resume it, as when it runs in its own terminal window.
 func TestTerminal_CtrlZWithoutAShell(t *testing.T) {
 	t.Parallel()
 	tty := openTerminal(t, openSingleNode(t))
@@ -254,8 +256,8 @@ func TestTerminal_RestoresModesAfterKill(t *testing.T) {
 	}
 }
 
-// In a container the command may be PID 1, which signals do not terminate. Its process group may also be outside
-// the container, so that the terminal does not send Ctrl-C to the program.
+// In a container the command may be PID 1, which signals do not terminate. The leader of its process group may also be
+// outside the container, and the terminal then does not send Ctrl-C to the program.
 func TestTerminal_CtrlCInAContainer(t *testing.T) {
 	t.Parallel()
 	const inside = "unshare --pid --fork --mount-proc "

@@ -24,7 +24,7 @@ import (
 
 const (
 	topRefreshInterval = time.Second // minimum time between two refreshes
-	topMaxEnded        = 5           // how many abnormally ended grants are listed
+	topMaxEndedGrants  = 5           // how many abnormally ended grants are listed
 	topHistoryWindow   = time.Hour   // how recently those grants must have ended
 )
 
@@ -48,11 +48,11 @@ Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prin
 			if err := lease.CheckPrefix(prefix); err != nil {
 				return err
 			}
-			scope := topScope{prefix: prefix, internal: all || c.output == "json"}
+			scope := topScope{prefix: prefix, includeInternal: all || c.output == "json"}
 			screen, ok := c.out.(*os.File)
 			if !ok || c.output == "json" || !term.IsTerminal(int(screen.Fd())) {
 				p := c.fetchFrame(ctx, backend, scope, unlimitedHeight)
-				if len(p.members.status) == 0 {
+				if len(p.members.statusByAddr) == 0 {
 					return fmt.Errorf("%w: no member responded", lease.ErrUnavailable)
 				}
 				v, err := p.toJSON()
@@ -62,7 +62,7 @@ Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prin
 				return c.show(v, func(w io.Writer) { p.write(w, unlimitedHeight) })
 			}
 			defer c.followSecretFile(ctx, backend.SetSecret)()
-			return c.top(ctx, backend, scope, screen)
+			return c.runTop(ctx, backend, scope, screen)
 		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include the internal leases with which replicas of a sharded job announce themselves")
@@ -71,16 +71,16 @@ Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prin
 
 // topScope selects the leases that top shows.
 type topScope struct {
-	prefix   string
-	internal bool
+	prefix          string
+	includeInternal bool
 }
 
 func (s topScope) includes(name string) bool {
-	return strings.HasPrefix(name, s.prefix) && (s.internal || !isInternal(name))
+	return strings.HasPrefix(name, s.prefix) && (s.includeInternal || !isInternalLease(name))
 }
 
-// top refreshes the screen until the user quits.
-func (c *cli) top(ctx context.Context, backend *client.Client, scope topScope, screen *os.File) error {
+// runTop refreshes the screen until the user quits.
+func (c *cli) runTop(ctx context.Context, backend *client.Client, scope topScope, screen *os.File) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	if keys, ok := c.in.(*os.File); ok && term.IsTerminal(int(keys.Fd())) {
@@ -129,23 +129,24 @@ const unlimitedHeight = 1 << 30
 
 // topFrame is what top shows at one moment.
 type topFrame struct {
-	members survey
-	leases  []lease.Record             // those with an overdue renewal first
-	waiters map[string][]lease.Waiting // by name, only for the leases that fit on the screen
-	since   map[uint64]time.Time       // when each grant began, by token
-	ended   []lease.Holding            // the most recent first
-	err     error                      // why the frame is incomplete
+	members          memberSurvey
+	leases           []lease.Record             // leases whose renewal is overdue come first
+	waiters          map[string][]lease.Waiting // by name, only for the leases that fit on the screen
+	startTimeByToken map[uint64]time.Time       // when each grant began, by token
+	endedGrants      []lease.Holding            // grants that ended abnormally, the most recent first
+	err              error                      // why the frame is incomplete
 }
 
-// fetchFrame collects a frame within --timeout. Without a leader it reads a member's own state.
+// fetchFrame queries the cluster for the contents of one frame, within --timeout. If there is no leader, it reads the
+// leases from a member's local state.
 func (c *cli) fetchFrame(ctx context.Context, backend *client.Client, scope topScope, height int) topFrame {
 	ctx, cancel := c.withTimeout(ctx, c.timeout)
 	defer cancel()
-	p := topFrame{members: surveyMembers(ctx, backend, c.addrs), waiters: map[string][]lease.Waiting{}, since: map[uint64]time.Time{}}
-	if len(p.members.status) == 0 {
+	p := topFrame{members: surveyMembers(ctx, backend, c.addrs), waiters: map[string][]lease.Waiting{}, startTimeByToken: map[uint64]time.Time{}}
+	if len(p.members.statusByAddr) == 0 {
 		return p
 	}
-	canGrant := leaseReport{cluster: p.members.best()}.canGrant()
+	canGrant := leaseReport{cluster: p.members.bestStatus()}.canGrant()
 	if canGrant {
 		p.leases, p.err = backend.List(ctx, scope.prefix)
 	} else {
@@ -157,13 +158,13 @@ func (c *cli) fetchFrame(ctx context.Context, backend *client.Client, scope topS
 	p.err = errors.Join(p.err, err)
 	for _, h := range history {
 		if h.End == "" {
-			p.since[h.Token] = h.Since
+			p.startTimeByToken[h.Token] = h.Since
 		} else if describeEnd(h) != "released" && scope.includes(h.Name) {
-			p.ended = append(p.ended, h)
+			p.endedGrants = append(p.endedGrants, h)
 		}
 	}
-	slices.SortStableFunc(p.ended, func(a, b lease.Holding) int { return b.Until.Compare(a.Until) })
-	p.ended = p.ended[:min(len(p.ended), topMaxEnded)]
+	slices.SortStableFunc(p.endedGrants, func(a, b lease.Holding) int { return b.Until.Compare(a.Until) })
+	p.endedGrants = p.endedGrants[:min(len(p.endedGrants), topMaxEndedGrants)]
 	if canGrant {
 		p.fetchWaiters(ctx, backend, min(height, 100))
 	}
@@ -195,14 +196,15 @@ func (p *topFrame) fetchWaiters(ctx context.Context, backend *client.Client, n i
 	all.Wait()
 }
 
-// toJSON encodes the frame, with leases as in ls and holdings as in history.
+// toJSON encodes the frame. Leases have the same format as in "raftlease ls", and ended grants the same as in
+// "raftlease history".
 func (p topFrame) toJSON() (json.RawMessage, error) {
 	leases, err := marshalJSON(&pb.ListResponse{Leases: wire.Leases(p.leases)})
-	ended, err2 := marshalJSON(&pb.HistoryResponse{Holdings: wire.HoldingMessages(p.ended)})
+	ended, err2 := marshalJSON(&pb.HistoryResponse{Holdings: wire.HoldingMessages(p.endedGrants)})
 	if err := errors.Join(err, err2); err != nil {
 		return nil, err
 	}
-	best := p.members.best()
+	best := p.members.bestStatus()
 	return mergeJSON(map[string]string{"headline": summarizeHealth(best), "leaderId": best.Leader}, assessHealth(best), json.RawMessage(leases), json.RawMessage(ended))
 }
 
@@ -219,16 +221,16 @@ func (p topFrame) render(width, height int) string {
 
 // write writes the frame in at most height lines, if possible.
 func (p topFrame) write(w io.Writer, height int) {
-	if len(p.members.status) == 0 {
+	if len(p.members.statusByAddr) == 0 {
 		fmt.Fprintln(w, "No member is responding.")
 		return
 	}
-	best := p.members.best()
+	best := p.members.bestStatus()
 	fmt.Fprintln(w, summarizeHealth(best))
 	fmt.Fprintf(w, "%s\n\n", describeRoles(best))
 	availableRows := height - 5 // the summary, the headings and the "and N more" line
-	if len(p.ended) > 0 {
-		availableRows -= len(p.ended) + 2
+	if len(p.endedGrants) > 0 {
+		availableRows -= len(p.endedGrants) + 2
 	}
 	shown := p.leases
 	if len(shown) > max(availableRows, 1) {
@@ -244,16 +246,16 @@ func (p topFrame) write(w io.Writer, height int) {
 		when = formatBriefTime
 	}
 	for _, r := range shown {
-		writeRow(w, r.Name, r.Owner, r.Token, when(p.since[r.Token]), durationOrDash(r.Remaining.Truncate(time.Second/10)), p.describeNext(r.Name))
+		writeRow(w, r.Name, r.Owner, r.Token, when(p.startTimeByToken[r.Token]), durationOrDash(r.Remaining.Truncate(time.Second/10)), p.describeNextWaiter(r.Name))
 	}
 	if more := len(p.leases) - len(shown); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
-	if len(p.ended) > 0 {
+	if len(p.endedGrants) > 0 {
 		fmt.Fprintln(w)
 		writeRow(w, "ENDED", "UNTIL", "NAME", "OWNER", "TOKEN")
 	}
-	for _, h := range p.ended {
+	for _, h := range p.endedGrants {
 		writeRow(w, describeEnd(h), when(h.Until), h.Name, h.Owner, h.Token)
 	}
 	if p.err != nil {
@@ -261,7 +263,8 @@ func (p topFrame) write(w io.Writer, height int) {
 	}
 }
 
-// describeEnd returns the outcome of a run that did not succeed, and otherwise how the grant ended.
+// describeEnd returns the run's outcome if the holder released the lease after an unsuccessful run. Otherwise it
+// returns how the grant ended, such as "expired".
 func describeEnd(h lease.Holding) string {
 	if h.End == "released" && h.Outcome != "" && h.Outcome != lease.OutcomeSucceeded {
 		return escapeLine(string(h.Outcome))
@@ -280,8 +283,8 @@ func formatBriefTime(t time.Time) string {
 	return t.Format(time.TimeOnly)
 }
 
-// describeNext returns the next waiter of a lease, or "?" if its wait queue was not fetched.
-func (p topFrame) describeNext(name string) string {
+// describeNextWaiter returns the next waiter of a lease, or "?" if its wait queue was not fetched.
+func (p topFrame) describeNextWaiter(name string) string {
 	waiting, fetched := p.waiters[name]
 	switch {
 	case !fetched:

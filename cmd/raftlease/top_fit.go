@@ -12,7 +12,8 @@ const (
 	minColumnWidth = 8 // a column is not shortened below this width
 )
 
-// randomSuffix matches what lease.Run appends to an owner. It is the first part to be cut.
+// randomSuffix matches the suffix that lease.Run appends to an owner. When a cell is too wide, this suffix is removed
+// first.
 var randomSuffix = regexp.MustCompile(`(/[A-Z2-7]{8})+\b`)
 
 // fitToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width

@@ -24,7 +24,7 @@ func TestCommand_TopOnce(t *testing.T) {
 		!strings.HasPrefix(lines[4], "job") || !strings.HasSuffix(lines[4], " y") || !strings.HasPrefix(lines[7], "broken") || !strings.Contains(lines[7], "gone") {
 		t.Errorf("top:\n%s\nwant the cluster, job with x and y, and gone as broken", out)
 	}
-	v := runCLI(t, env, "top", "-o", "json").want(t, exitOK).json(t)
+	v := runCLI(t, env, "top", "-o", "json").want(t, exitOK).parseJSON(t)
 	if len(v["leases"].([]any)) != 1 || len(v["holdings"].([]any)) != 1 || v["leaderId"] != "a" || v["votersUp"] != 1.0 {
 		t.Errorf("as JSON: %v", v)
 	}
@@ -36,11 +36,11 @@ func TestCommand_TopOnce(t *testing.T) {
 
 // A frame fits the screen, and counts the leases that it omits.
 func TestTopFrame_FitsScreen(t *testing.T) {
-	p := topFrame{members: survey{status: map[string]client.Status{"x": {ID: "a", Leader: "a", Members: []client.Member{{ID: "a", Voter: true}}}}}}
+	p := topFrame{members: memberSurvey{statusByAddr: map[string]client.Status{"x": {ID: "a", Leader: "a", Members: []client.Member{{ID: "a", Voter: true}}}}}}
 	for i := range 100 {
 		p.leases = append(p.leases, lease.Record{Name: fmt.Sprint("job-", i), Owner: strings.Repeat("ö", 200), Token: uint64(i + 1), TTL: time.Minute})
 	}
-	p.ended = []lease.Holding{{Name: "late", End: "expired"}}
+	p.endedGrants = []lease.Holding{{Name: "late", End: "expired"}}
 	for _, height := range []int{12, 24, 50} {
 		lines := strings.Split(p.render(80, height), "\r\n")
 		if len(lines) != height || !strings.HasPrefix(lines[height-1], "expired") {
@@ -62,10 +62,10 @@ func TestTopFrame_FitsScreen(t *testing.T) {
 
 func TestTopFrame_KeepsTokensWholeAt80Columns(t *testing.T) {
 	const owner = "payments-7d9f8b6c5d-x2k4q/4711/ABCDEFGH/IJKLMNOP"
-	p := topFrame{members: survey{status: map[string]client.Status{"x": {ID: "a", Leader: "a"}}}}
+	p := topFrame{members: memberSurvey{statusByAddr: map[string]client.Status{"x": {ID: "a", Leader: "a"}}}}
 	p.leases = []lease.Record{{Name: "billing/invoices/europe-west/shard/12", Owner: owner, Token: lease.MaxToken}}
 	p.waiters = map[string][]lease.Waiting{p.leases[0].Name: {{Owner: owner}}}
-	p.ended = []lease.Holding{{Name: p.leases[0].Name, Owner: owner, Token: lease.MaxToken, End: "released", Outcome: lease.OutcomeFailed}}
+	p.endedGrants = []lease.Holding{{Name: p.leases[0].Name, Owner: owner, Token: lease.MaxToken, End: "released", Outcome: lease.OutcomeFailed}}
 	screen := p.render(80, 24)
 	for want, n := range map[string]int{fmt.Sprint(lease.MaxToken): 2, "rd/12": 2, "/4711…": 3, "failed": 1} {
 		if strings.Count(screen, want) != n {

@@ -5,14 +5,14 @@ package main
 //   - waits for a condition, with waitUntil;
 //   - sets each TTL, timeout and grace period that must not expire to an hour;
 //   - checks durations in virtual time, with testing/synctest;
-//   - uses withGrowingLimit if a real limit must expire, but only after some work is done.
+//   - uses withGrowingLimit if a real timeout must expire, but not before some work has finished.
 
 import (
 	"testing"
 	"time"
 )
 
-// hangTimeout turns a hang into a failure with a message. It is far longer than any step takes on a loaded
+// hangTimeout is how long a test waits for anything before it fails. It is far longer than any step takes on a loaded
 // machine.
 const hangTimeout = 5 * time.Minute
 
@@ -28,9 +28,9 @@ func waitUntil(t testing.TB, what string, done func() bool) {
 	}
 }
 
-// withGrowingLimit calls try with a limit, such as a TTL, that doubles until try returns nil. try returns an
-// error only for a result that a limit which expired too early can explain. It reports all other failures to t,
-// and those are final.
+// withGrowingLimit calls try with a time limit, such as a TTL, and doubles the limit until try returns nil. try should
+// return an error only for a failure that a too short limit could explain. It must report all other failures to t,
+// which ends the retries.
 func withGrowingLimit(t testing.TB, limit time.Duration, try func(limit time.Duration) error) {
 	t.Helper()
 	for end := time.Now().Add(hangTimeout); ; limit *= 2 {

@@ -30,8 +30,8 @@ func addWaiter(t testing.TB, env map[string]string, name, owner string) {
 	waitForWaiter(t, env["RAFTLEASE_ADDR"], name, owner)
 }
 
-// waitForWaiter waits until an owner with the given prefix is in the wait queue of the lease name. That owner
-// has then waited for at least a millisecond, the resolution of the reported times.
+// waitForWaiter waits until an owner with the given prefix is in the wait queue of the named lease, and has waited for
+// at least a millisecond. That is the resolution of the reported waiting times.
 func waitForWaiter(t testing.TB, addr, name, prefix string) {
 	t.Helper()
 	waitUntil(t, prefix+" waits for "+name, func() bool { return countWaiters(t, addr, name, prefix) > 0 })
@@ -39,7 +39,7 @@ func waitForWaiter(t testing.TB, addr, name, prefix string) {
 
 func countWaiters(t testing.TB, addr, name, prefix string) (n int) {
 	t.Helper()
-	waiters, _ := runCLI(t, nil, "waiters", name, "--addr", addr, "-o", "json").want(t, exitOK).json(t)["waiting"].([]any)
+	waiters, _ := runCLI(t, nil, "waiters", name, "--addr", addr, "-o", "json").want(t, exitOK).parseJSON(t)["waiting"].([]any)
 	for _, w := range waiters {
 		fields := w.(map[string]any)
 		if waited, _ := fields["waited"].(float64); waited > 0 && strings.HasPrefix(fields["owner"].(string), prefix) {
@@ -62,7 +62,7 @@ func TestCommand_Waiters(t *testing.T) {
 	if len(lines) != 4 || !strings.HasPrefix(lines[0], "OWNER  WAITED") || !strings.HasPrefix(lines[1], "y ") || !strings.HasPrefix(lines[2], "z ") {
 		t.Errorf("waiters: %q, want y and z", lines)
 	}
-	all, _ := runCLI(t, env, "waiters", "job", "-o", "json").want(t, exitOK).json(t)["waiting"].([]any)
+	all, _ := runCLI(t, env, "waiters", "job", "-o", "json").want(t, exitOK).parseJSON(t)["waiting"].([]any)
 	if first, _ := all[0].(map[string]any); len(all) != 2 || first["owner"] != "y" || first["waited"].(float64) <= 0 {
 		t.Errorf("waiters as JSON: %v, want y and z with their waiting times", all)
 	}

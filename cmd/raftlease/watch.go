@@ -67,8 +67,8 @@ func (c *cli) showEvent(e lease.Event) error {
 		return err
 	}
 	r := e.Record
-	c.nameWidth = max(c.nameWidth, len(r.Name))
-	name := r.Name + strings.Repeat(" ", c.nameWidth-len(r.Name))
+	c.watchNameWidth = max(c.watchNameWidth, len(r.Name))
+	name := r.Name + strings.Repeat(" ", c.watchNameWidth-len(r.Name))
 	text := fmt.Sprintf("%s  %8d  %-8s", time.Now().Format(time.DateTime), e.Index, e.Kind)
 	switch {
 	case e.Kind == lease.EventSynced:

@@ -12,7 +12,7 @@ func TestWatch_PrintsOneLinePerEvent(t *testing.T) {
 	r := startCLI(t, "watch", "--addr", addr, "-o", "json")
 	kind := func(want string) {
 		t.Helper()
-		if got := (result{out: r.readLine()}).json(t)["kind"]; got != want {
+		if got := (cliResult{out: r.readLine()}).parseJSON(t)["kind"]; got != want {
 			t.Errorf("event %v, want %s", got, want)
 		}
 	}

@@ -33,29 +33,29 @@ See also "raftlease history NAME" and "raftlease cluster status".`,
 				return err
 			}
 			members := surveyMembers(ctx, backend, c.addrs)
-			if len(members.status) == 0 {
-				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(members.errs))...))
+			if len(members.statusByAddr) == 0 {
+				return fmt.Errorf("%w: no member responded: %w", lease.ErrUnavailable, errors.Join(slices.Collect(maps.Values(members.errByAddr))...))
 			}
-			report := leaseReport{name: args[0], cluster: members.best(), now: time.Now()}
+			report := leaseReport{name: args[0], cluster: members.bestStatus(), now: time.Now()}
 			if err := report.fetch(ctx, backend); err != nil {
 				return err
 			}
 			text := report.explain()
-			v := map[string]any{"name": report.name, "owner": report.live.Owner, "token": report.live.Token, "why": text}
+			v := map[string]any{"name": report.name, "owner": report.currentRecord.Owner, "token": report.currentRecord.Token, "why": text}
 			return c.show(v, func(w io.Writer) { fmt.Fprintln(w, text) })
 		}),
 	}
 }
 
-// leaseReport is the information from which why explains one lease.
+// leaseReport holds the information that "raftlease why" needs to explain one lease.
 type leaseReport struct {
-	name    string
-	cluster client.Status
-	live    lease.Record // has no owner if the lease is free or there is no leader
-	waiters []lease.Waiting
-	history []lease.Holding // the most recent last
-	parts   jobParts        // fetched only if the lease itself is free
-	now     time.Time
+	name          string
+	cluster       client.Status
+	currentRecord lease.Record // has no owner if the lease is free or there is no leader
+	waiters       []lease.Waiting
+	history       []lease.Holding // the most recent last
+	parts         jobParts        // fetched only if the lease itself is free
+	now           time.Time
 }
 
 // canGrant reports whether the cluster can grant leases.
@@ -68,7 +68,7 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 		return nil // no member has a history yet, and a request for one would block
 	}
 	if r.canGrant() {
-		r.live, err = backend.Get(ctx, r.name)
+		r.currentRecord, err = backend.Get(ctx, r.name)
 		if err != nil && !errors.Is(err, lease.ErrNotFound) {
 			return err
 		}
@@ -78,7 +78,7 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 		}
 	}
 	r.history, err = backend.History(ctx, r.name, 0)
-	if err != nil || r.live.Held() {
+	if err != nil || r.currentRecord.Held() {
 		return err
 	}
 	r.parts, err = fetchJobParts(ctx, backend, r.name, r.canGrant())
@@ -93,7 +93,7 @@ func (r leaseReport) explain() string {
 	switch {
 	case !r.canGrant():
 		return r.describeOutage()
-	case r.live.Held():
+	case r.currentRecord.Held():
 		return r.describeHeld() + describeLastRun(r.history)
 	case r.parts.active() || len(r.history) == 0 && len(r.parts.history) > 0:
 		return r.parts.explain(r.name)
@@ -101,8 +101,8 @@ func (r leaseReport) explain() string {
 	return r.describeFree() + describeLastRun(r.history)
 }
 
-// describeLastRun returns a sentence, with a leading space, about the latest run in history that has an outcome.
-// It returns "" if there is none, or if a later holder crashed and so reported nothing.
+// describeLastRun returns a sentence, with a leading space, about the latest run in history that has an outcome. It
+// returns "" if there is no such run, or if a later holder crashed and therefore reported no outcome.
 func describeLastRun(history []lease.Holding) string {
 	for _, h := range slices.Backward(history) {
 		switch {
@@ -117,7 +117,8 @@ func describeLastRun(history []lease.Holding) string {
 	return ""
 }
 
-// describeOutage explains why the cluster cannot grant leases, and names the holder when the outage began.
+// describeOutage explains why the cluster cannot grant leases, and names the owner that held the lease when the outage
+// began.
 func (r leaseReport) describeOutage() string {
 	text := fmt.Sprintf("Lease %q cannot be acquired now. %s.", r.name, summarizeHealth(r.cluster))
 	if n := len(r.history); n > 0 && r.history[n-1].End == "" {
@@ -132,7 +133,7 @@ func (r leaseReport) describeOutage() string {
 
 func (r leaseReport) describeHeld() string {
 	h, before := r.latestGrants()
-	text := fmt.Sprintf("Lease %q is held by %s with token %d.", r.name, escapeLine(r.live.Owner), r.live.Token)
+	text := fmt.Sprintf("Lease %q is held by %s with token %d.", r.name, escapeLine(r.currentRecord.Owner), r.currentRecord.Token)
 	if !h.Since.IsZero() {
 		text += fmt.Sprintf(" It was acquired%s (%s ago).", timePhrase("at", h.Since), formatAge(max(r.now.Sub(h.Since), 0)))
 	}
@@ -142,8 +143,8 @@ func (r leaseReport) describeHeld() string {
 	case before != nil:
 		text += fmt.Sprintf(" Before that, %s.", describeEnding(*before))
 	}
-	if sinceRenewal := r.live.TTL - r.live.Remaining; r.live.Remaining > 0 && sinceRenewal > r.live.TTL/2 {
-		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", formatAge(sinceRenewal), formatAge(r.live.Remaining))
+	if sinceRenewal := r.currentRecord.TTL - r.currentRecord.Remaining; r.currentRecord.Remaining > 0 && sinceRenewal > r.currentRecord.TTL/2 {
+		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", formatAge(sinceRenewal), formatAge(r.currentRecord.Remaining))
 	}
 	return text + " " + r.describeQueue()
 }
@@ -162,7 +163,7 @@ func (r leaseReport) describeQueue() string {
 func (r leaseReport) describeFree() string {
 	text := fmt.Sprintf("Lease %q is free: ", r.name)
 	for _, l := range r.cluster.Limits {
-		if l.Of == "names" && l.Used >= l.Most && len(r.live.Data) == 0 {
+		if l.Of == "names" && l.Used >= l.Most && len(r.currentRecord.Data) == 0 {
 			return text + fmt.Sprintf("it cannot be acquired because the cluster has reached its limit of %s.", plural(l.Most, "name"))
 		}
 	}
@@ -179,9 +180,9 @@ func (r leaseReport) describeFree() string {
 // latestGrants returns the live grant and the one before it. The live grant is zero if it is not in the history.
 func (r leaseReport) latestGrants() (live lease.Holding, before *lease.Holding) {
 	for i, h := range r.history {
-		if h.Token == r.live.Token {
+		if h.Token == r.currentRecord.Token {
 			live = h
-		} else if h.End != "" && (r.live.Token == 0 || h.Token < r.live.Token) {
+		} else if h.End != "" && (r.currentRecord.Token == 0 || h.Token < r.currentRecord.Token) {
 			before = &r.history[i]
 		}
 	}
@@ -202,7 +203,8 @@ func describeEnding(h lease.Holding) string {
 	return owner + " released it"
 }
 
-// timePhrase returns word and t, each with a leading space, or "" if t is unknown. t is by the leader's clock.
+// timePhrase returns a phrase such as " at 2026-12-24 18:00:00" that begins with word, or "" if t is zero. t comes from
+// the leader's clock.
 func timePhrase(word string, t time.Time) string {
 	if t.IsZero() {
 		return ""

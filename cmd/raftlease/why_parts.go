@@ -12,11 +12,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// presenceName matches the lease with which a replica of lease.Spread announces itself.
-var presenceName = regexp.MustCompile(`^(.+)/replica/[0-9a-f]{16}/\d+/[^/]+$`)
+// presenceLeasePattern matches the lease with which a replica of lease.Spread announces itself.
+var presenceLeasePattern = regexp.MustCompile(`^(.+)/replica/[0-9a-f]{16}/\d+/[^/]+$`)
 
-// isInternal reports whether a lease is bookkeeping of raftlease rather than a user's work.
-func isInternal(name string) bool { return presenceName.MatchString(name) }
+// isInternalLease reports whether raftlease uses the named lease for its own bookkeeping.
+func isInternalLease(name string) bool { return presenceLeasePattern.MatchString(name) }
 
 // jobParts are the leases of a job that is split into shards or permits. Such a job never holds the lease with
 // its own name.
@@ -26,10 +26,11 @@ type jobParts struct {
 	history         []lease.Holding
 }
 
-// fetchJobParts reads the shards and permits of the job name. Without a leader it reads a member's own state.
+// fetchJobParts reads the shards and permits of the named job. If leader is false, it reads them from a member's local
+// state.
 func fetchJobParts(ctx context.Context, backend *client.Client, name string, leader bool) (p jobParts, err error) {
 	if lease.CheckName(name+"/slot/1") != nil {
-		return p, nil // the name is too long to have any
+		return p, nil // the name is too long to have shards or permits
 	}
 	var all []lease.Record
 	if leader {
@@ -47,7 +48,7 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 			p.shards = append(p.shards, r)
 		case strings.HasPrefix(r.Name, name+"/slot/"):
 			p.permits = append(p.permits, r)
-		case strings.HasPrefix(r.Name, name+"/replica/") && isInternal(r.Name):
+		case strings.HasPrefix(r.Name, name+"/replica/") && isInternalLease(r.Name):
 			p.replicas = append(p.replicas, ownerProcess(r.Owner))
 		}
 	}
@@ -67,7 +68,7 @@ func ownerProcess(owner string) string {
 	return owner
 }
 
-// active reports whether any replica works on the job or is ready to.
+// active reports whether any replica holds a shard or a permit, or has announced that it can take shards.
 func (p jobParts) active() bool { return len(p.shards)+len(p.permits)+len(p.replicas) > 0 }
 
 // explain describes the shards and permits of the job name. It returns "" if none is known.
@@ -91,8 +92,7 @@ func (p jobParts) explain(name string) string {
 	return strings.Join(text, " ")
 }
 
-// describeHolders states how many of the held leases each process has. It also lists the replicas that have
-// none.
+// describeHolders returns a phrase such as "3 held (2 by a, 1 by b)". Replicas that hold nothing are listed with 0.
 func describeHolders(held []lease.Record, replicas []string) string {
 	count := map[string]int{}
 	for _, r := range replicas {

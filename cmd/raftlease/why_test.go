@@ -57,11 +57,11 @@ func TestLeaseReport_Explain(t *testing.T) {
 		leaseReport
 		want string
 	}{
-		"held": {leaseReport{cluster: healthy, live: live, history: []lease.Holding{x, y}},
+		"held": {leaseReport{cluster: healthy, currentRecord: live, history: []lease.Holding{x, y}},
 			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). Before that, x released it. There are no waiters.`},
-		"renewal overdue": {leaseReport{cluster: healthy, live: overdue, history: []lease.Holding{y}, waiters: z},
+		"renewal overdue": {leaseReport{cluster: healthy, currentRecord: overdue, history: []lease.Holding{y}, waiters: z},
 			`Lease "job" is held by y with token 2. It was acquired at 2026-01-02 11:50:00 (10m ago). It has not been renewed for 11s, and expires in 4s unless it is renewed. There are 2 waiters, and z is next.`},
-		"held, but missing from the history": {leaseReport{cluster: healthy, live: live, waiters: z[:1]},
+		"held, but missing from the history": {leaseReport{cluster: healthy, currentRecord: live, waiters: z[:1]},
 			`Lease "job" is held by y with token 2. z is waiting for it.`},
 		"expired": {leaseReport{cluster: healthy, history: []lease.Holding{expired}},
 			`Lease "job" is free: x let it expire at 2026-01-02 11:50:00, and it has not been acquired since.`},

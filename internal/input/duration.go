@@ -12,11 +12,13 @@ var (
 	durationPart = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(\pL+)\s*`)
 	isoDuration  = regexp.MustCompile(`^P((?:[\d.]+[WD])*)(?:T((?:[\d.]+[HMS])+))?$`)
 	bareNumber   = regexp.MustCompile(`^[+-]?[\d.]+$`)
-	// M means minutes in some tools and months in others. After hours it can only be minutes.
-	loneCapitalM = regexp.MustCompile(`^[^hH]*[\d.]\s*M$`)
+	// ambiguousCapitalM matches a trailing M, which means minutes in some tools and months in others. An M that follows
+	// hours can only mean minutes, and does not match.
+	ambiguousCapitalM = regexp.MustCompile(`^[^hH]*[\d.]\s*M$`)
 )
 
-// durationUnits has the spellings of each unit that time.ParseDuration knows, and of its multiples.
+// durationUnits lists the accepted spellings of each unit, and expresses the unit as a multiple of one that
+// time.ParseDuration knows.
 var durationUnits = []struct {
 	names string
 	unit  string
@@ -32,13 +34,13 @@ var durationUnits = []struct {
 	{"w week weeks", "h", 7 * 24},
 }
 
-// The errors of Duration complete a sentence such as `--ttl is "30", `.
+// The errors of Duration are worded to follow a prefix such as `--ttl is "30", `.
 var (
-	errDuration     = errors.New("want a duration in ms, s, m, h, d or w, such as 30s, 1h30m or 7d")
-	errNoUnit       = errors.New("want a unit after the number, such as 30s, 500ms or 5m")
-	errDecimalComma = errors.New("want a decimal point and no comma, such as 1.5s or 1500ms")
-	errCapitalM     = errors.New("want m for minutes or d for days, such as 5m or 30d: M could also mean months")
-	errTooLong      = errors.New("want a duration of less than 292 years")
+	errInvalidDuration = errors.New("want a duration in ms, s, m, h, d or w, such as 30s, 1h30m or 7d")
+	errNoUnit          = errors.New("want a unit after the number, such as 30s, 500ms or 5m")
+	errDecimalComma    = errors.New("want a decimal point and no comma, such as 1.5s or 1500ms")
+	errCapitalM        = errors.New("want m for minutes or d for days, such as 5m or 30d: M could also mean months")
+	errTooLong         = errors.New("want a duration of less than 292 years")
 )
 
 // Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks, spelled-out units
@@ -56,7 +58,7 @@ func Duration(text string) (time.Duration, error) {
 		return 0, errNoUnit
 	case strings.Contains(text, ","):
 		return 0, errDecimalComma
-	case loneCapitalM.MatchString(text):
+	case ambiguousCapitalM.MatchString(text):
 		return 0, errCapitalM
 	}
 	text, negative := strings.CutPrefix(text, "-")
@@ -71,7 +73,7 @@ func sumDurationParts(text string) (total time.Duration, err error) {
 	for {
 		part := durationPart.FindStringSubmatch(text)
 		if part == nil {
-			return 0, errDuration
+			return 0, errInvalidDuration
 		}
 		d, err := parseInUnit(part[1], part[2])
 		if err != nil {
@@ -99,5 +101,5 @@ func parseInUnit(number, name string) (time.Duration, error) {
 		}
 		return d * u.times, nil
 	}
-	return 0, errDuration
+	return 0, errInvalidDuration
 }

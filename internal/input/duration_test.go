@@ -26,11 +26,11 @@ func TestDuration(t *testing.T) {
 
 func TestDuration_Rejects(t *testing.T) {
 	for want, texts := range map[error][]string{
-		errDuration:     {"", "s", "P", "1 month", "1y", "1h30", "1:30", "1 2s", "--1s", "1d-1h"},
-		errNoUnit:       {"30", "1.5", "-1"},
-		errDecimalComma: {"1,5s", "1,500ms"},
-		errCapitalM:     {"1M", "3 M", "P1M"},
-		errTooLong:      {"200000d", "100000d 100000d", "9999999999999999999s"},
+		errInvalidDuration: {"", "s", "P", "1 month", "1y", "1h30", "1:30", "1 2s", "--1s", "1d-1h"},
+		errNoUnit:          {"30", "1.5", "-1"},
+		errDecimalComma:    {"1,5s", "1,500ms"},
+		errCapitalM:        {"1M", "3 M", "P1M"},
+		errTooLong:         {"200000d", "100000d 100000d", "9999999999999999999s"},
 	} {
 		for _, text := range texts {
 			if got, err := Duration(text); !errors.Is(err, want) {

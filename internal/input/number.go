@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// These errors complete a sentence such as `--voters is "x", `.
+// These errors are worded to follow a prefix such as `--voters is "x", `.
 var (
 	// ErrRange is the error for a whole number that its destination cannot hold.
 	ErrRange = errors.New("want a whole number from 0 to 9223372036854775807")
 
-	errInteger = errors.New("want a whole number without a unit, such as 100000")
-	errSize    = errors.New("want a size, such as 16MiB, 1.5GB or 16777216")
-	errBool    = errors.New("want true, false or no value")
+	errInvalidInteger = errors.New("want a whole number without a unit, such as 100000")
+	errInvalidSize    = errors.New("want a size, such as 16MiB, 1.5GB or 16777216")
+	errInvalidBool    = errors.New("want true, false or no value")
 )
 
 var (
@@ -24,9 +24,8 @@ var (
 	sizeWithUnit       = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(?:b|([kmgtpe])(i?)b?)$`)
 )
 
-// Integer returns a whole number as plain decimal digits. It accepts digit groups, and the
-// floating-point form in which Helm and jq print large numbers. A leading zero does not make a number
-// octal.
+// Integer normalizes a whole number to plain decimal digits. It accepts thousands separators, and the floating-point
+// notation that Helm and jq use for large numbers. A leading zero does not make a number octal.
 func Integer(text string) (string, error) {
 	text = Value(text)
 	if groupedDigits.MatchString(text) {
@@ -36,23 +35,23 @@ func Integer(text string) (string, error) {
 		if n, ok := new(big.Int).SetString(text, 0); ok { // Go's own syntax, such as 0x10
 			return n.String(), nil
 		}
-		return "", errInteger
+		return "", errInvalidInteger
 	}
 	if n, ok := new(big.Rat).SetString(text); ok && n.IsInt() && !ambiguousThousands.MatchString(text) {
 		return n.Num().String(), nil
 	}
-	return "", errInteger
+	return "", errInvalidInteger
 }
 
-// Size returns a number of bytes as plain decimal digits. It accepts what Integer does, and a size with
-// a decimal (MB, M) or binary (MiB, Mi) unit, which it rounds down to whole bytes.
+// Size normalizes a size to a number of bytes in plain decimal digits. It accepts everything that Integer accepts, and
+// a number with a decimal (MB, M) or binary (MiB, Mi) unit. It rounds down to whole bytes.
 func Size(text string) (string, error) {
 	if n, err := Integer(text); err == nil {
 		return n, nil
 	}
 	parts := sizeWithUnit.FindStringSubmatch(strings.ToLower(Value(text)))
 	if parts == nil {
-		return "", errSize
+		return "", errInvalidSize
 	}
 	size, _ := new(big.Rat).SetString(parts[1]) // the pattern has checked it
 	prefix, base := parts[2], big.NewRat(1000, 1)
@@ -64,7 +63,7 @@ func Size(text string) (string, error) {
 	}
 	bytes := new(big.Int).Quo(size.Num(), size.Denom())
 	if !bytes.IsInt64() {
-		return "", errSize
+		return "", errInvalidSize
 	}
 	return bytes.String(), nil
 }
@@ -77,5 +76,5 @@ func Bool(text string) (string, error) {
 	case "false", "f", "0", "no", "n", "off":
 		return "false", nil
 	}
-	return "", errBool
+	return "", errInvalidBool
 }

@@ -43,12 +43,12 @@ func fromUTF16(file []byte, order binary.ByteOrder) []byte {
 // IsSpace reports whether r is white space, or one of the invisible characters that copied text may contain.
 func IsSpace(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
 
-// closingQuotes has the closing quote for each opening one.
+// closingQuotes maps each opening quote to its closing quote.
 var closingQuotes = map[rune]string{'"': `"`, '\'': "'", '“': "”", '‘': "’"}
 
-// Value returns text without surrounding white space and without one pair of enclosing quotes,
-// which "docker run --env-file" and Kubernetes pass on literally. The content of the quotes is
-// only trimmed, so the other kind of quotes protects a value that is itself quoted.
+// Value returns text without surrounding white space and without one pair of enclosing quotes, which "docker run
+// --env-file" and Kubernetes pass on literally. Only one pair is removed, so a value that must keep its quotes can be
+// wrapped in quotes of the other kind.
 func Value(text string) string {
 	text = strings.TrimFunc(text, IsSpace)
 	if quoted, rest, ok := CutQuoted(text); ok && rest == "" {
@@ -57,8 +57,8 @@ func Value(text string) string {
 	return text
 }
 
-// CutQuoted returns the content of the single, double or typographic quotes with which text
-// begins, and the text after them. It does not support escapes.
+// CutQuoted splits a text that begins with a single, double or typographic quote. It returns the quoted part and the
+// text after the closing quote. It does not support escapes.
 func CutQuoted(text string) (quoted, rest string, ok bool) {
 	opening, size := utf8.DecodeRuneInString(text)
 	closing, ok := closingQuotes[opening]
@@ -75,11 +75,11 @@ func List(texts ...string) []string {
 	var items []string
 	for _, text := range texts {
 		text = Value(Decode([]byte(text)))
-		if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") { // an IPv6 address ends with its port
+		if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") { // a JSON or YAML list; a bracketed IPv6 address would end with its port
 			text = text[1 : len(text)-1]
 		}
 		for line := range strings.Lines(text) {
-			for item := range strings.FieldsFuncSeq(line, separatesItems) {
+			for item := range strings.FieldsFuncSeq(line, isItemSeparator) {
 				if item[0] == '#' {
 					break
 				}
@@ -92,9 +92,9 @@ func List(texts ...string) []string {
 	return items
 }
 
-func separatesItems(r rune) bool { return IsSpace(r) || strings.ContainsRune(`,;"'“”‘’`, r) }
+func isItemSeparator(r rune) bool { return IsSpace(r) || strings.ContainsRune(`,;"'“”‘’`, r) }
 
-// Addresses is List for host:port addresses. It also accepts them as http://host:port/.
+// Addresses is like List, for host:port addresses. It also accepts the form http://host:port/.
 func Addresses(texts ...string) []string {
 	items := List(texts...)
 	for i, item := range items {

@@ -17,7 +17,7 @@ import (
 
 // Node is the source of the page's data. Implementations must be safe for concurrent use.
 type Node interface {
-	// Status returns the node's view of the cluster. The members that it reports as down agree with the events.
+	// Status returns the node's view of the cluster. It reports a member as down exactly when the events do.
 	Status() cluster.Status
 	// Health returns nil if the node can serve requests, and otherwise the reason.
 	Health() error
@@ -41,22 +41,22 @@ type Node interface {
 
 // Limits of a request to /left, which returns the remaining time of leases.
 const (
-	maxNames = 256
-	maxBody  = 1 << 17
+	maxNamesPerRequest = 256
+	maxRequestBytes    = 1 << 17
 )
 
 type handler struct {
 	node      Node
 	processID string // a random prefix for event IDs, because event numbers restart with the process
 
-	shutdowns shutdownNotifier
-	jobCache  jobCache
+	shutdownNotifier shutdownNotifier
+	jobCache         jobCache
 }
 
 // Handler serves the page at "/", its data at /stream, /left and /jobs, and the probes /livez, /started and /readyz.
 func Handler(n Node) http.Handler {
 	h := &handler{node: n, processID: fmt.Sprintf("%08x", rand.Uint32())}
-	h.shutdowns.byServer = map[*http.Server]context.Context{}
+	h.shutdownNotifier.byServer = map[*http.Server]context.Context{}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", h.servePage)
 	mux.HandleFunc("GET /stream", h.serveStream)
@@ -68,7 +68,8 @@ func Handler(n Node) http.Handler {
 	return mux
 }
 
-// stopError returns nil while the node runs, and otherwise why it has stopped. Only a restart helps then.
+// stopError returns nil while the node runs, and otherwise the reason why it has stopped. A stopped node recovers only
+// by a restart.
 func stopError(n Node) error {
 	select {
 	case <-n.Done():
@@ -105,8 +106,8 @@ func (h *handler) servePage(w http.ResponseWriter, _ *http.Request) {
 // serveRemaining responds with the remaining time of the requested leases.
 func (h *handler) serveRemaining(w http.ResponseWriter, r *http.Request) {
 	var request struct{ Names []string }
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&request); err != nil || len(request.Names) > maxNames {
-		http.Error(w, fmt.Sprintf(`invalid request body: want {"names": […]} with at most %d names and %d bytes`, maxNames, maxBody), http.StatusBadRequest)
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&request); err != nil || len(request.Names) > maxNamesPerRequest {
+		http.Error(w, fmt.Sprintf(`invalid request body: want {"names": […]} with at most %d names and %d bytes`, maxNamesPerRequest, maxRequestBytes), http.StatusBadRequest)
 		return
 	}
 	left, err := h.node.QueryLeader(r.Context(), request.Names)

@@ -125,7 +125,7 @@ func TestHandler_RemainingTime(t *testing.T) {
 	t.Cleanup(s.Close)
 	for body, want := range map[string]string{
 		`{"names":["x"]}`: `"left":{"x":1}`, `{"names":[]}`: `"left":{}`, `[]`: "want",
-		`{"names":[` + strings.Repeat(`"x",`, maxNames) + `"x"]}`: "at most 256",
+		`{"names":[` + strings.Repeat(`"x",`, maxNamesPerRequest) + `"x"]}`: "at most 256",
 	} {
 		res, err := http.Post(s.URL+"/left", "application/json", strings.NewReader(body))
 		if err != nil {

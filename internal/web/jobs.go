@@ -12,28 +12,29 @@ import (
 )
 
 const (
-	maxJobs = 100 // in one response; the page's search finds the others
+	maxJobsPerResponse = 100 // the most jobs in one response; the user finds the others with the page's search
 
-	// The jobs are reused for jobsMinAge, or for jobsCostFactor times as long as it took to read them.
-	// Any number of open pages thus costs the node a small part of one processor.
-	jobsMinAge     = time.Second
-	jobsCostFactor = 20
+	// The job list is cached for minJobCacheTime, or for jobCacheTimeFactor times as long as it took to read, whichever
+	// is longer. Any number of open pages therefore uses only a small part of one processor.
+	minJobCacheTime    = time.Second
+	jobCacheTimeFactor = 20
 )
 
-// stateOrder lists the states of jobs that come first on the page. All but the last need attention.
-var stateOrder = []string{
+// statePriorityOrder lists the job states that the page shows first, in order. All except the last, paused, count as
+// needing attention.
+var statePriorityOrder = []string{
 	jobrecord.StateUnreadable, jobrecord.StateCrashed, jobrecord.StateOverdue, jobrecord.StateUnheld, jobrecord.StateFailed,
 	jobrecord.StateRetrying, jobrecord.StatePaused,
 }
 
 func stateRank(state string) int {
-	if i := slices.Index(stateOrder, state); i >= 0 {
+	if i := slices.Index(statePriorityOrder, state); i >= 0 {
 		return i
 	}
-	return len(stateOrder)
+	return len(statePriorityOrder)
 }
 
-// jobCache holds the jobs of a node in the order of the page.
+// jobCache caches the jobs of a node, sorted as the page shows them.
 type jobCache struct {
 	mu      sync.Mutex
 	jobs    []jobrecord.Status
@@ -50,7 +51,7 @@ func (c *jobCache) get(n Node) []jobrecord.Status {
 	}
 	c.jobs = n.Jobs()
 	slices.SortStableFunc(c.jobs, func(a, b jobrecord.Status) int { return stateRank(a.State) - stateRank(b.State) })
-	c.expires = began.Add(max(jobsMinAge, jobsCostFactor*time.Since(began)))
+	c.expires = began.Add(max(minJobCacheTime, jobCacheTimeFactor*time.Since(began)))
 	return c.jobs
 }
 
@@ -58,13 +59,14 @@ func (c *jobCache) get(n Node) []jobrecord.Status {
 type jobList struct {
 	Total    int                `json:"total"`
 	Troubled int                `json:"troubled"`        // jobs that need attention, regardless of the query
-	Worst    *jobrecord.Status  `json:"worst,omitempty"` // the first of them
+	Worst    *jobrecord.Status  `json:"worst,omitempty"` // the first of the jobs that need attention
 	Matching int                `json:"matching"`
-	Jobs     []jobrecord.Status `json:"jobs"`           // the first maxJobs that match
-	Open     *jobrecord.Status  `json:"open,omitempty"` // the job in the page's panel
+	Jobs     []jobrecord.Status `json:"jobs"`           // the first maxJobsPerResponse that match
+	Open     *jobrecord.Status  `json:"open,omitempty"` // the job whose details are open in the page's side panel
 }
 
-// serveJobs serves the jobs whose name or holder contains the parameter q, and the one named by open.
+// serveJobs serves the jobs whose name or holder contains the query parameter q. It also serves the details of the job
+// that the parameter open names.
 func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
 	query, open := strings.ToLower(params.Get("q")), params.Get("open")
@@ -82,7 +84,7 @@ func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		list.Matching++
-		if len(list.Jobs) < maxJobs {
+		if len(list.Jobs) < maxJobsPerResponse {
 			job.Recent = nil
 			list.Jobs = append(list.Jobs, job)
 		}

@@ -35,7 +35,7 @@ func TestJobs_ListsProblemsFirstAndSearchesAll(t *testing.T) {
 	h := Handler(n)
 
 	list := getJobs(t, h, "")
-	if list.Total != 5000 || list.Matching != 5000 || list.Troubled != 2 || len(list.Jobs) != maxJobs {
+	if list.Total != 5000 || list.Matching != 5000 || list.Troubled != 2 || len(list.Jobs) != maxJobsPerResponse {
 		t.Fatalf("got %d of %d of %d jobs, %d troubled", len(list.Jobs), list.Matching, list.Total, list.Troubled)
 	}
 	for i, want := range []string{"job-4500", "job-4000", "job-3000", "job-0000", "job-0001"} {
@@ -58,7 +58,7 @@ func TestJobs_RequestsShareOneRead(t *testing.T) {
 		if getJobs(t, h, "").Total != 0 {
 			t.Error("the second request read the jobs again")
 		}
-		time.Sleep(jobsMinAge)
+		time.Sleep(minJobCacheTime)
 		if getJobs(t, h, "").Total != 1 {
 			t.Error("the new job did not appear")
 		}

@@ -16,7 +16,7 @@ import (
 // This file defines the messages of the stream. Times are milliseconds since 1970 by this node's wall clock, and
 // durations are milliseconds.
 
-// update carries the new events. Every update also has the node's state and all members.
+// update is a stream message with the new events. Every update also contains the node's state and all members.
 type update struct {
 	Now     int64    `json:"now"`
 	State   string   `json:"state"` // this and the next three fields are from cluster.Status

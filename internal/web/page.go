@@ -9,10 +9,10 @@ import (
 )
 
 //go:embed page
-var files embed.FS
+var pageFiles embed.FS
 
-// scripts are the parts of the page's one script, in order.
-var scripts = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "panel", "hands", "draw"}
+// scriptFiles names the JavaScript files that are concatenated, in this order, into the page's script.
+var scriptFiles = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "panel", "hands", "draw"}
 
 // pageHTML is the status page. pagePolicy is its Content-Security-Policy, which allows only the page's own
 // script, so that markup in a lease name cannot run.
@@ -20,14 +20,14 @@ var pageHTML, pagePolicy = assemblePage()
 
 func assemblePage() (page, policy string) {
 	read := func(name string) string {
-		text, err := files.ReadFile("page/" + name)
+		text, err := pageFiles.ReadFile("page/" + name)
 		if err != nil {
 			panic(err) // the file is not embedded
 		}
 		return string(text)
 	}
 	var script strings.Builder
-	for _, name := range scripts {
+	for _, name := range scriptFiles {
 		script.WriteString(read(name + ".js"))
 	}
 	hash := sha256.Sum256([]byte(script.String()))

@@ -13,7 +13,8 @@ type shutdownNotifier struct {
 	byServer map[*http.Server]context.Context // ends when the shutdown begins
 }
 
-// requestContext returns the context of r, which also ends when the server of r begins to shut down.
+// requestContext returns a context that ends with the request r, or when the server that received r begins to shut
+// down.
 func (s *shutdownNotifier) requestContext(r *http.Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(r.Context())
 	server, ok := ctx.Value(http.ServerContextKey).(*http.Server)

@@ -12,8 +12,8 @@ import (
 
 const (
 	heartbeatInterval = time.Second            // between two messages when nothing happens
-	batchDelay        = 100 * time.Millisecond // how long an event waits for others to share its message
-	writeTimeout      = 10 * time.Second       // for one message; disconnects a sleeping browser
+	batchDelay        = 100 * time.Millisecond // how long to wait for more events before sending a message
+	writeTimeout      = 10 * time.Second       // limit for writing one message, so that a suspended browser is disconnected
 )
 
 // serveStream sends server-sent events: a snapshot first, then updates, and at least one message per second.
@@ -24,7 +24,7 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 		writeProbeResponse(w, err)
 		return
 	}
-	ctx, cancel := h.shutdowns.requestContext(r)
+	ctx, cancel := h.shutdownNotifier.requestContext(r)
 	defer cancel()
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
@@ -36,9 +36,9 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
 	for {
 		began := time.Now()
-		// An error means that w has no deadlines, or that it is closed, which the write reports.
+		// Ignore the error: either w does not support deadlines, or it is closed and the write will fail.
 		_ = controller.SetWriteDeadline(time.Now().Add(writeTimeout))
-		changed, err := h.send(w, &after, canResume)
+		changed, err := h.sendMessage(w, &after, canResume)
 		if err == nil {
 			err = controller.Flush()
 		}
@@ -46,8 +46,9 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		canResume = true
-		// The leader's response goes into the next message, so that an unreachable leader does not delay this
-		// one. Without a leader there is nothing to add.
+		// Query the leader only after sending, so that an unreachable leader does not delay the message. The result
+		// appears as events in the next message. If there is no leader, there is nothing to add, so the error is
+		// ignored.
 		_, _ = h.node.QueryLeader(ctx, nil)
 		next := time.NewTimer(heartbeatInterval - min(time.Since(began), heartbeatInterval/2))
 		select {
@@ -68,9 +69,9 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send writes one message: an update with the events after number *after, or a snapshot if the stream cannot
+// sendMessage writes one message: an update with the events after number *after, or a snapshot if the stream cannot
 // resume there. It advances *after, and returns a channel that is closed when there are more events.
-func (h *handler) send(w io.Writer, after *uint64, canResume bool) (changed <-chan struct{}, err error) {
+func (h *handler) sendMessage(w io.Writer, after *uint64, canResume bool) (changed <-chan struct{}, err error) {
 	events, changed, ok := h.node.Since(*after)
 	if canResume && ok {
 		if len(events) > 0 {
@@ -93,7 +94,7 @@ func (h *handler) send(w io.Writer, after *uint64, canResume bool) (changed <-ch
 	return alreadyClosed, err
 }
 
-// alreadyClosed is returned after a snapshot, because there may already be more events.
+// alreadyClosed is a closed channel. sendMessage returns it after a snapshot, because there may already be more events.
 var alreadyClosed = func() chan struct{} {
 	c := make(chan struct{})
 	close(c)

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	takeoverSlack     = 3 * time.Second // how long after the TTL a takeover may happen
-	maxDetectionDelay = time.Second     // for a resumed holder to detect the expiry
+	takeoverSlack     = 3 * time.Second // how long a takeover may take beyond the TTL
+	maxDetectionDelay = time.Second     // how long a resumed holder may take to detect the expiry
 )
 
-// check is the result of checking one guarantee.
-type check struct {
+// checkResult is the result of checking one guarantee.
+type checkResult struct {
 	Guarantee   string `json:"promise"`
 	Description string `json:"what"`
 	Passed      bool   `json:"held"`
@@ -20,12 +20,12 @@ type check struct {
 }
 
 // checkAll checks the guarantees of a cluster.
-func (l *ledger) checkAll() []check {
-	return []check{l.checkExclusion(), l.checkTokenOrder(), l.checkTakeoverTime(), l.checkExpiryDetection(), l.checkDurability(), l.checkFencing()}
+func (l *ledger) checkAll() []checkResult {
+	return []checkResult{l.checkExclusion(), l.checkTokenOrder(), l.checkTakeoverTime(), l.checkExpiryDetection(), l.checkDurability(), l.checkFencing()}
 }
 
 // failedChecks describes the checks that failed.
-func failedChecks(checks []check) []string {
+func failedChecks(checks []checkResult) []string {
 	var names []string
 	for _, c := range checks {
 		if !c.Passed {
@@ -36,14 +36,14 @@ func failedChecks(checks []check) []string {
 }
 
 // checkExclusion checks that no two reported tenures overlap, and that each write was made during its tenure.
-func (l *ledger) checkExclusion() check {
-	c := check{Guarantee: "G1", Description: "one holder at a time"}
-	tenures := l.inOrder()
+func (l *ledger) checkExclusion() checkResult {
+	c := checkResult{Guarantee: "G1", Description: "one holder at a time"}
+	tenures := l.sortedTenures()
 	for i, t := range tenures {
 		for _, earlier := range tenures[:i] {
-			if earlier.end() > t.from {
+			if earlier.end() > t.startedAt {
 				c.Evidence = fmt.Sprintf("%s still held token %d for another %v when %s started with token %d",
-					earlier.node, earlier.token, roundToMillisecond(earlier.end()-t.from), t.node, t.token)
+					earlier.node, earlier.token, roundToMillisecond(earlier.end()-t.startedAt), t.node, t.token)
 				return c
 			}
 		}
@@ -54,7 +54,7 @@ func (l *ledger) checkExclusion() check {
 			continue
 		}
 		writes++
-		if t := l.find(w.node, w.token); t == nil || w.at < t.from || w.at > t.end()+deadlineTolerance {
+		if t := l.findTenure(w.node, w.token); t == nil || w.at < t.startedAt || w.at > t.end()+deadlineTolerance {
 			c.Evidence = fmt.Sprintf("%s wrote with token %d outside its grant", w.node, w.token)
 			return c
 		}
@@ -64,13 +64,13 @@ func (l *ledger) checkExclusion() check {
 	return c
 }
 
-// checkTokenOrder checks that every grant has a larger token than all earlier ones, and that the resource
-// accepted no token lower than an earlier one.
-func (l *ledger) checkTokenOrder() check {
-	c := check{Guarantee: "G2", Description: "every grant has a higher token"}
+// checkTokenOrder checks that every grant has a larger token than all earlier grants, and that the tokens of the writes
+// that the resource accepted never decrease.
+func (l *ledger) checkTokenOrder() checkResult {
+	c := checkResult{Guarantee: "G2", Description: "every grant has a higher token"}
 	var highest uint64
 	var seen []string
-	for _, t := range l.inOrder() {
+	for _, t := range l.sortedTenures() {
 		if t.token <= highest {
 			c.Evidence = fmt.Sprintf("%s was granted token %d after token %d", t.node, t.token, highest)
 			return c
@@ -94,22 +94,22 @@ func (l *ledger) checkTokenOrder() check {
 }
 
 // checkTakeoverTime checks that a grant lasts for its TTL, and not much longer.
-func (l *ledger) checkTakeoverTime() check {
-	c := check{Guarantee: "G3", Description: fmt.Sprintf("takeover %v to %v after the last renewal", ttl, ttl+takeoverSlack)}
+func (l *ledger) checkTakeoverTime() checkResult {
+	c := checkResult{Guarantee: "G3", Description: fmt.Sprintf("takeover %v to %v after the last renewal", ttl, ttl+takeoverSlack)}
 	c.Passed = len(l.takeovers) > 0
 	var seen []string
 	for _, t := range l.takeovers {
-		c.Passed = c.Passed && t.took >= ttl && t.took <= ttl+takeoverSlack
-		seen = append(seen, fmt.Sprintf("%s %v", t.scenario, roundToMillisecond(t.took)))
+		c.Passed = c.Passed && t.duration >= ttl && t.duration <= ttl+takeoverSlack
+		seen = append(seen, fmt.Sprintf("%s %v", t.scenario, roundToMillisecond(t.duration)))
 	}
 	c.Evidence = strings.Join(seen, ", ")
 	return c
 }
 
 // checkExpiryDetection checks that a frozen holder detects by itself that its grant has ended.
-func (l *ledger) checkExpiryDetection() check {
-	c := check{Guarantee: "G4", Description: "the holder detects expiry by itself", Evidence: "no frozen holder was resumed"}
-	if l.resumed {
+func (l *ledger) checkExpiryDetection() checkResult {
+	c := checkResult{Guarantee: "G4", Description: "the holder detects expiry by itself", Evidence: "no frozen holder was resumed"}
+	if l.holderResumed {
 		c.Passed = l.detectionDelay <= maxDetectionDelay
 		c.Evidence = fmt.Sprintf("%v after resuming", roundToMillisecond(l.detectionDelay))
 	}
@@ -117,16 +117,16 @@ func (l *ledger) checkExpiryDetection() check {
 }
 
 // checkDurability checks that a killed node recovers the acknowledged state.
-func (l *ledger) checkDurability() check {
-	return check{
+func (l *ledger) checkDurability() checkResult {
+	return checkResult{
 		Guarantee: "G5", Description: "a killed node recovers its state", Passed: l.lastTokenBeforeRestart > 0 && l.nextTokenAfterRestart > l.lastTokenBeforeRestart,
 		Evidence: fmt.Sprintf("last token %d, next token %d", l.lastTokenBeforeRestart, l.nextTokenAfterRestart),
 	}
 }
 
 // checkFencing checks that the resource rejected every write with a stale token.
-func (l *ledger) checkFencing() check {
-	c := check{Guarantee: "G7", Description: "the resource rejects a stale token"}
+func (l *ledger) checkFencing() checkResult {
+	c := checkResult{Guarantee: "G7", Description: "the resource rejects a stale token"}
 	stale := 0
 	for _, w := range l.writes {
 		if w.stale && w.accepted {
@@ -143,14 +143,14 @@ func (l *ledger) checkFencing() check {
 }
 
 // checkSQLFreeze summarizes the checks of the freeze on the SQL table.
-func (l *ledger) checkSQLFreeze() check {
-	c := check{Guarantee: "SQL", Description: "the same freeze with a SQL table", Evidence: "no holder was frozen"}
-	if len(l.takeovers) == 0 || !l.resumed {
+func (l *ledger) checkSQLFreeze() checkResult {
+	c := checkResult{Guarantee: "SQL", Description: "the same freeze with a SQL table", Evidence: "no holder was frozen"}
+	if len(l.takeovers) == 0 || !l.holderResumed {
 		return c
 	}
 	fencing := l.checkFencing()
 	c.Passed = l.checkExclusion().Passed && l.checkTakeoverTime().Passed && l.checkExpiryDetection().Passed && fencing.Passed
-	c.Evidence = fmt.Sprintf("takeover in %v, expiry detected in %v, %s", roundToMillisecond(l.takeovers[0].took), roundToMillisecond(l.detectionDelay), fencing.Evidence)
+	c.Evidence = fmt.Sprintf("takeover in %v, expiry detected in %v, %s", roundToMillisecond(l.takeovers[0].duration), roundToMillisecond(l.detectionDelay), fencing.Evidence)
 	return c
 }
 

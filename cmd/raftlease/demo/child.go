@@ -25,7 +25,7 @@ import (
 // child is one process of the demo: a worker together with its node, or a worker on the SQL table.
 type child struct {
 	commands *json.Decoder
-	network  network
+	network  partitionableNetwork
 
 	mu  sync.Mutex // guards out
 	out *json.Encoder
@@ -70,7 +70,7 @@ func (c *child) workOnNode(ctx context.Context, p childConfig, log io.Writer) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	state.Go(func() { c.reportStateChanges(ctx, n) })
-	return errors.Join(c.work(ctx, n, p.ID), n.Err())
+	return errors.Join(c.competeForLease(ctx, n, p.ID), n.Err())
 }
 
 func (c *child) workOnTable(ctx context.Context, p childConfig) error {
@@ -86,7 +86,7 @@ func (c *child) workOnTable(ctx context.Context, p childConfig) error {
 	if err := store.Migrate(ctx); err != nil {
 		return err
 	}
-	return c.work(ctx, store, p.ID)
+	return c.competeForLease(ctx, store, p.ID)
 }
 
 // reportStateChanges reports the state of the node whenever it changes.
@@ -108,9 +108,9 @@ func (c *child) reportStateChanges(ctx context.Context, n *raftlease.Node) {
 	}
 }
 
-// work competes for the lease until ctx ends, the store closes or stdin ends. id is the readable prefix of the
-// owner.
-func (c *child) work(ctx context.Context, store lease.Store, id string) error {
+// competeForLease repeatedly acquires the lease and runs the job, until ctx ends, the store closes or stdin ends. The
+// owner name begins with id.
+func (c *child) competeForLease(ctx context.Context, store lease.Store, id string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { // ends with stdin, or with the process
@@ -145,7 +145,7 @@ func (c *child) runJob(ctx context.Context, g lease.Grant) error {
 	ticks := time.NewTicker(writeInterval)
 	defer ticks.Stop()
 	for {
-		at := now() // read before the check, so that the check covers this time
+		at := now() // read the time first, so that a successful check proves that the grant was live at this time
 		err := g.Check()
 		if err == nil {
 			c.report(report{Kind: reportWrite, At: at, Token: g.Token})
@@ -181,11 +181,11 @@ func (c *child) report(r report) {
 	_ = c.out.Encode(r) // if the parent has exited, the end of stdin stops the child
 }
 
-// deadlineTolerance is the most by which a reported deadline may precede the real one.
+// deadlineTolerance is the maximum error of a reported deadline, which may be early but never late.
 const deadlineTolerance = time.Millisecond
 
-// sharedDeadline returns the deadline of g on the clock of now, at most deadlineTolerance early. The error
-// arises because it reads two clocks, and the process may be descheduled in between.
+// sharedDeadline converts the deadline of g to the clock that all processes share (see now). The result is at most
+// deadlineTolerance early, because the process may be descheduled between its readings of the two clocks.
 func sharedDeadline(g lease.Grant) time.Duration {
 	for {
 		before := now()

@@ -46,25 +46,25 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	narration := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, start: now()}
 	d := &director{
-		dir: dir, narrator: narration, attributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
-		reports: make(chan childReport, 4096), cluster: newGroup(true), table: newGroup(false), pages: newPageProxy(),
+		dir: dir, narrator: narration, processAttributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
+		reports: make(chan childReport, 4096), clusterGroup: newGroup(true), sqlGroup: newGroup(false), pageProxy: newPageProxy(),
 	}
 	defer d.close()
 	page := ""
 	if cfg.Page != nil {
-		defer d.pages.serve(cfg.Page)()
+		defer d.pageProxy.serve(cfg.Page)()
 		page = "http://" + cfg.Page.Addr().String()
 	}
 	narration.printOpening(dir, page)
 	for _, step := range []func(context.Context) error{d.startAll, d.runCrash, d.runFreeze, d.runPartition} {
 		if err := step(ctx); err != nil {
-			narration.flush()
+			narration.flushWriteCount()
 			return err
 		}
 	}
 	narration.printChecks(d.runChecks())
 	if !cfg.Once {
-		if err := d.idle(ctx); err != nil {
+		if err := d.runUntilCanceled(ctx); err != nil {
 			return err
 		}
 	}
@@ -75,16 +75,16 @@ func Run(ctx context.Context, cfg Config) (err error) {
 }
 
 // runChecks checks the guarantees on the cluster and on the SQL table.
-func (d *director) runChecks() []check {
-	return append(d.cluster.ledger.checkAll(), d.table.ledger.checkSQLFreeze())
+func (d *director) runChecks() []checkResult {
+	return append(d.clusterGroup.ledger.checkAll(), d.sqlGroup.ledger.checkSQLFreeze())
 }
 
-// idle lets the job run until ctx ends.
-func (d *director) idle(ctx context.Context) error {
+// runUntilCanceled lets the job run until ctx ends, and periodically prints the number of its writes.
+func (d *director) runUntilCanceled(ctx context.Context) error {
 	d.narrator.announce("idle", "", 0, "The job keeps running. Press Ctrl-C to stop the demo.")
 	for ctx.Err() == nil {
 		err := d.runFor(ctx, idleReportInterval)
-		d.narrator.flush()
+		d.narrator.flushWriteCount()
 		if err != nil && ctx.Err() == nil {
 			return err
 		}

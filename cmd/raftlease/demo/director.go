@@ -29,34 +29,34 @@ var (
 	sqlWorkerIDs = []string{"x", "y"}
 )
 
-// group is a set of workers that compete for one lease, either on the three nodes or on the SQL table.
-type group struct {
-	members  map[string]*process // the most recent process for each ID
-	gate     *fence.Gate         // fences the resource that the workers write to
-	ledger   ledger
-	narrated bool // whether the narrator prints the group's events
+// workerGroup is a set of workers that compete for one lease, either on the three nodes or on the SQL table.
+type workerGroup struct {
+	members     map[string]*process // the most recent process for each ID
+	gate        *fence.Gate         // fences the resource that the workers write to
+	ledger      ledger
+	printEvents bool // whether the narrator prints the group's events
 }
 
-func newGroup(narrated bool) *group {
-	return &group{members: map[string]*process{}, gate: fence.NewGate(fence.NewMemory()), narrated: narrated}
+func newGroup(narrated bool) *workerGroup {
+	return &workerGroup{members: map[string]*process{}, gate: fence.NewGate(fence.NewMemory()), printEvents: narrated}
 }
 
 // director runs the scenarios. It runs in one goroutine, and handleReport processes all reports of the children.
 type director struct {
-	dir        string
-	narrator   *narrator
-	attributes *syscall.SysProcAttr // for the child processes
-	peers      map[string]string
-	listeners  map[string]*os.File // by node; they stay open while the node is dead
+	dir               string
+	narrator          *narrator
+	processAttributes *syscall.SysProcAttr // for the child processes
+	peers             map[string]string
+	listeners         map[string]*os.File // by node ID; a listener stays open while its node is dead
 
-	processes []*process // every child that was started
-	running   sync.WaitGroup
-	reports   chan childReport
+	processes     []*process // every child that was started
+	outputReaders sync.WaitGroup
+	reports       chan childReport
 
-	cluster, table *group
-	pages          *pageProxy
+	clusterGroup, sqlGroup *workerGroup
+	pageProxy              *pageProxy
 
-	jeopardyToken uint64 // the last token whose jeopardy was printed
+	jeopardyToken uint64 // the token of the last grant that was reported to be in jeopardy
 	failure       error  // an unexpected failure of a child or of the resource
 }
 
@@ -74,10 +74,10 @@ func (d *director) listen(id string) error {
 
 // startNode starts a node on its data directory.
 func (d *director) startNode(id string) error {
-	return d.launch(d.cluster, childConfig{ID: id, Dir: filepath.Join(d.dir, id), Peers: d.peers}, d.listeners[id])
+	return d.launch(d.clusterGroup, childConfig{ID: id, Dir: filepath.Join(d.dir, id), Peers: d.peers}, d.listeners[id])
 }
 
-// waitUntil handles reports until ok returns true. It fails after stepTimeout, with what as the description.
+// waitUntil handles reports until ok returns true. After stepTimeout, it returns an error that quotes what.
 func (d *director) waitUntil(ctx context.Context, what string, ok func() bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, fmt.Errorf("timed out after %v waiting until %s", stepTimeout, what))
 	defer cancel()
@@ -111,32 +111,32 @@ func (d *director) handleReport(ctx context.Context, s childReport) {
 		return // the narrator has already reported the kill
 	}
 	announce := func(event, format string, args ...any) {
-		if g.narrated {
+		if g.printEvents {
 			d.narrator.announce(event, p.node, s.Token, format, args...)
 		}
 	}
 	switch s.Kind {
 	case reportHeld:
-		g.ledger.tenures = append(g.ledger.tenures, tenure{node: p.node, token: s.Token, from: s.At, until: s.Until})
+		g.ledger.tenures = append(g.ledger.tenures, tenure{node: p.node, token: s.Token, startedAt: s.At, deadline: s.Until})
 		announce("held", "acquired the lease")
 	case reportRenewed:
-		if t := g.ledger.find(p.node, s.Token); t != nil {
-			t.until = max(t.until, s.Until)
+		if t := g.ledger.findTenure(p.node, s.Token); t != nil {
+			t.deadline = max(t.deadline, s.Until)
 		}
 	case reportJeopardy:
-		if g.narrated && d.jeopardyToken != s.Token {
+		if g.printEvents && d.jeopardyToken != s.Token {
 			d.jeopardyToken = s.Token
 			announce("jeopardy", "could not renew the lease; it expires in %v", roundToMillisecond(s.Left))
 		}
 	case reportEnded:
-		if t := g.ledger.find(p.node, s.Token); t != nil {
-			t.ended = s.At
+		if t := g.ledger.findTenure(p.node, s.Token); t != nil {
+			t.stoppedAt = s.At
 		}
 		announce("ended", "stopped the job: %s", s.Why)
 	case reportWrite:
 		d.handleWrite(ctx, s)
 	case reportPage:
-		d.pages.addNode(p.node, s.Addr)
+		d.pageProxy.addNode(p.node, s.Addr)
 	case reportState:
 		led, leads := p.state.State == "leader", s.State == "leader"
 		p.state = s.report
@@ -162,44 +162,44 @@ func (d *director) handleWrite(ctx context.Context, s childReport) {
 	}
 	g.ledger.writes = append(g.ledger.writes, resourceWrite{id, s.Token, s.At, err == nil, s.Late})
 	switch {
-	case !g.narrated:
+	case !g.printEvents:
 	case err != nil:
 		d.narrator.announce("refused", id, s.Token, "write rejected by the resource: %v", err)
 	case s.Late:
 		d.narrator.announce("accepted", id, s.Token, "stale write accepted by the resource")
-	case g == d.cluster: // the writes of both jobs would clutter the output
+	case g == d.clusterGroup: // the writes of both jobs would clutter the output
 		d.narrator.countWrite(id, s.Token)
 	}
 }
 
 // activeHolder returns the cluster's latest tenure, and whether its holder is known to be working.
 func (d *director) activeHolder() (tenure, bool) {
-	t, ok := d.cluster.ledger.last()
-	if !ok || t.ended != 0 || d.cluster.members[t.node].killed {
+	t, ok := d.clusterGroup.ledger.lastTenure()
+	if !ok || t.stoppedAt != 0 || d.clusterGroup.members[t.node].killed {
 		return t, false
 	}
-	return t, slices.ContainsFunc(d.cluster.ledger.writes, func(w resourceWrite) bool { return w.token == t.token && w.accepted })
+	return t, slices.ContainsFunc(d.clusterGroup.ledger.writes, func(w resourceWrite) bool { return w.token == t.token && w.accepted })
 }
 
 // agreedLeader returns the leader, and whether all nodes follow it.
 func (d *director) agreedLeader() (leader string, ok bool) {
-	for _, p := range d.cluster.members {
+	for _, p := range d.clusterGroup.members {
 		if p.killed || p.state.Leader == "" || leader != "" && p.state.Leader != leader {
 			return "", false
 		}
 		leader = p.state.Leader
 	}
-	lead := d.cluster.members[leader]
+	lead := d.clusterGroup.members[leader]
 	return leader, lead != nil && lead.state.State == "leader"
 }
 
-// close kills all children and waits for them. They have no graceful shutdown.
+// close kills all child processes and waits for them to exit. Children have no graceful shutdown.
 func (d *director) close() {
 	for _, p := range d.processes {
 		p.kill()
 	}
 	go func() {
-		d.running.Wait()
+		d.outputReaders.Wait()
 		close(d.reports)
 	}()
 	for range d.reports { // drain until all have exited

@@ -8,25 +8,26 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// tenure is one grant as its holder reported it. Its times are readings of now.
+// tenure is the period in which one worker held the lease, as that worker reported it. Its times come from the shared
+// clock (see now).
 type tenure struct {
-	node  string
-	token uint64
-	from  time.Duration // when the holder started its job
-	until time.Duration // the deadline after its last renewal
-	ended time.Duration // when it stopped; 0 while it is running
+	node      string
+	token     uint64
+	startedAt time.Duration // when the holder started its job
+	deadline  time.Duration // the deadline after its last renewal
+	stoppedAt time.Duration // when the holder stopped its job; 0 while the job is running
 }
 
 // end returns when the holder stopped, or its deadline if that is earlier.
 func (t tenure) end() time.Duration {
-	if t.ended != 0 {
-		return min(t.ended, t.until)
+	if t.stoppedAt != 0 {
+		return min(t.stoppedAt, t.deadline)
 	}
-	return t.until
+	return t.deadline
 }
 
-// lastRenewal returns when the holder sent its last renewal, or its acquire.
-func (t tenure) lastRenewal() time.Duration { return t.until - lease.Shorter(ttl) }
+// lastRenewal returns when the holder sent its last renewal, or its acquire request if it has not renewed yet.
+func (t tenure) lastRenewal() time.Duration { return t.deadline - lease.Shorter(ttl) }
 
 // resourceWrite is one write that the resource received.
 type resourceWrite struct {
@@ -40,7 +41,7 @@ type resourceWrite struct {
 // takeover records how long the lease took to pass to another worker in one scenario.
 type takeover struct {
 	scenario string
-	took     time.Duration // since the last renewal
+	duration time.Duration // from the old holder's last renewal to the new holder's start
 }
 
 // ledger records everything that the workers reported about grants and writes. It is the only input of the
@@ -51,12 +52,12 @@ type ledger struct {
 	takeovers []takeover
 
 	detectionDelay         time.Duration // how long the frozen holder took to detect the expiry after resuming
-	resumed                bool          // detectionDelay is set
+	holderResumed          bool          // a frozen holder was resumed, so detectionDelay is valid
 	nextTokenAfterRestart  uint64        // the crashed node's next token after it caught up
-	lastTokenBeforeRestart uint64        // the largest token granted before it restarted
+	lastTokenBeforeRestart uint64        // the largest token granted before the crashed node restarted
 }
 
-func (l *ledger) find(node string, token uint64) *tenure {
+func (l *ledger) findTenure(node string, token uint64) *tenure {
 	for i := range l.tenures {
 		if t := &l.tenures[i]; t.node == node && t.token == token {
 			return t
@@ -65,17 +66,17 @@ func (l *ledger) find(node string, token uint64) *tenure {
 	return nil
 }
 
-// last returns the tenure that began last.
-func (l *ledger) last() (tenure, bool) {
+// lastTenure returns the tenure that began last.
+func (l *ledger) lastTenure() (tenure, bool) {
 	if len(l.tenures) == 0 {
 		return tenure{}, false
 	}
-	return l.inOrder()[len(l.tenures)-1], true
+	return l.sortedTenures()[len(l.tenures)-1], true
 }
 
-// inOrder returns the tenures sorted by their start.
-func (l *ledger) inOrder() []tenure {
+// sortedTenures returns the tenures sorted by their start.
+func (l *ledger) sortedTenures() []tenure {
 	ts := slices.Clone(l.tenures)
-	slices.SortFunc(ts, func(a, b tenure) int { return cmp.Compare(a.from, b.from) })
+	slices.SortFunc(ts, func(a, b tenure) int { return cmp.Compare(a.startedAt, b.startedAt) })
 	return ts
 }

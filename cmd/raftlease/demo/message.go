@@ -10,7 +10,8 @@ type childConfig struct {
 	Table string            // a SQLite file; if set, the child uses it as the store and opens no node
 }
 
-// childCommand is each further JSON document on a child's stdin. The child exits when stdin ends.
+// childCommand is a command from the director. Commands follow the childConfig on a child's stdin, as JSON documents.
+// The child exits when stdin ends.
 type childCommand struct {
 	Do    string
 	Token uint64 // for commandStaleWrite
@@ -22,7 +23,8 @@ const (
 	commandHeal       = "heal" // undo commandPartition
 )
 
-// report is a JSON document on a child's stdout. Its times are readings of now.
+// report is a message from a child to the director, sent as JSON on the child's stdout. Its times come from the shared
+// clock (see now).
 type report struct {
 	Kind string
 	At   time.Duration
@@ -35,7 +37,7 @@ type report struct {
 
 	Addr string // for reportPage
 
-	Token uint64        // of the worker's grant
+	Token uint64        // the token of the worker's grant
 	Until time.Duration // the holder's deadline
 	Left  time.Duration // for reportJeopardy: the time until the deadline
 	Late  bool          // for reportWrite: the worker did not check its grant
@@ -45,7 +47,7 @@ const (
 	reportPage     = "page"     // the node's status page is listening
 	reportState    = "state"    // the node's state changed
 	reportHeld     = "held"     // the worker was granted the lease
-	reportRenewed  = "renewed"  // its deadline moved
+	reportRenewed  = "renewed"  // the worker renewed the lease, and has a new deadline
 	reportJeopardy = "jeopardy" // a renewal failed
 	reportEnded    = "ended"    // the worker stopped
 	reportWrite    = "write"    // the worker writes to the resource

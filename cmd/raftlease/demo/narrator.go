@@ -19,8 +19,8 @@ type outputEvent struct {
 	Text  string  `json:"text"`
 	Page  string  `json:"page,omitempty"` // in the opening event: the URL of the status page
 
-	Checks []check `json:"checks,omitempty"` // in the verdict event
-	Held   *bool   `json:"held,omitempty"`
+	Checks []checkResult `json:"checks,omitempty"` // in the verdict event
+	Held   *bool         `json:"held,omitempty"`
 }
 
 // narrator prints the demo's events, as text or as JSON lines.
@@ -59,7 +59,7 @@ func (n *narrator) colorize(text, color string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
-// printLine prints l in JSON mode, and text otherwise.
+// printLine prints the event l if the output is JSON, and prints text otherwise.
 func (n *narrator) printLine(l outputEvent, text string) {
 	if n.json {
 		l.Time, l.Act = float64((now()-n.start).Milliseconds())/1000, n.scenario
@@ -88,9 +88,9 @@ func (n *narrator) printOpening(dir, page string) {
 			n.colorize("    time  node             token  event", dim))
 }
 
-// printHeading begins a scenario.
+// printHeading prints the title and the explanation of a new scenario.
 func (n *narrator) printHeading(scenario int, title, why string) {
-	n.flush()
+	n.flushWriteCount()
 	n.scenario = scenario
 	n.printLine(outputEvent{Event: "act", Text: title},
 		n.colorize(fmt.Sprintf("\n%d. %s", scenario, title), bold)+"\n"+n.colorize("   "+why, dim))
@@ -98,7 +98,7 @@ func (n *narrator) printHeading(scenario int, title, why string) {
 
 // announce prints one event. node may be empty, and token may be zero.
 func (n *narrator) announce(event, node string, token uint64, format string, args ...any) {
-	n.flush()
+	n.flushWriteCount()
 	n.printEvent(outputEvent{Event: event, Node: node, Token: token, Text: fmt.Sprintf(format, args...)})
 }
 
@@ -114,13 +114,13 @@ func (n *narrator) printEvent(l outputEvent) {
 // countWrite counts an accepted write. The count is printed before the next event.
 func (n *narrator) countWrite(node string, token uint64) {
 	if n.pendingWrites.Node != node || n.pendingWrites.Token != token {
-		n.flush()
+		n.flushWriteCount()
 	}
 	n.pendingWrites = outputEvent{Event: "ticks", Node: node, Token: token, Ticks: n.pendingWrites.Ticks + 1}
 }
 
-// flush prints the number of writes that countWrite has counted.
-func (n *narrator) flush() {
+// flushWriteCount prints the number of writes that countWrite has counted.
+func (n *narrator) flushWriteCount() {
 	l := n.pendingWrites
 	n.pendingWrites = outputEvent{}
 	switch l.Ticks {
@@ -135,8 +135,8 @@ func (n *narrator) flush() {
 }
 
 // printChecks prints the results of the checks.
-func (n *narrator) printChecks(checks []check) {
-	n.flush()
+func (n *narrator) printChecks(checks []checkResult) {
+	n.flushWriteCount()
 	passed := len(failedChecks(checks)) == 0
 	text, color := "All checks passed.", green
 	if !passed {

@@ -13,16 +13,16 @@ import (
 // listenerFD is the file descriptor of a child's listener: the first after stdin, stdout and stderr.
 const listenerFD = 3
 
-// network wraps the machine's network so that a node can be partitioned. As in a network that drops packets, a
-// partition closes no connection: data waits on both sides, and flows again when the partition heals.
-type network struct {
+// partitionableNetwork wraps the machine's network so that a node can be partitioned. As in a network that drops
+// packets, a partition closes no connection: data waits on both sides, and flows again when the partition heals.
+type partitionableNetwork struct {
 	machine   transport.Network
 	partition sync.RWMutex // write-locked during a partition
 }
 
 // Listen returns the listener that the director created. The director keeps it open, so that no other process
 // gets the port while the node is dead.
-func (n *network) Listen(string) (net.Listener, error) {
+func (n *partitionableNetwork) Listen(string) (net.Listener, error) {
 	ln, err := net.FileListener(os.NewFile(listenerFD, "listener"))
 	if err != nil {
 		return nil, err
@@ -30,17 +30,17 @@ func (n *network) Listen(string) (net.Listener, error) {
 	return listener{ln, n}, nil
 }
 
-func (n *network) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n *partitionableNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := n.machine.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return n.attach(conn), nil
+	return n.makePartitionable(conn), nil
 }
 
 type listener struct {
 	net.Listener
-	network *network
+	network *partitionableNetwork
 }
 
 func (l listener) Accept() (net.Conn, error) {
@@ -48,12 +48,12 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.network.attach(conn), nil
+	return l.network.makePartitionable(conn), nil
 }
 
-// attach returns the node's end of conn. It is a pipe, so that Close and deadlines also work during a partition.
-// When either direction ends, both do.
-func (n *network) attach(conn net.Conn) net.Conn {
+// makePartitionable relays conn through an in-memory pipe, and returns the node's end of the pipe. The pipe lets Close
+// and deadlines work during a partition. When one direction ends, the relay closes both.
+func (n *partitionableNetwork) makePartitionable(conn net.Conn) net.Conn {
 	node, far := net.Pipe()
 	relay := func(dst, src net.Conn) {
 		defer dst.Close()
@@ -65,10 +65,10 @@ func (n *network) attach(conn net.Conn) net.Conn {
 	return node
 }
 
-// gatedReader holds back the data that it has read during a partition.
+// gatedReader is a reader that does not return data until the current partition, if any, has healed.
 type gatedReader struct {
 	io.Reader
-	network *network
+	network *partitionableNetwork
 }
 
 func (p gatedReader) Read(b []byte) (int, error) {

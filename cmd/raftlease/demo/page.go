@@ -21,8 +21,8 @@ type pageProxy struct {
 	mu          sync.Mutex
 	addrs       map[string]string // by node
 	unavailable map[string]bool   // nodes that are dead, frozen or partitioned
-	shown       string            // the node being served; "" until one is chosen
-	ctx         context.Context   // ends when that node becomes unavailable
+	currentNode string            // the node being served; "" until one is chosen
+	ctx         context.Context   // ends when the node being served becomes unavailable
 	cancel      context.CancelFunc
 }
 
@@ -65,15 +65,15 @@ func (p *pageProxy) chooseNode() (addr string, nodeCtx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, node := range slices.Sorted(maps.Keys(p.addrs)) {
-		if p.shown == "" && !p.unavailable[node] {
-			p.shown = node
+		if p.currentNode == "" && !p.unavailable[node] {
+			p.currentNode = node
 			p.ctx, p.cancel = context.WithCancel(context.Background())
 		}
 	}
-	return p.addrs[p.shown], p.ctx
+	return p.addrs[p.currentNode], p.ctx
 }
 
-// addNode records the address of the page of a node that has started.
+// addNode records the address at which a started node serves its status page.
 func (p *pageProxy) addNode(node, addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,8 +86,8 @@ func (p *pageProxy) markUnavailable(node string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.unavailable[node] = true
-	if p.shown == node {
-		p.shown = ""
+	if p.currentNode == node {
+		p.currentNode = ""
 		p.cancel()
 	}
 }

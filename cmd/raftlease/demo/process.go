@@ -15,11 +15,11 @@ const Command = "demo-node"
 // process is the director's handle of a child.
 type process struct {
 	node   string
-	group  *group
+	group  *workerGroup
 	cmd    *exec.Cmd
 	stdin  *json.Encoder
 	log    strings.Builder // may be read only after the child has exited
-	killed bool            // by the demo
+	killed bool            // the demo killed it on purpose
 	state  report          // the last reportState of its node
 }
 
@@ -31,7 +31,7 @@ type childReport struct {
 
 // launch starts a child in group g. listener is nil unless the child runs a node. The child's reports go to the
 // director, followed by a reportExited.
-func (d *director) launch(g *group, p childConfig, listener *os.File) error {
+func (d *director) launch(g *workerGroup, p childConfig, listener *os.File) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (d *director) launch(g *group, p childConfig, listener *os.File) error {
 	c.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "RAFTLEASE_") // these variables would set flags
 	})
-	c.cmd.SysProcAttr = d.attributes
+	c.cmd.SysProcAttr = d.processAttributes
 	c.cmd.Stderr = &c.log
 	if listener != nil {
 		c.cmd.ExtraFiles = []*os.File{listener}
@@ -56,7 +56,7 @@ func (d *director) launch(g *group, p childConfig, listener *os.File) error {
 	if err := c.cmd.Start(); err != nil {
 		return fmt.Errorf("start node %s: %w", p.ID, err)
 	}
-	d.running.Go(func() {
+	d.outputReaders.Go(func() {
 		decoder := json.NewDecoder(out)
 		for r := (report{}); decoder.Decode(&r) == nil; r = (report{}) {
 			d.reports <- childReport{c, r}
@@ -70,8 +70,8 @@ func (d *director) launch(g *group, p childConfig, listener *os.File) error {
 	return c.stdin.Encode(p)
 }
 
-// send sends a command to the child. It does not block for a frozen child, because all commands fit into the
-// pipe.
+// send sends a command to the child. It does not block even if the child is frozen, because the pipe's buffer is large
+// enough for all commands.
 func (c *process) send(o childCommand) { _ = c.stdin.Encode(o) } // an exit is reported separately
 
 // kill ends the child as a crash would, even if it is frozen.

@@ -27,7 +27,7 @@ func (d *director) startAll(ctx context.Context) error {
 		}
 	}
 	for _, id := range sqlWorkerIDs {
-		if err := d.launch(d.table, childConfig{ID: id, Table: filepath.Join(d.dir, "leases.db")}, nil); err != nil {
+		if err := d.launch(d.sqlGroup, childConfig{ID: id, Table: filepath.Join(d.dir, "leases.db")}, nil); err != nil {
 			return err
 		}
 	}
@@ -51,22 +51,22 @@ func (d *director) runCrash(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	victim := d.cluster.members[before.node]
+	victim := d.clusterGroup.members[before.node]
 	victim.killed = true
-	d.pages.markUnavailable(before.node)
+	d.pageProxy.markUnavailable(before.node)
 	victim.kill()
 	d.narrator.announce("killed", before.node, before.token, "killed just after a renewal")
-	if err := d.waitForTakeover(ctx, d.cluster, "crash", "the lease", before); err != nil {
+	if err := d.waitForTakeover(ctx, d.clusterGroup, "crash", "the lease", before); err != nil {
 		return err
 	}
-	ledger := &d.cluster.ledger
-	after, _ := ledger.last()
+	ledger := &d.clusterGroup.ledger
+	after, _ := ledger.lastTenure()
 	ledger.lastTokenBeforeRestart = after.token
 	if err := d.startNode(before.node); err != nil {
 		return err
 	}
 	d.narrator.announce("started", before.node, 0, "restarted with its existing data directory")
-	restarted := d.cluster.members[before.node]
+	restarted := d.clusterGroup.members[before.node]
 	if err := d.waitUntil(ctx, "the restarted node has caught up", func() bool {
 		_, ok := d.agreedLeader()
 		return ok && restarted.state.NextToken > ledger.lastTokenBeforeRestart
@@ -86,21 +86,21 @@ func (d *director) runFreeze(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.freezeHolder(d.cluster, before, "frozen just after a renewal"); err != nil {
+	if err := d.freezeHolder(d.clusterGroup, before, "frozen just after a renewal"); err != nil {
 		return err
 	}
-	d.table.narrated = true
-	onTable, err := d.waitForRenewal(ctx, d.table) // just after a renewal, the holder has no database lock
+	d.sqlGroup.printEvents = true
+	onTable, err := d.waitForRenewal(ctx, d.sqlGroup) // just after a renewal, the holder has no database lock
 	if err != nil {
 		return err
 	}
-	if err := d.freezeHolder(d.table, onTable, "frozen too, while it holds the SQL lease"); err != nil {
+	if err := d.freezeHolder(d.sqlGroup, onTable, "frozen too, while it holds the SQL lease"); err != nil {
 		return err
 	}
-	if err := d.waitForTakeover(ctx, d.cluster, "freeze", "the lease", before); err != nil {
+	if err := d.waitForTakeover(ctx, d.clusterGroup, "freeze", "the lease", before); err != nil {
 		return err
 	}
-	if err := d.waitForTakeover(ctx, d.table, "freeze", "the SQL lease", onTable); err != nil {
+	if err := d.waitForTakeover(ctx, d.sqlGroup, "freeze", "the SQL lease", onTable); err != nil {
 		return err
 	}
 	if err := d.runFor(ctx, eventPause); err != nil {
@@ -108,14 +108,14 @@ func (d *director) runFreeze(ctx context.Context) error {
 	}
 
 	d.narrator.announce("thawed", before.node, before.token, "resumed in the middle of its job")
-	if err := d.resumeHolder(ctx, d.cluster, before); err != nil {
+	if err := d.resumeHolder(ctx, d.clusterGroup, before); err != nil {
 		return err
 	}
-	if err := d.resumeHolder(ctx, d.table, onTable); err != nil {
+	if err := d.resumeHolder(ctx, d.sqlGroup, onTable); err != nil {
 		return err
 	}
 	d.narrator.announce("same", onTable.node, onTable.token, "same result with SQL: with any store, only the fencing token stops a stale write")
-	d.table.narrated = false
+	d.sqlGroup.printEvents = false
 	return d.runFor(ctx, eventPause)
 }
 
@@ -127,21 +127,21 @@ func (d *director) runPartition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	isolated := d.cluster.members[before.node]
-	d.pages.markUnavailable(before.node)
+	isolated := d.clusterGroup.members[before.node]
+	d.pageProxy.markUnavailable(before.node)
 	isolated.send(childCommand{Do: commandPartition})
 	d.narrator.announce("cut", before.node, before.token, "partitioned from the other nodes just after a renewal")
-	if err := d.waitForTakeover(ctx, d.cluster, "partition", "the lease", before); err != nil {
+	if err := d.waitForTakeover(ctx, d.clusterGroup, "partition", "the lease", before); err != nil {
 		return err
 	}
-	if err := d.waitForJobEnd(ctx, d.cluster, before); err != nil {
+	if err := d.waitForJobEnd(ctx, d.clusterGroup, before); err != nil {
 		return err
 	}
 	if err := d.runFor(ctx, eventPause); err != nil {
 		return err
 	}
 	isolated.send(childCommand{Do: commandHeal})
-	d.pages.markAvailable(before.node)
+	d.pageProxy.markAvailable(before.node)
 	d.narrator.announce("healed", before.node, 0, "reconnected")
 	if err := d.waitUntilStable(ctx); err != nil {
 		return err
@@ -150,8 +150,8 @@ func (d *director) runPartition(ctx context.Context) error {
 	return d.runFor(ctx, eventPause)
 }
 
-// prepareScenario transfers leadership to the holder's node if holderLeads is set, and otherwise away from it.
-// It then waits for a renewal, and returns the holder's tenure.
+// prepareScenario makes the holder's node the leader if holderLeads is set, and a follower otherwise. It then waits for
+// a renewal, and returns the holder's tenure.
 func (d *director) prepareScenario(ctx context.Context, holderLeads bool) (tenure, error) {
 	if err := d.waitUntilStable(ctx); err != nil {
 		return tenure{}, err
@@ -170,7 +170,7 @@ func (d *director) prepareScenario(ctx context.Context, holderLeads bool) (tenur
 	if err := d.runFor(ctx, eventPause); err != nil {
 		return tenure{}, err
 	}
-	return d.waitForRenewal(ctx, d.cluster)
+	return d.waitForRenewal(ctx, d.clusterGroup)
 }
 
 func (d *director) transferLeadership(ctx context.Context, to string) error {
@@ -190,37 +190,38 @@ func (d *director) transferLeadership(ctx context.Context, to string) error {
 	})
 }
 
-// waitForRenewal waits until the group's lease has just been renewed. It skips a slow renewal, because the next
-// one may already be in flight, and a holder that is frozen then would keep the table locked.
-func (d *director) waitForRenewal(ctx context.Context, g *group) (tenure, error) {
+// waitForRenewal waits until the group's lease has just been renewed, and returns the holder's tenure. It ignores a
+// renewal that is reported late, because the next renewal may already be in flight. Freezing the holder at that moment
+// would leave the SQL table locked.
+func (d *director) waitForRenewal(ctx context.Context, g *workerGroup) (tenure, error) {
 	var before, t tenure
 	err := d.waitUntil(ctx, "the holder renews its lease", func() bool {
 		before = t
-		t, _ = g.ledger.last()
-		return t.token == before.token && t.until > before.until && now()-t.lastRenewal() < ttl/6
+		t, _ = g.ledger.lastTenure()
+		return t.token == before.token && t.deadline > before.deadline && now()-t.lastRenewal() < ttl/6
 	})
 	return t, err
 }
 
 // waitForTakeover waits until another worker of the group holds the lease, and records how long that took.
-func (d *director) waitForTakeover(ctx context.Context, g *group, scenario, lease string, before tenure) error {
+func (d *director) waitForTakeover(ctx context.Context, g *workerGroup, scenario, lease string, before tenure) error {
 	var after tenure
 	err := d.waitUntil(ctx, "another worker acquires "+lease, func() bool {
-		after, _ = g.ledger.last()
+		after, _ = g.ledger.lastTenure()
 		return after.token != before.token
 	})
 	if err != nil {
 		return err
 	}
-	took := after.from - g.ledger.find(before.node, before.token).lastRenewal()
+	took := after.startedAt - g.ledger.findTenure(before.node, before.token).lastRenewal()
 	g.ledger.takeovers = append(g.ledger.takeovers, takeover{scenario, took})
 	d.narrator.announce("takeover", after.node, after.token, "took over %s %v after the last renewal of token %d", lease, roundToMillisecond(took), before.token)
 	return nil
 }
 
 // freezeHolder freezes the holder of t.
-func (d *director) freezeHolder(g *group, t tenure, text string) error {
-	d.pages.markUnavailable(t.node)
+func (d *director) freezeHolder(g *workerGroup, t tenure, text string) error {
+	d.pageProxy.markUnavailable(t.node)
 	if err := g.members[t.node].cmd.Process.Signal(freezeSignal); err != nil {
 		return fmt.Errorf("freeze node %s: %w", t.node, err)
 	}
@@ -230,16 +231,16 @@ func (d *director) freezeHolder(g *group, t tenure, text string) error {
 
 // resumeHolder resumes the holder of t, and waits until it detects that its grant has ended. It then makes the
 // holder write with its stale token.
-func (d *director) resumeHolder(ctx context.Context, g *group, t tenure) error {
+func (d *director) resumeHolder(ctx context.Context, g *workerGroup, t tenure) error {
 	holder, resumedAt := g.members[t.node], now()
 	if err := holder.cmd.Process.Signal(resumeSignal); err != nil {
 		return fmt.Errorf("resume node %s: %w", t.node, err)
 	}
-	d.pages.markAvailable(t.node)
+	d.pageProxy.markAvailable(t.node)
 	if err := d.waitForJobEnd(ctx, g, t); err != nil {
 		return err
 	}
-	g.ledger.detectionDelay, g.ledger.resumed = g.ledger.find(t.node, t.token).ended-resumedAt, true
+	g.ledger.detectionDelay, g.ledger.holderResumed = g.ledger.findTenure(t.node, t.token).stoppedAt-resumedAt, true
 	d.narrator.announce("noticed", t.node, t.token, "detected the expiry on its own clock %v after resuming; now tries a stale write", roundToMillisecond(g.ledger.detectionDelay))
 	holder.send(childCommand{Do: commandStaleWrite, Token: t.token})
 	return d.waitUntil(ctx, "the resource responds to the stale write", func() bool {
@@ -247,6 +248,6 @@ func (d *director) resumeHolder(ctx context.Context, g *group, t tenure) error {
 	})
 }
 
-func (d *director) waitForJobEnd(ctx context.Context, g *group, t tenure) error {
-	return d.waitUntil(ctx, "the former holder stops its job", func() bool { return g.ledger.find(t.node, t.token).ended != 0 })
+func (d *director) waitForJobEnd(ctx context.Context, g *workerGroup, t tenure) error {
+	return d.waitUntil(ctx, "the former holder stops its job", func() bool { return g.ledger.findTenure(t.node, t.token).stoppedAt != 0 })
 }

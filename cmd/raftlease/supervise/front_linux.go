@@ -13,13 +13,13 @@ import (
 // keeperVariable marks a process as the keeper. Its value is the file descriptor of the socket to the front.
 const keeperVariable = "RAFTLEASE_KEEPER_LINK"
 
-// Each message between the front and the keeper is one byte: a signal number, or one of these.
+// Each message between the front and the keeper is one byte: either a signal number or one of these constants.
 const (
 	msgBegin  = 0   // the keeper asks whether the program may start, and the front confirms
 	msgExited = 255 // the keeper reports that the program has exited
 
-	// The keeper's note is the bytes from this message up to the next msgBegin. It is UTF-8, which contains
-	// neither this byte nor msgExited.
+	// msgNote starts the keeper's note (see Keeper.BeginWithNote), which ends at the next msgBegin. The note is UTF-8,
+	// so it cannot contain the bytes msgNote and msgExited.
 	msgNote = 254
 )
 
@@ -32,10 +32,10 @@ var forwardedSignals = []os.Signal{
 // SplitWithNote re-executes the current command line as the keeper process, and returns the Keeper
 // there. Everything before the call therefore runs twice.
 //
-// The original process becomes the front, in which SplitWithNote returns only if the keeper cannot
-// be started. The front exits as the keeper does, or with the exit code killed if a signal killed
-// the keeper. If the program was running at that time, the front first waits until all its processes
-// are dead, and calls orphaned with the note that was passed to [Keeper.BeginWithNote].
+// The original process becomes the front. There, SplitWithNote returns only if the keeper cannot be started. Otherwise
+// the front exits with the keeper's exit code. If a signal killed the keeper, the front's exit code is the argument
+// killed. If the program was running at that time, the front first waits until all of the program's processes are dead,
+// and then calls orphaned with the note that was passed to [Keeper.BeginWithNote].
 func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	if fd, err := strconv.Atoi(os.Getenv(keeperVariable)); err == nil {
 		return newKeeper(fd)
@@ -50,10 +50,10 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 		}
 	}
 	f := front{}
-	f.tree.spareChildren()
+	f.tree.markChildrenInherited()
 	f.terminal, _ = os.Open("/dev/tty")
 	if f.terminal != nil {
-		f.modes, _ = unix.IoctlGetTermios(int(f.terminal.Fd()), unix.TCGETS)
+		f.terminalModes, _ = unix.IoctlGetTermios(int(f.terminal.Fd()), unix.TCGETS)
 	}
 	keeper, err := f.startKeeper()
 	if err != nil {
@@ -66,7 +66,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	switch {
 	case status.Signaled():
 		fmt.Fprintf(os.Stderr, "raftlease: the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running\n", status.Signal())
-		if f.started && !f.exited {
+		if f.programStarted && !f.programExited {
 			orphaned(f.note)
 		}
 		os.Exit(killed)
@@ -85,25 +85,25 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 
 // front is the process that the user started.
 type front struct {
-	tree       processTree
-	conn       *os.File // the socket to the keeper
-	terminal   *os.File
-	modes      *unix.Termios // the terminal's modes at the start
-	started    bool          // the program has started
-	exited     bool          // the program has exited
-	stopSignal unix.Signal   // the last Ctrl-C, SIGTERM or SIGHUP, or 0
-	note       []byte        // from Keeper.BeginWithNote; not nil after msgNote
+	tree           processTree
+	conn           *os.File // the socket to the keeper
+	terminal       *os.File
+	terminalModes  *unix.Termios // the terminal's modes at the start
+	programStarted bool          // the program has started
+	programExited  bool          // the program has exited
+	stopSignal     unix.Signal   // the last Ctrl-C, SIGTERM or SIGHUP, or 0
+	note           []byte        // from Keeper.BeginWithNote; not nil after msgNote
 }
 
 // endedByStopSignal reports whether the keeper's exit code means that stopSignal ended the program or the wait
 // for its lease.
 func (f *front) endedByStopSignal(code int) bool {
-	waited := !f.started && (f.stopSignal == unix.SIGINT || code != 0)
+	waited := !f.programStarted && (f.stopSignal == unix.SIGINT || code != 0)
 	return f.stopSignal != 0 && (waited || code == 128+int(f.stopSignal))
 }
 
-// run relays signals and messages until the keeper and all of the program have exited. It returns the keeper's
-// status.
+// run relays signals and messages until the keeper, the program and all their descendants have exited. It returns the
+// keeper's wait status.
 func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 	ended := make(chan unix.WaitStatus, 1)
 	go func() {
@@ -152,19 +152,19 @@ func (f *front) startKeeper() (pid int, err error) {
 	return p.Pid, nil
 }
 
-// handleSignal forwards a signal, unless the program has received it too. Before the program has started, Ctrl-Z
-// suspends only this process, and the keeper then does not start the program.
+// handleSignal forwards a signal to the keeper, unless the terminal has already sent it to the program. Before the
+// program has started, Ctrl-Z suspends only this process, which keeps the keeper from starting the program.
 func (f *front) handleSignal(s unix.Signal) {
 	terminal := f.fromTerminal(s)
 	if terminal && s == unix.SIGINT || s == unix.SIGTERM || s == unix.SIGHUP {
 		f.stopSignal = s
 	}
 	switch {
-	case !f.started && s == unix.SIGTSTP:
+	case !f.programStarted && s == unix.SIGTSTP:
 		if canBeResumed() {
 			suspendSelf()
 		}
-	case !f.started || f.exited || !terminal:
+	case !f.programStarted || f.programExited || !terminal:
 		f.send(byte(s))
 	}
 }
@@ -191,8 +191,8 @@ func (f *front) inForeground() bool {
 
 // restoreTerminal restores the terminal modes, which a killed program such as an editor may have left changed.
 func (f *front) restoreTerminal() {
-	if f.modes != nil && f.inForeground() {
-		_ = unix.IoctlSetTermios(int(f.terminal.Fd()), unix.TCSETS, f.modes) // fails only if the terminal is gone
+	if f.terminalModes != nil && f.inForeground() {
+		_ = unix.IoctlSetTermios(int(f.terminal.Fd()), unix.TCSETS, f.terminalModes) // fails only if the terminal is gone
 	}
 }
 
@@ -201,20 +201,20 @@ func (f *front) restoreTerminal() {
 func (f *front) handleMessage(m byte) {
 	switch s := unix.Signal(m); {
 	case m == msgBegin:
-		f.started = true
+		f.programStarted = true
 		f.send(msgBegin)
 	case m == msgNote:
 		f.note = []byte{}
-	case f.note != nil && !f.started:
+	case f.note != nil && !f.programStarted:
 		f.note = append(f.note, m)
 	case m == msgExited:
-		f.exited = true
+		f.programExited = true
 		if f.stopSignal != 0 && f.stopSignal != unix.SIGHUP { // the program may have treated SIGHUP as a reload
 			f.send(byte(f.stopSignal))
 		}
 	case canBeResumed():
-		// SIGTTIN and SIGTTOU suspend the whole group, so this process may read the message only after "fg". If
-		// it suspended itself then, nothing would resume it.
+		// SIGTTIN and SIGTTOU suspend the whole process group, including this process. The message may therefore be
+		// read only after "fg" has resumed the program. If this process suspended itself then, nothing would resume it.
 		if hasSuspendedDescendant() {
 			suspendSelf()
 		}

@@ -38,13 +38,13 @@ func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) {
 		writeEnd.Close()
 		return nil, err
 	}
-	job.guard = writeEnd
+	job.guardPipe = writeEnd
 	return job, nil
 }
 
-// waitGuard waits for the guard, which exits after its program and all descendants. If the guard was killed, its
-// program's processes can no longer be distinguished from the others. This process then kills itself, which ends
-// all programs.
+// waitGuard waits for the guard, which exits after its program and all descendants, and returns the exit code. If the
+// guard was killed, its program's processes can no longer be distinguished from those of the other programs. The keeper
+// then kills itself, which ends all programs.
 func (j *Job) waitGuard() int {
 	_ = j.cmd.Wait() // ProcessState has the result
 	if end := j.cmd.ProcessState.Sys().(syscall.WaitStatus); !end.Signaled() {
@@ -85,7 +85,7 @@ func runGuard(conn *os.File, cmd *exec.Cmd) int {
 	var t processTree
 	go func() {
 		for m := range readMessages(conn) {
-			if err := t.deliver(cmd.Process, syscall.Signal(m)); err != nil {
+			if err := t.deliverSignal(cmd.Process, syscall.Signal(m)); err != nil {
 				reportError(err)
 			}
 		}

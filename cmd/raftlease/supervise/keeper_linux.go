@@ -21,7 +21,7 @@ type Keeper struct {
 	conn           *os.File // the socket to the front
 	signals        chan os.Signal
 	beginConfirmed chan struct{}
-	group          int // the process group for the program; 0 creates a new one
+	processGroup   int // the process group for the program; 0 creates a new one
 }
 
 func newKeeper(fd int) (*Keeper, error) {
@@ -34,7 +34,7 @@ func newKeeper(fd int) (*Keeper, error) {
 	k := &Keeper{conn: os.NewFile(uintptr(fd), "link"), signals: make(chan os.Signal), beginConfirmed: make(chan struct{}, 1)}
 	if terminal, err := os.Open("/dev/tty"); err == nil {
 		terminal.Close()
-		k.group, err = unix.Getpgid(os.Getppid())
+		k.processGroup, err = unix.Getpgid(os.Getppid())
 		if err != nil {
 			return nil, err
 		}
@@ -87,8 +87,8 @@ func (k *Keeper) BeginWithNote(ctx context.Context, note []byte) error {
 // Ctrl-C or SIGTERM, that signal is delivered now, even if it was delivered before.
 func (k *Keeper) End() { _, _ = k.conn.Write([]byte{msgExited}) } // fails only if the front has exited
 
-// KillIn is like [Job.KillIn], for the time before a job exists. A program runs before [Keeper.Start] has
-// returned, so call KillIn first, and call cancel once after the job's own timer is set.
+// KillIn is like [Job.KillIn], but can be called before a Job exists. A program is already running before
+// [Keeper.Start] returns, so call KillIn before Start. Call cancel exactly once, after the job's own timer is set.
 func (k *Keeper) KillIn(d time.Duration) (cancel func(), err error) {
 	timer, err := newKillTimer()
 	if err != nil {
@@ -100,17 +100,17 @@ func (k *Keeper) KillIn(d time.Duration) (cancel func(), err error) {
 
 // Job is a running program and all its descendants.
 type Job struct {
-	keeper *Keeper
-	cmd    *exec.Cmd
-	tree   processTree
-	timer  *killTimer
-	guard  *os.File // the pipe to the guard for a job from StartApart, otherwise nil
+	keeper    *Keeper
+	cmd       *exec.Cmd
+	tree      processTree
+	timer     *killTimer
+	guardPipe *os.File // the pipe to the guard for a job from StartApart, otherwise nil
 }
 
 // Start starts cmd, whose standard streams must be files. Linux kills the program when the calling
 // OS thread exits, so call [runtime.LockOSThread] first and keep the thread until the program exits.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: k.group, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: k.processGroup, Pdeathsig: syscall.SIGKILL}
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, unix.SIGTTOU) // so that the program does not inherit the ignored signal
 	defer signal.Ignore(unix.SIGTTOU)
@@ -135,7 +135,7 @@ func newJob(k *Keeper, cmd *exec.Cmd) (*Job, error) {
 // [Job.Signal]. Forward is the same as Signal for SIGKILL and SIGCONT, and for a job from
 // [Keeper.StartApart].
 func (j *Job) Forward(s os.Signal) error {
-	if j.guard != nil || s != unix.SIGTERM {
+	if j.guardPipe != nil || s != unix.SIGTERM {
 		return j.Signal(s)
 	}
 	j.tree.termPending.Store(true)
@@ -143,12 +143,12 @@ func (j *Job) Forward(s os.Signal) error {
 	return j.tree.signalAll(unix.SIGCONT)
 }
 
-// Shutdown sends s, which asks for a stop, to the program alone, and SIGKILL after grace. When the
-// program has exited, its descendants get SIGTERM, and SIGKILL after a grace of their own: a shell
-// that waits for a worker neither exits nor passes the signal on. Shutdown does not block. The job
-// must come from [Keeper.Start].
+// Shutdown sends the stop signal s to the program alone, and SIGKILL after grace. When the program has exited, its
+// descendants get SIGTERM, and SIGKILL after another grace period. They need their own grace period because a shell
+// that waits for a worker neither exits nor passes the signal on. Shutdown does not block. The job must come from
+// [Keeper.Start].
 func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
-	j.tree.grace.Store(&grace)
+	j.tree.gracePeriod.Store(&grace)
 	j.tree.termPending.Store(true)
 	_ = j.cmd.Process.Signal(s) // fails only if it has exited
 	time.AfterFunc(grace, func() { _ = j.cmd.Process.Kill() })
@@ -159,16 +159,16 @@ func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
 // SIGTERM the caller must send SIGKILL unless [Job.Wait] returns first, because Wait then waits for
 // the descendants without a time limit.
 func (j *Job) Signal(s os.Signal) error {
-	if j.guard == nil {
-		return j.tree.deliver(j.cmd.Process, s.(syscall.Signal))
+	if j.guardPipe == nil {
+		return j.tree.deliverSignal(j.cmd.Process, s.(syscall.Signal))
 	}
-	_, _ = j.guard.Write([]byte{byte(s.(syscall.Signal))}) // fails only if the guard has exited
-	_ = j.cmd.Process.Signal(unix.SIGCONT)                 // a suspended guard reads no messages
+	_, _ = j.guardPipe.Write([]byte{byte(s.(syscall.Signal))}) // fails only if the guard has exited
+	_ = j.cmd.Process.Signal(unix.SIGCONT)                     // a suspended guard reads no messages
 	return nil
 }
 
-// deliver sends s to the program p. SIGTERM, SIGKILL and SIGCONT go to all descendants of this process.
-func (t *processTree) deliver(p *os.Process, s unix.Signal) error {
+// deliverSignal sends s to the program p. SIGTERM, SIGKILL and SIGCONT go to all descendants of this process.
+func (t *processTree) deliverSignal(p *os.Process, s unix.Signal) error {
 	if s != unix.SIGTERM && s != unix.SIGKILL && s != unix.SIGCONT {
 		_ = p.Signal(s) // fails only if it has exited
 		return nil
@@ -189,8 +189,8 @@ func (j *Job) KillIn(d time.Duration) { j.timer.set(d) }
 // returned, and do not use j afterwards.
 func (j *Job) Close() {
 	j.timer.remove()
-	if j.guard != nil {
-		j.guard.Close()
+	if j.guardPipe != nil {
+		j.guardPipe.Close()
 	}
 }
 
@@ -199,7 +199,7 @@ func (j *Job) Close() {
 // Wait returns the program's exit code, or 128 plus the number of the signal that terminated it.
 // It calls reportError when a process cannot be signaled.
 func (j *Job) Wait(reportError func(error)) int {
-	if j.guard != nil {
+	if j.guardPipe != nil {
 		return j.waitGuard()
 	}
 	status := j.tree.reap(j.cmd.Process.Pid, j.reportStateChange, reportError)

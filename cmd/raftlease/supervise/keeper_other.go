@@ -56,8 +56,8 @@ func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) { return k.Start(cmd) }
 // Guard does nothing: guard processes exist only on Linux.
 func Guard() {}
 
-// Forward sends a reload signal to the program alone. Other signals go to its group, because the
-// terminal cannot reach that.
+// Forward sends a reload signal to the program alone. It sends other signals to the program's process group, because
+// signals from the terminal do not reach that group.
 func (j *Job) Forward(s os.Signal) error {
 	if !IsReload(s) {
 		return j.Signal(s)
@@ -66,8 +66,7 @@ func (j *Job) Forward(s os.Signal) error {
 	return nil
 }
 
-// Shutdown sends s, which asks for a stop, to the program's process group, and SIGKILL after grace.
-// It does not block.
+// Shutdown sends the stop signal s to the program's process group, and SIGKILL after grace. It does not block.
 func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
 	time.AfterFunc(grace, func() {
 		if !j.ended.Load() {

@@ -18,8 +18,8 @@ func RunFor(cmd *exec.Cmd, limit time.Duration) error {
 	return cmd.Wait()
 }
 
-// startOrUseShell starts cmd and returns it. Like env, it treats a file that the kernel cannot execute as a
-// script without "#!", and then returns the command of the shell that runs it.
+// startOrUseShell starts cmd, and returns the command that is running. If the kernel cannot execute the file, it runs
+// the file with /bin/sh as a script without "#!", as env does, and returns the shell's command.
 func startOrUseShell(cmd *exec.Cmd) (*exec.Cmd, error) {
 	if err := cmd.Start(); !errors.Is(err, syscall.ENOEXEC) {
 		return cmd, err

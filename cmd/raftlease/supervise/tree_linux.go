@@ -33,25 +33,25 @@ func readProcessStat(pid string) (processStat, error) {
 	return p, err
 }
 
-// processTree is the descendants of this process.
+// processTree tracks and signals the descendants of this process.
 type processTree struct {
-	// inherited lists the children that existed before the program. They and their descendants are left alone. A
-	// shell that execs this process leaves it its children, such as the reader of "> >(logger)". If the list is
-	// not empty, only the caller of reap may use the tree.
-	inherited []int
+	// inheritedChildren lists the child processes that existed before the program started. They and their descendants
+	// are never signaled. Such children come from a shell that execs this process, as with "> >(logger)". If the list
+	// is not empty, only the goroutine that calls reap may use the tree.
+	inheritedChildren []int
 
 	termSent, killSent atomic.Bool // the signal was sent to all descendants
-	termPending        atomic.Bool // SIGTERM was sent to the program alone; the others get it when that exits
+	termPending        atomic.Bool // only the program got SIGTERM; its descendants get it when the program exits
 
-	grace atomic.Pointer[time.Duration] // from that later SIGTERM to SIGKILL; nil if the caller sends SIGKILL
+	gracePeriod atomic.Pointer[time.Duration] // between the descendants' SIGTERM and SIGKILL; nil if the caller sends SIGKILL
 }
 
-// spareChildren marks the current children of this process as inherited.
-func (t *processTree) spareChildren() {
-	all, _ := t.descendants() // after an error, none is spared
+// markChildrenInherited adds the current children of this process to t.inheritedChildren.
+func (t *processTree) markChildrenInherited() {
+	all, _ := t.descendants() // after an error, no child is marked
 	for _, pid := range all {
 		if p, err := readProcessStat(strconv.Itoa(pid)); err == nil && p.parent == os.Getpid() {
-			t.inherited = append(t.inherited, pid)
+			t.inheritedChildren = append(t.inheritedChildren, pid)
 		}
 	}
 }
@@ -72,8 +72,8 @@ func (t *processTree) descendants() ([]int, error) {
 		if name[0] < '0' || name[0] > '9' {
 			continue
 		}
-		// An error means that it has just exited.
-		if p, err := readProcessStat(name); err == nil && !slices.Contains(t.inherited, p.pid) {
+		// An error means that the process has just exited.
+		if p, err := readProcessStat(name); err == nil && !slices.Contains(t.inheritedChildren, p.pid) {
 			children[p.parent] = append(children[p.parent], p.pid)
 		}
 	}
@@ -122,8 +122,8 @@ func (t *processTree) signalAll(s unix.Signal) error {
 	return err
 }
 
-// killAfter kills all descendants after d. Once cancel has returned it kills nothing, so that the
-// next program is safe.
+// killAfter kills all descendants after d. Nothing is killed after cancel has returned, so a program that starts later
+// is safe.
 func (t *processTree) killAfter(d time.Duration, reportError func(error)) (cancel func()) {
 	done := make(chan struct{})
 	timer := time.AfterFunc(d, func() {
@@ -139,13 +139,13 @@ func (t *processTree) killAfter(d time.Duration, reportError func(error)) (cance
 	}
 }
 
-// reap waits until no descendant is left, and returns the status of the child pid. When that child exits, the
-// others are killed. After SIGTERM they may instead run until SIGKILL, because a script exits at once while its
-// worker cleans up. reap calls changed with the signal that suspends the child, and with SIGCONT when it
-// resumes.
+// reap waits until no descendant is left, and returns the wait status of the child with the given pid. When that child
+// exits, reap kills the other descendants. If SIGTERM was sent, they may instead run until SIGKILL is sent, because a
+// script exits at once while its worker is still cleaning up. When the child is suspended, reap calls changed with the
+// signal that suspended it. When the child resumes, reap calls changed with SIGCONT.
 //
-// A process that is forked while the others are being killed is found later. Its parent dies, so it becomes a
-// child of this process before that parent is reaped, and another scan follows every reaped process.
+// A process that is forked during the killing cannot escape. When its parent dies, it becomes a child of this process
+// before the parent is reaped, and reap scans for descendants again after each reaped process.
 func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(error)) unix.WaitStatus {
 	var result unix.WaitStatus
 	for exited := false; ; {
@@ -163,14 +163,14 @@ func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(
 		case child == pid:
 			result, exited = status, true
 		}
-		if i := slices.Index(t.inherited, child); i >= 0 && (status.Exited() || status.Signaled()) {
-			t.inherited = slices.Delete(t.inherited, i, i+1) // the program may reuse its PID
+		if i := slices.Index(t.inheritedChildren, child); i >= 0 && (status.Exited() || status.Signaled()) {
+			t.inheritedChildren = slices.Delete(t.inheritedChildren, i, i+1) // the program may reuse its PID
 		}
 		if exited && t.termPending.Load() && !t.termSent.Load() {
 			if err := t.signalAll(unix.SIGTERM); err != nil {
 				reportError(err)
 			}
-			if grace := t.grace.Load(); grace != nil {
+			if grace := t.gracePeriod.Load(); grace != nil {
 				defer t.killAfter(*grace, reportError)()
 			}
 		}
@@ -180,7 +180,7 @@ func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(
 		if err := t.signalAll(unix.SIGKILL); err != nil {
 			reportError(err)
 		}
-		if len(t.inherited) > 0 { // Wait4 does not return ECHILD while an inherited child lives
+		if len(t.inheritedChildren) > 0 { // Wait4 does not return ECHILD while an inherited child lives
 			if left, err := t.descendants(); err == nil && len(left) == 0 {
 				return result
 			}

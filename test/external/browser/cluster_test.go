@@ -23,31 +23,31 @@ const ttl = 4 * time.Second
 // cluster is three node processes that can be killed, together with the holders of their leases.
 type cluster struct {
 	testing.TB
-	dir, command, founders string
-	listen, pages          map[string]string // by node
-	nodes                  map[string]*exec.Cmd
-	client                 *client.Client
-	owners                 map[string]context.CancelFunc // each function makes its owner crash
-	renewed                sync.Map                      // the names of leases that have been renewed
-	working                sync.WaitGroup
+	dir, binaryPath, founders string
+	listenAddrs, pageAddrs    map[string]string // by node
+	nodes                     map[string]*exec.Cmd
+	client                    *client.Client
+	crashByOwner              map[string]context.CancelFunc // by owner; calling the function simulates a crash of that owner
+	renewedLeases             sync.Map                      // the names of leases that have been renewed
+	holders                   sync.WaitGroup
 }
 
 func startCluster(t testing.TB, ids ...string) *cluster {
 	t.Helper()
 	c := &cluster{
-		TB: t, dir: t.TempDir(), listen: map[string]string{}, pages: map[string]string{}, nodes: map[string]*exec.Cmd{},
-		owners: map[string]context.CancelFunc{},
+		TB: t, dir: t.TempDir(), listenAddrs: map[string]string{}, pageAddrs: map[string]string{}, nodes: map[string]*exec.Cmd{},
+		crashByOwner: map[string]context.CancelFunc{},
 	}
-	c.command = filepath.Join(c.dir, "raftlease")
-	build := exec.Command("go", "build", "-o", c.command, ".")
+	c.binaryPath = filepath.Join(c.dir, "raftlease")
+	build := exec.Command("go", "build", "-o", c.binaryPath, ".")
 	build.Dir = "../../../cmd/raftlease"
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the command: %v\n%s", err, out)
 	}
 	var all []string
 	for _, id := range ids {
-		c.listen[id], c.pages[id] = loopback.Addr(t), loopback.Addr(t)
-		all = append(all, c.listen[id])
+		c.listenAddrs[id], c.pageAddrs[id] = loopback.Addr(t), loopback.Addr(t)
+		all = append(all, c.listenAddrs[id])
 	}
 	c.founders = "founders:" + strings.Join(all, ",")
 	t.Cleanup(func() {
@@ -64,10 +64,10 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		for _, crash := range c.owners {
+		for _, crash := range c.crashByOwner {
 			crash()
 		}
-		c.working.Wait()
+		c.holders.Wait()
 		c.client.Close()
 	})
 	for _, id := range ids {
@@ -78,7 +78,7 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 
 func (c *cluster) start(id string) {
 	c.Helper()
-	cmd := exec.Command(c.command, "node", "--id", id, "--dir", filepath.Join(c.dir, id), "--listen", c.listen[id], "--http", c.pages[id],
+	cmd := exec.Command(c.binaryPath, "node", "--id", id, "--dir", filepath.Join(c.dir, id), "--listen", c.listenAddrs[id], "--http", c.pageAddrs[id],
 		"--cluster", c.founders, "--log-level", "error")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
@@ -94,12 +94,12 @@ func (c *cluster) kill(id string) {
 	delete(c.nodes, id)
 }
 
-// awaitReady waits until a node serves.
+// awaitReady waits until the node's readiness probe succeeds.
 func (c *cluster) awaitReady(id string) {
 	c.Helper()
 	timeout := time.After(hangTimeout)
 	for {
-		if res, err := http.Get("http://" + c.pages[id] + "/readyz"); err == nil {
+		if res, err := http.Get("http://" + c.pageAddrs[id] + "/readyz"); err == nil {
 			res.Body.Close()
 			if res.StatusCode == http.StatusOK {
 				return
@@ -128,14 +128,14 @@ func (c *cluster) leader() string {
 // it releases the lease and waits for it again. startHolder does not block.
 func (c *cluster) startHolder(name, owner string) {
 	ctx, crash := context.WithCancel(context.Background())
-	before := c.owners[owner]
-	c.owners[owner] = func() {
+	before := c.crashByOwner[owner]
+	c.crashByOwner[owner] = func() {
 		if before != nil {
 			before()
 		}
 		crash()
 	}
-	c.working.Go(func() {
+	c.holders.Go(func() {
 		for ctx.Err() == nil {
 			g, err := c.client.AcquireWait(ctx, name, owner, ttl)
 			for err == nil && g.Wanted() == "" {
@@ -148,7 +148,7 @@ func (c *cluster) startHolder(name, owner string) {
 				next, err = c.client.Renew(ctx, g, ttl)
 				if err == nil {
 					g = next
-					c.renewed.Store(name, true)
+					c.renewedLeases.Store(name, true)
 				} else if !errors.Is(err, lease.ErrLost) {
 					err = nil // retry
 				}
@@ -160,9 +160,9 @@ func (c *cluster) startHolder(name, owner string) {
 	})
 }
 
-// crash stops all owners on the host without releasing their leases.
-func (c *cluster) crash(host string) {
-	for owner, crash := range c.owners {
+// crashHoldersOn stops all owners on the host without releasing their leases.
+func (c *cluster) crashHoldersOn(host string) {
+	for owner, crash := range c.crashByOwner {
 		if strings.HasPrefix(owner, host+"/") {
 			crash()
 		}
@@ -193,7 +193,7 @@ func (c *cluster) awaitRenewal(name string) {
 	c.Helper()
 	timeout := time.After(hangTimeout)
 	for {
-		if _, ok := c.renewed.Load(name); ok {
+		if _, ok := c.renewedLeases.Load(name); ok {
 			return
 		}
 		select {
@@ -209,7 +209,7 @@ func (c *cluster) handOver(name, host string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
-	for owner := range c.owners {
+	for owner := range c.crashByOwner {
 		if strings.HasPrefix(owner, host+"/") {
 			if _, err := c.client.Handover(ctx, name, owner); err == nil {
 				return

@@ -59,15 +59,15 @@ func TestPage_Jobs(t *testing.T) {
 		if cut != "" {
 			t.Errorf("at %d px this is cut off: %s", width, cut)
 		}
-		if *screenshots != "" {
-			b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("jobs-%d.png", width)))
+		if *screenshotDir != "" {
+			b.screenshot(filepath.Join(*screenshotDir, fmt.Sprintf("jobs-%d.png", width)))
 		}
 	}
 
 	b.eval(`document.querySelector('#jobs tbody button').click()`)
 	b.awaitText("#side", "Recent runs", "triggered", markup, "second line", "raftlease jobs trigger report")
-	if *screenshots != "" {
-		b.screenshot(filepath.Join(*screenshots, "jobs-panel.png"))
+	if *screenshotDir != "" {
+		b.screenshot(filepath.Join(*screenshotDir, "jobs-panel.png"))
 	}
 	b.eval(`document.querySelector('[data-job^="<i>"]').click()`)
 	b.awaitText("#side", `raftlease jobs pause -- '<i>"it'\''s"'`)

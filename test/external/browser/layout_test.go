@@ -19,10 +19,10 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var screenshots = flag.String("screenshots", "", "write the page at each tested width to this directory")
+var screenshotDir = flag.String("screenshots", "", "write the page at each tested width to this directory")
 
-// runJobs gives a node a sharded job, a run with each outcome, and two processes of one host that compete for a
-// lease.
+// runJobs starts the jobs that the layout test displays: a sharded job, one run with each outcome, and two processes on
+// one host that compete for a lease.
 func runJobs(t *testing.T, n *raftlease.Node) {
 	quiet := slog.New(slog.DiscardHandler)
 	var all sync.WaitGroup
@@ -80,8 +80,8 @@ func TestPage_Layout(t *testing.T) {
 		if cut != "" && c.width >= 1280 {
 			t.Errorf("at %d px these owners are cut off: %s", c.width, cut)
 		}
-		if *screenshots != "" {
-			b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("page-%d.png", c.width)))
+		if *screenshotDir != "" {
+			b.screenshot(filepath.Join(*screenshotDir, fmt.Sprintf("page-%d.png", c.width)))
 		}
 	}
 	b.eval(`document.querySelector('[data-k=internal]').click()`)

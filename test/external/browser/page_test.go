@@ -23,7 +23,7 @@ import (
 
 var readmeScreenshot = flag.String("picture", "", "write the screenshot for README.md to this file")
 
-// The page shows a failover live, even when it is served by a node that was not the leader.
+// A status page that a follower serves shows a failover as it happens.
 func TestPage_ShowsFailover(t *testing.T) {
 	c := startCluster(t, "pay-0", "pay-1", "pay-2")
 	leader := c.leader()
@@ -38,7 +38,7 @@ func TestPage_ShowsFailover(t *testing.T) {
 			c.awaitGrant(line[0])
 		}
 	}
-	b := openTab(t, "http://"+c.pages[others[0]], 1440, 900)
+	b := openTab(t, "http://"+c.pageAddrs[others[0]], 1440, 900)
 	b.awaitText("h1", "Healthy")
 	b.awaitText("#why", leader+" is the leader. 3 of 3 voters are up. The cluster can tolerate 1 failure.")
 	b.awaitText("#members .row", leader+" leader", others[0]+" follower")
@@ -49,7 +49,7 @@ func TestPage_ShowsFailover(t *testing.T) {
 
 	// A holder crashes: its renewal becomes overdue, and then a waiter takes over.
 	c.awaitRenewal("mail/digest") // only a lease that has been renewed can be overdue
-	c.crash("mailer-7qceh")
+	c.crashHoldersOn("mailer-7qceh")
 	b.awaitText("h1", "Renewal of mail/digest is overdue")
 	b.awaitText("#why", "Without a renewal, mailer-4no4t/7-55jx9s takes over in")
 	b.awaitText("#side .ev", "mail/digest", "expired, mailer-7qceh/7-55jx9s → mailer-4no4t/7-55jx9s")
@@ -59,7 +59,7 @@ func TestPage_ShowsFailover(t *testing.T) {
 	b.awaitText("#side .ev", fmt.Sprintf("handed over, %s/7-55jx9s → %s", others[0], others[1]))
 
 	// The leader dies, together with the holders on its host.
-	c.crash(leader)
+	c.crashHoldersOn(leader)
 	c.kill(leader)
 	b.awaitText("#side .ev", leader+" went down", "without a leader")
 	b.awaitText("h1", "Degraded: cannot tolerate another failure")
@@ -68,7 +68,8 @@ func TestPage_ShowsFailover(t *testing.T) {
 	c.start(leader)
 	b.awaitText("#side .ev", leader+" is back up")
 	b.awaitText("h1", "Healthy")
-	// A lost member is reported after the election that its loss has caused.
+	// The events must be sorted by time, although a lost member is reported only after the election that its loss
+	// caused.
 	times := strings.Fields(b.text("#side .ev time"))
 	// The times are sorted, unless midnight has passed.
 	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] {
@@ -162,12 +163,12 @@ func TestPage_Shards(t *testing.T) {
 	b.awaitText("#shards", "<orders> 5 shards held:", " (4)", "other/1 (1)")
 }
 
-// frames is the number of frames in one measurement.
-const frames = 300
+// framesPerMeasurement is the number of animation frames in one scrolling measurement.
+const framesPerMeasurement = 300
 
-// scrollFrameGap scrolls by the given pixels per frame, and returns the 95th percentile of the time between
+// measureScrollFrameGap scrolls by the given pixels per frame, and returns the 95th percentile of the time between
 // frames.
-func (b tab) scrollFrameGap(pixels int) time.Duration {
+func (b tab) measureScrollFrameGap(pixels int) time.Duration {
 	b.Helper()
 	gaps := runAction(b, chromedp.Evaluate[[]float64](fmt.Sprintf(`new Promise(done => {
 		const gaps = []
@@ -180,7 +181,7 @@ func (b tab) scrollFrameGap(pixels int) time.Duration {
 			if (gaps.length < %d) requestAnimationFrame(frame)
 			else done(gaps)
 		})
-	})`, pixels, frames), chromedp.EvalAwaitPromise))
+	})`, pixels, framesPerMeasurement), chromedp.EvalAwaitPromise))
 	slices.Sort(gaps)
 	return time.Duration(gaps[len(gaps)*95/100] * float64(time.Millisecond))
 }
@@ -214,7 +215,7 @@ func TestPage_Scrolls100000Leases(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	blank := openTab(t, "about:blank", 1440, 900).scrollFrameGap(0)
+	blank := openTab(t, "about:blank", 1440, 900).measureScrollFrameGap(0)
 	b := openTab(t, url, 1440, 900)
 	b.awaitText("#sets", "All 100")
 	b.do(chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
@@ -222,8 +223,8 @@ func TestPage_Scrolls100000Leases(t *testing.T) {
 		return err
 	}))
 	before := b.cpuTime()
-	gap := b.scrollFrameGap(40)
-	work := (b.cpuTime() - before) / frames
+	gap := b.measureScrollFrameGap(40)
+	work := (b.cpuTime() - before) / framesPerMeasurement
 	t.Logf("p95 of the gaps between frames %v, on an empty page %v; work for a frame %v", gap, blank, work)
 	if work > maxFrameCPU {
 		t.Errorf("a frame takes %v of processor time, want at most %v", work, maxFrameCPU)

@@ -95,8 +95,8 @@ func (b tab) awaitText(selector string, texts ...string) string {
 	}
 }
 
-// pressKeys presses the keys in order. As with a real keyboard, a character is not typed if the page consumes
-// its key. That does not hold for chromedp's own events.
+// pressKeys presses the keys in order. As with a real keyboard, no character is typed if the page consumes the key
+// press. chromedp's own key events would type the character anyway.
 func (b tab) pressKeys(keys string) {
 	b.Helper()
 	for _, k := range keys {

@@ -19,30 +19,30 @@ import (
 )
 
 const (
-	vectors    = "../../../clients/vectors.json"
-	typescript = "../../../clients/typescript"
+	vectorsFile   = "../../../clients/vectors.json"
+	typescriptDir = "../../../clients/typescript"
 )
 
 // cluster is three processes that can be killed and frozen.
 type cluster struct {
 	testing.TB
-	path      string   // of the program
-	secret    string   // path of the nodes' secret file; empty in a cluster without one
-	pem       string   // path of the clients' credentials
-	killed    int      // index of the member that killLeader has ended
-	addresses []string // of the members "0", "1" and "2"
-	processes []*os.Process
+	binaryPath  string   // path of the raftlease binary
+	secretFile  string   // path of the nodes' secret file; empty in a cluster without one
+	pemFile     string   // path of the clients' credentials
+	killedIndex int      // index of the member that killLeader has ended
+	addresses   []string // of the members "0", "1" and "2"
+	processes   []*os.Process
 }
 
 func startCluster(t testing.TB, secret bool) *cluster {
 	t.Helper()
 	dir := t.TempDir()
-	c := &cluster{TB: t, path: filepath.Join(dir, "raftlease"), addresses: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
-	c.output(exec.Command("go", "build", "-o", c.path, "github.com/raftlease/raftlease/cmd/raftlease"))
+	c := &cluster{TB: t, binaryPath: filepath.Join(dir, "raftlease"), addresses: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
+	c.output(exec.Command("go", "build", "-o", c.binaryPath, "github.com/raftlease/raftlease/cmd/raftlease"))
 	if secret {
 		first := c.output(c.command("secret"))
-		c.secret, c.pem = filepath.Join(dir, "secret"), filepath.Join(dir, "client.pem")
-		c.writeFile(c.secret, first)
+		c.secretFile, c.pemFile = filepath.Join(dir, "secret"), filepath.Join(dir, "client.pem")
+		c.writeFile(c.secretFile, first)
 	}
 	for i, addr := range c.addresses {
 		id := fmt.Sprint(i)
@@ -62,8 +62,8 @@ func startCluster(t testing.TB, secret bool) *cluster {
 }
 
 func (c *cluster) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(c.path, args...)
-	cmd.Env = append(os.Environ(), "RAFTLEASE_SECRET_FILE="+c.secret)
+	cmd := exec.Command(c.binaryPath, args...)
+	cmd.Env = append(os.Environ(), "RAFTLEASE_SECRET_FILE="+c.secretFile)
 	return cmd
 }
 
@@ -80,15 +80,15 @@ func (c *cluster) output(cmd *exec.Cmd) string {
 // credentials returns the PEM file and the server name that a client needs, or empty strings without a secret.
 func (c *cluster) credentials() []string {
 	c.Helper()
-	if c.secret == "" {
+	if c.secretFile == "" {
 		return []string{"", ""}
 	}
 	var derived struct{ Name, PEM string }
 	if err := json.Unmarshal([]byte(c.output(c.command("secret", "--curl", "-o", "json"))), &derived); err != nil {
 		c.Fatal(err)
 	}
-	c.writeFile(c.pem, derived.PEM)
-	return []string{c.pem, derived.Name}
+	c.writeFile(c.pemFile, derived.PEM)
+	return []string{c.pemFile, derived.Name}
 }
 
 // writeFile replaces a file atomically.
@@ -99,32 +99,32 @@ func (c *cluster) writeFile(path, text string) {
 	}
 }
 
-// rotate replaces the secret in the three documented steps. Then it writes the new server name to
-// the file c.pem + ".rotated".
-func (c *cluster) rotate() {
+// rotateSecret replaces the secret in the three documented steps. It then writes the new server name to the file
+// c.pemFile + ".rotated".
+func (c *cluster) rotateSecret() {
 	c.Helper()
-	if c.secret == "" {
+	if c.secretFile == "" {
 		return
 	}
-	old, err := os.ReadFile(c.secret)
+	old, err := os.ReadFile(c.secretFile)
 	if err != nil {
 		c.Fatal(err)
 	}
 	next := c.output(c.command("secret"))
-	c.writeFile(c.secret, next+string(old))
+	c.writeFile(c.secretFile, next+string(old))
 	c.awaitSecret(next, true)
 	name := c.credentials()[1]
-	c.writeFile(c.secret, next)
+	c.writeFile(c.secretFile, next)
 	c.awaitSecret(string(old), false)
-	c.writeFile(c.pem+".rotated", name)
+	c.writeFile(c.pemFile+".rotated", name)
 }
 
-// awaitSecret waits until every running member accepts secret, or until none does.
+// awaitSecret waits until every running member accepts secret or, if accepted is false, until every one rejects it.
 func (c *cluster) awaitSecret(secret string, accepted bool) {
 	c.Helper()
 	for i, addr := range c.addresses {
-		for end := time.Now().Add(time.Minute); i != c.killed; <-time.After(200 * time.Millisecond) {
-			probe := exec.Command(c.path, "ls", "--stale", "--addr", addr)
+		for end := time.Now().Add(time.Minute); i != c.killedIndex; <-time.After(200 * time.Millisecond) {
+			probe := exec.Command(c.binaryPath, "ls", "--stale", "--addr", addr)
 			probe.Env = append(os.Environ(), "RAFTLEASE_SECRET="+secret)
 			if err := probe.Run(); (err == nil) == accepted {
 				break
@@ -145,8 +145,8 @@ func (c *cluster) killLeader() {
 		if json.Unmarshal(out, &status) != nil || status.LeaderID == "" {
 			continue
 		}
-		c.killed = int(status.LeaderID[0] - '0')
-		if err := c.processes[c.killed].Kill(); err != nil {
+		c.killedIndex = int(status.LeaderID[0] - '0')
+		if err := c.processes[c.killedIndex].Kill(); err != nil {
 			c.Error(err)
 		}
 		return
@@ -161,7 +161,7 @@ func testVectors(t *testing.T, program ...string) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, secret)
-			args := slices.Concat(program[1:], []string{vectors}, c.credentials(), c.addresses)
+			args := slices.Concat(program[1:], []string{vectorsFile}, c.credentials(), c.addresses)
 			cmd := exec.CommandContext(t.Context(), program[0], args...)
 			cmd.Stderr = os.Stderr
 			out, err := cmd.StdoutPipe()
@@ -182,17 +182,17 @@ func testVectors(t *testing.T, program ...string) {
 				case "lost":
 					lost = append(lost, rest)
 				case "rotate":
-					c.rotate()
+					c.rotateSecret()
 				case "freeze":
 					for _, p := range c.processes {
-						_ = p.Signal(syscall.SIGSTOP) // one is dead
+						_ = p.Signal(syscall.SIGSTOP) // fails for the killed leader
 					}
 				}
 			}
 			if err := cmd.Wait(); err != nil {
 				t.Errorf("the program: %v", err)
 			}
-			text, err := os.ReadFile(vectors)
+			text, err := os.ReadFile(vectorsFile)
 			if want := strings.Count(string(text), `{"case"`); err != nil || passed != want || want < 20 {
 				t.Errorf("%d of %d vectors passed (%v)", passed, want, err)
 			}
@@ -204,7 +204,7 @@ func testVectors(t *testing.T, program ...string) {
 	}
 }
 
-// testHolder runs a client's tests of its run function, which need no cluster.
+// testHolder runs the tests of a client's run function, which are in file and need no cluster.
 func testHolder(t *testing.T, interpreter, file string) {
 	t.Run("with faulty members and jobs", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -222,16 +222,17 @@ func TestPython(t *testing.T) {
 	testVectors(t, python, "vectors.py")
 }
 
-// tsc also checks that the client implements the three-method interface that the program declares.
+// TestTypeScript compiles and runs the TypeScript test programs. The compiler also checks that the client implements
+// the three-method interface that the test program declares.
 func TestTypeScript(t *testing.T) {
 	t.Parallel()
 	requireNode(t)
 	dist := t.TempDir()
 	for _, args := range [][]string{
-		{"npm", "--prefix", typescript, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
-		{"node", typescript + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
+		{"npm", "--prefix", typescriptDir, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
+		{"node", typescriptDir + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
 			"--target", "es2022", "--strict", "--skipLibCheck",
-			"--typeRoots", typescript + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
+			"--typeRoots", typescriptDir + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// startForPrograms starts a cluster, and describes it in the environment of the programs that the
-// test runs. The test cannot be parallel.
-func startForPrograms(t *testing.T) *cluster {
+// startClusterWithEnv starts a cluster, and sets the environment variables through which the client programs find it.
+// The calling test therefore cannot be parallel.
+func startClusterWithEnv(t *testing.T) *cluster {
 	t.Helper()
 	c := startCluster(t, false)
 	marks, err := filepath.Abs("../../../clients/marks.json")
@@ -23,7 +23,7 @@ func startForPrograms(t *testing.T) *cluster {
 	return c
 }
 
-// The installations follow the README. Their extra flags keep pip from downloading setuptools.
+// The test installs the client as its README describes. The additional flags keep pip from downloading setuptools.
 func TestPython_Installed(t *testing.T) {
 	system := requirePython(t, "apscheduler, gevent, gunicorn, uvicorn, setuptools, pip, wheel")
 	t.Setenv("PYTHONPATH", "")
@@ -34,7 +34,7 @@ func TestPython_Installed(t *testing.T) {
 		runProgram(t, dir, python, "-m", "pip", "install", "--no-index", "--no-build-isolation", source)
 		return python
 	}
-	c := startForPrograms(t)
+	c := startClusterWithEnv(t)
 	clone, tests := copyOutsideCheckout(t, "../../../clients/python"), copyOutsideCheckout(t, "python")
 
 	t.Run("from a clone", func(t *testing.T) {
@@ -49,13 +49,13 @@ func TestPython_Installed(t *testing.T) {
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
 }
 
-// The installations follow the README.
+// The test installs the client as its README describes.
 func TestTypeScript_Installed(t *testing.T) {
 	requireNode(t)
 	t.Setenv("npm_config_audit", "false")
 	t.Setenv("npm_config_prefer_offline", "true")
-	c := startForPrograms(t)
-	clone, project := copyOutsideCheckout(t, typescript), copyOutsideCheckout(t, "node")
+	c := startClusterWithEnv(t)
+	clone, project := copyOutsideCheckout(t, typescriptDir), copyOutsideCheckout(t, "node")
 	runProgram(t, clone, "npm", "install")
 
 	t.Run("from a clone", func(t *testing.T) {

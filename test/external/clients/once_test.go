@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// checkOnceExcludesGo lets lease.Once, "raftlease run --once" and a client's program share one
-// schedule. The program takes a name and a slot, and prints "ran" if it has run the slot.
+// checkOnceExcludesGo checks that each slot runs only once when lease.Once, "raftlease run --once" and a client's
+// program share a schedule. The program takes a name and a slot, and prints "ran" if it has run the slot.
 func checkOnceExcludesGo(t *testing.T, c *cluster, program ...string) {
 	const name = "shared schedule"
 	store, err := client.Dial(c.addresses...)

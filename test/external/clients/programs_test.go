@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// skipMissing skips a test that lacks a program. In CI it fails instead, because CI must run every test.
+// skipMissing skips the test because the program what is missing. In CI it fails the test, because CI must run every
+// test.
 func skipMissing(t *testing.T, what string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
@@ -19,8 +20,8 @@ func skipMissing(t *testing.T, what string) {
 	t.Skipf("this machine has no %s", what)
 }
 
-// requirePython returns an interpreter that has modules. The system's packages may be hidden
-// by another python3 in PATH.
+// requirePython returns the path of a Python interpreter that can import modules. It tries the system's interpreter
+// first, because another python3 in PATH may not see the system's packages.
 func requirePython(t *testing.T, modules string) string {
 	t.Helper()
 	for _, python := range []string{"/usr/bin/python3", "python3"} {

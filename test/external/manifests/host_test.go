@@ -13,10 +13,10 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 )
 
-const containers = "../../../deploy/container"
+const containerDir = "../../../deploy/container"
 
 func TestContainer_DockerfilesParse(t *testing.T) {
-	for _, dir := range []string{containers, "../../../examples/orders"} {
+	for _, dir := range []string{containerDir, "../../../examples/orders"} {
 		b, err := os.ReadFile(filepath.Join(dir, "Dockerfile"))
 		if err != nil {
 			t.Fatal(err)
@@ -34,11 +34,12 @@ func TestContainer_DockerfilesParse(t *testing.T) {
 
 func loadCompose(t *testing.T, env compose.Mapping) (*compose.Project, error) {
 	return loader.LoadWithContext(t.Context(), compose.ConfigDetails{
-		WorkingDir: containers, ConfigFiles: []compose.ConfigFile{{Filename: filepath.Join(containers, "compose.yaml")}}, Environment: env,
+		WorkingDir: containerDir, ConfigFiles: []compose.ConfigFile{{Filename: filepath.Join(containerDir, "compose.yaml")}}, Environment: env,
 	})
 }
 
-// Compose would otherwise replace the running nodes with ones that cannot start.
+// Compose must fail if the secret is not set. Otherwise it would replace the running nodes with nodes that cannot
+// start.
 func TestContainer_ComposeRequiresTheSecret(t *testing.T) {
 	for _, env := range []compose.Mapping{{}, {"RAFTLEASE_SECRET": ""}} {
 		if _, err := loadCompose(t, env); err == nil || !strings.Contains(err.Error(), "RAFTLEASE_SECRET") {

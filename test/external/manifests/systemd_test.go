@@ -10,18 +10,18 @@ import (
 	"testing"
 )
 
-const nodeUnit = "../../../deploy/systemd/raftlease.service"
+const nodeUnitPath = "../../../deploy/systemd/raftlease.service"
 
 var (
 	iniBlock = regexp.MustCompile("(?ms)^```ini\n(.*?)^```$")
 
 	// These match features newer than systemd 239 that would break a node's unit on older versions. Sandboxing
 	// options are not listed, because an older systemd ignores those that it does not know.
-	newSpecifier = regexp.MustCompile(`%[aAByYdDjJlMoqwW]`)
-	newSetting   = regexp.MustCompile(`^(LoadCredential|SetCredential|ImportCredential|ExecCondition|ExecSearchPath)`)
+	tooNewSpecifier = regexp.MustCompile(`%[aAByYdDjJlMoqwW]`)
+	tooNewSetting   = regexp.MustCompile(`^(LoadCredential|SetCredential|ImportCredential|ExecCondition|ExecSearchPath)`)
 )
 
-// readUnits returns the shipped units and those in the manual, by the path of their file.
+// readUnits returns the text of the systemd units in deploy and in the manual, by file path.
 func readUnits(t *testing.T) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
@@ -40,7 +40,7 @@ func readUnits(t *testing.T) map[string][]string {
 			}
 		}
 	}
-	if len(all[nodeUnit]) != 1 || len(all) < 2 {
+	if len(all[nodeUnitPath]) != 1 || len(all) < 2 {
 		t.Fatalf("found units in only %d files", len(all))
 	}
 	return all
@@ -61,7 +61,8 @@ func parseSettings(unit string) map[string]string {
 	return values
 }
 
-// By default systemd gives up after five starts in ten seconds, which would happen on all machines alike.
+// By default, systemd stops restarting a service after five starts in ten seconds. A common cause would then leave the
+// service stopped on all machines.
 func TestSystemd_UnitsNeverStopRestarting(t *testing.T) {
 	for path, texts := range readUnits(t) {
 		for _, text := range texts {
@@ -77,7 +78,7 @@ func TestSystemd_UnitsNeedNoRecentVersion(t *testing.T) {
 	for path, texts := range readUnits(t) {
 		for _, text := range texts {
 			for name, value := range parseSettings(text) {
-				if newSpecifier.MatchString(value) || newSetting.MatchString(strings.TrimPrefix(name, "[Service]")) {
+				if tooNewSpecifier.MatchString(value) || tooNewSetting.MatchString(strings.TrimPrefix(name, "[Service]")) {
 					t.Errorf("%s: %s=%s needs a systemd newer than 239", path, name, value)
 				}
 			}
@@ -85,10 +86,10 @@ func TestSystemd_UnitsNeedNoRecentVersion(t *testing.T) {
 	}
 }
 
-// With DynamicUser the directory is a symbolic link. Operators would move only the link, and the old cluster
-// would resume.
+// The unit must not use DynamicUser, which makes the data directory a symbolic link. During a restore, operators would
+// move only the link, and the old cluster would resume.
 func TestSystemd_DataDirectoryIsNotASymlink(t *testing.T) {
-	text := readUnits(t)[nodeUnit][0]
+	text := readUnits(t)[nodeUnitPath][0]
 	s := parseSettings(text)
 	user := s["[Service]User"]
 	if s["[Service]DynamicUser"] != "" || user == "" || !regexp.MustCompile(`(?m)^#   useradd .* `+user+`$`).MatchString(text) {
@@ -99,9 +100,10 @@ func TestSystemd_DataDirectoryIsNotASymlink(t *testing.T) {
 	}
 }
 
-// A node that cannot list the interfaces of a host without a default route advertises 127.0.0.1.
+// The unit must allow AF_NETLINK. On a host without a default route, a node that cannot list the network interfaces
+// would advertise 127.0.0.1.
 func TestSystemd_NodeMayListInterfaces(t *testing.T) {
-	families := parseSettings(readUnits(t)[nodeUnit][0])["[Service]RestrictAddressFamilies"]
+	families := parseSettings(readUnits(t)[nodeUnitPath][0])["[Service]RestrictAddressFamilies"]
 	if !strings.Contains(families, "AF_NETLINK") {
 		t.Errorf("RestrictAddressFamilies is %q, want AF_NETLINK in it", families)
 	}
@@ -112,7 +114,7 @@ func TestSystemd_Unit(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Skip("no systemd-analyze here")
 	}
-	b, err := os.ReadFile(nodeUnit)
+	b, err := os.ReadFile(nodeUnitPath)
 	if err != nil {
 		t.Fatal(err)
 	}
