@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// authFailures lists the members at which consecutive attempts have failed to authenticate. Any other kind of failure
+// authFailures lists the members at which authentication has failed in consecutive attempts. Any other kind of failure
 // clears the list.
 type authFailures []*member
 

@@ -43,7 +43,7 @@ func (m *memberList) firstExcept(excluded []*member) *member {
 // allIn reports whether set contains every member.
 func (m *memberList) allIn(set []*member) bool { return m.firstExcept(set) == nil }
 
-// rotatePast moves failed to the end of the list, if it is still the first member.
+// rotatePast moves the member that failed from the front of the list to its end, if it is still in front.
 func (m *memberList) rotatePast(failed *member) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

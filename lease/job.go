@@ -91,9 +91,9 @@ type Job struct {
 	// field.
 	UntilSuccess bool
 
-	// Latest, if not nil, keeps Once from running a slot that became stale while it waited. Once calls
-	// it under the lease, with a slot that has not run. If it returns a later slot, Once skips the given
-	// slot and continues with that one. RunSchedule sets this field itself.
+	// Latest, if not nil, prevents Once from running a slot that became stale during the wait for the lease.
+	// Once calls Latest while it holds the lease, and passes the slot that it is about to run. If Latest returns
+	// a later slot, Once skips the original slot and continues with the later one. RunSchedule sets this field itself.
 	Latest func(slot time.Time) time.Time
 
 	// RecordFailuresOnly omits OutcomeSucceeded and OutcomeInterrupted from the history. Set it if the

@@ -13,7 +13,7 @@ type shardPlan struct {
 	shards       []string // sorted
 	holders      map[string]shardHolder
 	replicas     []replica                  // sorted by token
-	failedOwners map[string]map[string]bool // shard → owners that recently failed to acquire or keep it
+	failedOwners map[string]map[string]bool // shard → owners that recently did not acquire or keep it
 
 	// moveAllAtOnce makes assign move all surplus shards in one step. It is set for a store that must be polled, where
 	// each step takes seconds.

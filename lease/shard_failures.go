@@ -2,7 +2,7 @@ package lease
 
 import "time"
 
-// shardFailures records which replicas, including this one, failed to acquire or keep a shard that was assigned to
+// shardFailures records which replicas, including this one, did not acquire or keep a shard that was assigned to
 // them. The plan excludes such a replica from that shard for ten TTLs, and for longer after repeated failures. A
 // shard that fails on one replica therefore moves to another, and a shard that fails everywhere rotates among the
 // replicas without costing any of them its other shards.
@@ -47,7 +47,7 @@ func (b *shardFailures) recordTimedOutOffers(shards []string, assignment map[str
 	}
 }
 
-// add records that owner failed to acquire or keep shard. Each repetition doubles the penalty, up to a limit.
+// add records that owner did not acquire or keep shard. Each repetition doubles the penalty, up to a limit.
 func (b *shardFailures) add(shard, owner string) {
 	if b.failures[shard] == nil {
 		b.failures[shard] = map[string]shardFailure{}

@@ -105,7 +105,7 @@ func (s memberSurvey) toJSON(best client.Status) (json.RawMessage, error) {
 	return mergeJSON(best, assessHealth(best), map[string]any{"members": s.memberReports(best)})
 }
 
-// describeRuleProblems returns warnings about members that failed to reload their access rules, or whose rules differ.
+// describeRuleProblems returns warnings about members that cannot reload their access rules, or whose rules differ.
 // Different rules matter because a client that is denied by one member can try another member.
 func describeRuleProblems(members []memberReport) (text string) {
 	idsByRules := map[string][]string{}

@@ -119,8 +119,9 @@ func (t tester) try(ctx context.Context, m mutant) (string, error) {
 	return fmt.Sprintf("seed %d: %s", seed, violation), nil
 }
 
-// firstViolation returns the first seed up to last for which a check of the simulation fails. A history
-// whose linearizability check times out also ends the simulation, but is no violation, so the search continues.
+// firstViolation returns the first seed up to last for which the simulation finds a violation of safety. Other
+// failures also end the simulation, but the search continues after them: a linearizability check can time out, and
+// a mutant's own delays can break the availability bound.
 func firstViolation(last int, simulate func(from, runs int) (string, error)) (seed int, violation string, err error) {
 	var out string
 	for seed < last {
@@ -131,7 +132,7 @@ func firstViolation(last int, simulate func(from, runs int) (string, error)) (se
 		}
 		for _, f := range failures {
 			seed, err = strconv.Atoi(f[1])
-			if err != nil || !strings.Contains(f[2], ": undecided after ") {
+			if err != nil || safetyViolation.MatchString(f[2]) {
 				return seed, f[2], err
 			}
 		}
@@ -141,6 +142,9 @@ func firstViolation(last int, simulate func(from, runs int) (string, error)) (se
 
 // failureLine matches the line that the simulation prints for a failed run.
 var failureLine = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
+
+// safetyViolation matches the failures that show two holders, a wrong token or a wrong response.
+var safetyViolation = regexp.MustCompile(`^G[1-4]: |: no order of them explains the result`)
 
 func survivorError(out string, err error) error {
 	if err != nil {

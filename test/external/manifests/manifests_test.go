@@ -33,7 +33,7 @@ func decodeStrictly(document []byte) error {
 	}
 	newObject := apiTypes[named.APIVersion+" "+named.Kind]
 	if newObject == nil {
-		return fmt.Errorf("%s %s is no kind that the test knows: add it to types", named.APIVersion, named.Kind)
+		return fmt.Errorf("%s %s is no kind that the test knows: add it to apiTypes", named.APIVersion, named.Kind)
 	}
 	return yaml.UnmarshalStrict(document, newObject())
 }
