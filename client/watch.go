@@ -10,13 +10,13 @@ import (
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
-// Watch calls fn for each change to the leases whose names start with prefix, beginning after the index
-// after. If after is 0, it first reports the current state. It blocks until ctx ends or fn returns an
-// error, and never returns nil. See [lease.Watcher].
+// Watch calls fn for each change to the leases whose names start with prefix. It starts with the first change whose
+// index is greater than after. If after is 0, it first reports the current state. It blocks until ctx ends or fn
+// returns an error, and never returns nil. See [lease.Watcher].
 //
-// If the member fails, the watch resumes at another one without losing or repeating events. If that
-// member no longer has the intervening changes, or if the cluster was lost and replaced, fn receives
-// the current state again. The client holds a state in memory until all of it has arrived.
+// If the member fails, the watch resumes at another one without losing or repeating events. If that member lacks the
+// intervening changes, or if the cluster was lost and replaced, fn receives the current state again. The client buffers
+// the whole state before it passes any of it to fn.
 //
 // fn runs on the caller's goroutine. It may call any method of the client except Close.
 func (c *Client) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {

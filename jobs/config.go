@@ -21,8 +21,8 @@ const (
 
 // Config holds the settings that all jobs of a [Runner] share. The zero value is ready to use.
 type Config struct {
-	// Replica names this replica in records and logs. Defaults to the ID of the node if the store is
-	// one, and otherwise to the host name and process ID.
+	// Replica names this replica in records and logs. Defaults to the node ID if the store is a raftlease.Node, and
+	// otherwise to the host name and process ID.
 	Replica string
 
 	// URL is the address that [HolderURL] returns while this replica runs a job, such as

@@ -210,9 +210,9 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 // one second, so that the process wakes only once for this check and for a node's periodic work.
 func (r *renewer) clockCheckInterval() time.Duration { return min(r.job.TTL/15, time.Second) }
 
-// remainingAtNextRenewal returns how much of a new grant should remain when it is renewed. The renewal is due shortly
-// before a third of the grant has passed. Jitter keeps leases that started together from staying in step. The renewal
-// is then moved back to the previous tick of a shared interval, because simultaneous renewals share messages, quorum
+// remainingAtNextRenewal returns the time that should be left on a new grant when its renewal starts. The renewal is
+// due shortly before a third of the TTL has passed. Jitter spreads leases that started together over several ticks of a
+// shared interval. Each renewal is then rounded down to a tick, so that the renewals of one tick share messages, quorum
 // checks and one wake-up of the process.
 func (r *renewer) remainingAtNextRenewal(left time.Duration) time.Duration {
 	third := r.job.usableTTL() / 3

@@ -127,7 +127,7 @@ end:	do
 #ifndef ALONE
 	CALL(1)
 #endif
-	/* proposeDue decides an expiry; retryExpiry does it again while one is announced. */
+	/* proposeDueExpiries decides an expiry; retryExpiry does it again while one is announced. */
 	:: d_step { g[t].serving && hope(t) && g[t].own != NOBODY && g[t].expTok == 0 && (g[t].deadline == 0 || g[t].ending) ->
 		g[t].ending = 1; g[t].expTok = g[t].tok; g[t].expRev = g[t].rev;
 		printf("granter %d decides to end token %d\n", t, g[t].tok) }

@@ -26,8 +26,8 @@ func (e exitStatus) Error() string { return fmt.Sprintf("the program exited with
 // grantCheckInterval is the time between two checks of the grant while a program is being stopped.
 const grantCheckInterval = 50 * time.Millisecond
 
-// jobControl is the part of *supervise.Job that stops a program. Tests replace it to run in virtual time.
-type jobControl interface {
+// supervisedProgram is the part of *supervise.Job that stops a program. Tests replace it to run in virtual time.
+type supervisedProgram interface {
 	Signal(os.Signal) error
 	KillIn(time.Duration)
 }
@@ -159,7 +159,7 @@ func (p *program) command(argv []string) *exec.Cmd {
 }
 
 // waitForExit returns the program's exit code. It stops the program when ctx ends or --max is exceeded.
-func (p *program) waitForExit(ctx context.Context, g lease.Grant, job jobControl, exited <-chan int) (int, error) {
+func (p *program) waitForExit(ctx context.Context, g lease.Grant, job supervisedProgram, exited <-chan int) (int, error) {
 	var timeout <-chan time.Time
 	if p.maxRunTime > 0 {
 		timeout = time.After(p.maxRunTime)
@@ -182,7 +182,7 @@ func (p *program) waitForExit(ctx context.Context, g lease.Grant, job jobControl
 
 // armKillTimer makes the kernel kill this process shortly before the deadline of g, in case it is frozen and
 // cannot stop the program. The front process then kills the program.
-func (p *program) armKillTimer(g lease.Grant, job jobControl) {
+func (p *program) armKillTimer(g lease.Grant, job supervisedProgram) {
 	if g.Remaining() > 0 {
 		job.KillIn(p.killTimerDelay(g))
 	}
@@ -194,7 +194,7 @@ func (p *program) killTimerDelay(g lease.Grant) time.Duration { return g.Remaini
 
 // stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
 // deadline even if the grace period has not passed.
-func (p *program) stop(g lease.Grant, job jobControl, exited <-chan int) int {
+func (p *program) stop(g lease.Grant, job supervisedProgram, exited <-chan int) int {
 	p.signalJob(job, syscall.SIGTERM)
 	kill := time.NewTimer(p.gracePeriod)
 	defer kill.Stop()
@@ -259,7 +259,7 @@ func (p *program) kill() {
 	}
 }
 
-func (p *program) signalJob(job jobControl, s os.Signal) {
+func (p *program) signalJob(job supervisedProgram, s os.Signal) {
 	if err := job.Signal(s); err != nil {
 		p.reportError(err)
 	}

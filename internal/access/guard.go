@@ -158,7 +158,7 @@ func (g *Guard) ReadablePage(ctx context.Context, list granter.Request, page fun
 	}
 }
 
-// AddToStatus sets the digest of the rules in force in s, and the error of the latest reload if that failed.
+// AddToStatus adds the digest of the active rules to s. If the latest reload failed, it also adds that error.
 func (g *Guard) AddToStatus(s *cluster.Status) {
 	if g.file == nil {
 		return

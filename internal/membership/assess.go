@@ -33,8 +33,8 @@ func (rc *reconciler) assessMembers(
 	}
 	members := rc.roster.members()
 	if a.hasRegistry {
-		// A leaving voter has little time, so while one waits, the registry is queried only about voters. A lost
-		// standby does no harm in the meantime.
+		// A voter that is shutting down must be replaced before its process exits. To save time until then, the
+		// registry is queried only about voters. Detecting a lost standby can wait.
 		onlyVoters := rc.anyVoterLeaving(responses) && len(rc.roster.voters()) > 1
 		var absent []cluster.Voter
 		for _, s := range unresponsiveMembers(members, a.self.ID, responses) {
@@ -73,7 +73,7 @@ type assessment struct {
 func (a assessment) assess(members []Member) (all []votes.Member) {
 	for _, s := range members {
 		state := votes.Member{
-			ID: s.ID, Voter: s.Voter, FounderAddress: a.founderAddress(s.Address), Machine: s.Machine, Zone: s.Zone,
+			ID: s.ID, Voter: s.Voter, FounderAddress: a.addressIfFounder(s.Address), Machine: s.Machine, Zone: s.Zone,
 		}
 		if s.ID == a.self.ID {
 			state.CaughtUp, state.Leaving = true, a.self.Leaving
@@ -85,7 +85,7 @@ func (a assessment) assess(members []Member) (all []votes.Member) {
 				state.CaughtUp = from.Incarnation > 0 && from.Committed+maxPromotionLag >= a.self.Committed
 				state.Lagging = !state.CaughtUp
 				state.Leaving = from.Leaving
-				state.FounderAddress = cmp.Or(a.founderAddress(addr), state.FounderAddress)
+				state.FounderAddress = cmp.Or(a.addressIfFounder(addr), state.FounderAddress)
 			}
 		}
 		if !state.CaughtUp && !state.Lagging {
@@ -98,8 +98,8 @@ func (a assessment) assess(members []Member) (all []votes.Member) {
 	return all
 }
 
-// founderAddress returns addr if it is a founder's address, and "" otherwise.
-func (a assessment) founderAddress(addr string) string {
+// addressIfFounder returns addr if it is a founder's address, and "" otherwise.
+func (a assessment) addressIfFounder(addr string) string {
 	if slices.Contains(a.founders, addr) {
 		return addr
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/internal/votes"
 )
 
-// A node that has not started Raft is not ready for a vote, however short the log is.
+// A node that has not started Raft cannot be promoted to voter, even if the log is short.
 func TestAssessMembers_NodeWithoutRaftIsLagging(t *testing.T) {
 	m := newTestMembership(t, cluster.Alone(), nil)
 	m.ids.id = asFounder(m.ids.id, m.ServerID(), "b")

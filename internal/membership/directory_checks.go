@@ -10,7 +10,7 @@ import (
 )
 
 // checkOtherClusters returns a fatal error if a node of another cluster shows that this server must not continue.
-func (rs *resolver) checkOtherClusters(responses map[string]ProbeResponse) error {
+func (rs *clusterResolver) checkOtherClusters(responses map[string]ProbeResponse) error {
 	conflict := checkSingleNodeConflict(rs.ids.identity(), len(rs.roster.members()), rs.cfg.Cluster.Founders(), responses)
 	replaced := rs.checkClusterNotReplaced(responses)
 	return cmp.Or(conflict, replaced)
@@ -36,7 +36,7 @@ func checkSingleNodeConflict(id raftstore.Identity, members int, founders []stri
 // checkClusterNotReplaced marks the data directory for reset and returns an error if another cluster has started from
 // this cluster's state. That means that an operator has declared this cluster lost. With a registry the check is
 // skipped, because the cluster record decides.
-func (rs *resolver) checkClusterNotReplaced(responses map[string]ProbeResponse) error {
+func (rs *clusterResolver) checkClusterNotReplaced(responses map[string]ProbeResponse) error {
 	if rs.cfg.hasRegistry() {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (rs *resolver) checkClusterNotReplaced(responses map[string]ProbeResponse) 
 //
 // It also rejects a directory that belongs to a different node than the certificate names, because the members would
 // not accept it.
-func (rs *resolver) checkDirectoryNotCopied(ctx context.Context, responses map[string]ProbeResponse) error {
+func (rs *clusterResolver) checkDirectoryNotCopied(ctx context.Context, responses map[string]ProbeResponse) error {
 	id := rs.ids.identity()
 	_, lastIndex := rs.cfg.Store.LastEntry()
 	for addr, resp := range responses {
@@ -110,7 +110,7 @@ func checkServerIDUnique(self Server, clusterID string, responses map[string]Pro
 // list this server. A reset is always safe, because to the other servers it looks like a lost disk. Only the leader's
 // list is reliable: this server's own log may show a membership that was never committed, or a removal from before it
 // joined again.
-func (rs *resolver) checkStillMember(responses map[string]ProbeResponse) error {
+func (rs *clusterResolver) checkStillMember(responses map[string]ProbeResponse) error {
 	id := rs.ids.identity()
 	if !id.Member {
 		return nil

@@ -32,7 +32,7 @@
 //   - waitStatus explains why the node has no cluster or no leader.
 //   - discovery sends the probes, and keeps the results of the last round.
 //   - recordKeeper writes the cluster record for the leader.
-//   - resolver decides which cluster the data directory belongs to, and whether it still does.
+//   - clusterResolver decides which cluster the data directory belongs to, and whether it still does.
 //   - reconciler adds, promotes, demotes and removes members on the leader.
 //   - departure hands over the vote of a stopping node.
 //   - warningReporter collects the warnings for the status.

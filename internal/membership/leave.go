@@ -17,26 +17,26 @@ const (
 	// maxLeaveExtensions is how many changes of the members extend the wait of a leaving voter. Without a limit, a
 	// crash loop elsewhere could extend it forever.
 	maxLeaveExtensions = 32
-	// fateRetryInterval is the time between two attempts to learn the volumeFate from the registry.
-	fateRetryInterval = time.Second
+	// restartStatusRetryInterval is the time between two attempts to learn the restartStatus from the registry.
+	restartStatusRetryInterval = time.Second
 )
 
 var errHandoverStalled = errors.New("the members have stopped changing")
 
-// volumeFate is the registry's statement on whether a stopping node will restart with its data directory.
-type volumeFate int
+// restartStatus is the registry's statement on whether a stopping node will restart with its data directory.
+type restartStatus int
 
 const (
-	fateUnknown volumeFate = iota // the registry has not responded
-	fateReturns
-	fateLost
+	restartUnknown restartStatus = iota // the registry has not responded
+	restartsWithDisk
+	leavesPermanently
 )
 
-// leaveTimeout returns how long a stopping voter waits for the next membership change. An unknown fate is treated as a
+// leaveTimeout returns how long a stopping voter waits for the next membership change. An unknown status is treated as a
 // lost volume: a needless wait costs only seconds, but stopping too early can cost the cluster its majority. With the
 // default drain timeout the result is 25 s, which fits a pod's grace period.
-func leaveTimeout(fate volumeFate, drainTimeout time.Duration) time.Duration {
-	if fate == fateReturns {
+func leaveTimeout(restart restartStatus, drainTimeout time.Duration) time.Duration {
+	if restart == restartsWithDisk {
 		return min(drainTimeout, voteHandoverTimeout)
 	}
 	return drainTimeout * 5 / 2
@@ -61,29 +61,29 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	defer polling.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stallTimer := time.AfterFunc(leaveTimeout(fateUnknown, drainTimeout), func() { cancel(errHandoverStalled) })
+	stallTimer := time.AfterFunc(leaveTimeout(restartUnknown, drainTimeout), func() { cancel(errHandoverStalled) })
 	defer stallTimer.Stop()
 	// A standby announces at once that it is stopping, or it could get a vote while it waits for its jobs.
 	self := d.ids.serverID()
 	_, wasVoter := r.Members().Has(self)
 	leaving := !wasVoter
 	d.announceLeaving(leaving, false)
-	fates := make(chan volumeFate)
-	polling.Go(func() { d.pollFate(ctx, fates) })
+	statuses := make(chan restartStatus)
+	polling.Go(func() { d.pollRestartStatus(ctx, statuses) })
 
 	ticker := time.NewTicker(busyInterval)
 	defer ticker.Stop()
-	fate, polled := fateUnknown, false // polled means that a registry request has succeeded or failed
+	restart, polled := restartUnknown, false // polled means that a registry request has succeeded or failed
 	previous, extensions := r.Members(), 0
 	for {
 		raftChanged := r.Change()
 		members := r.Members()
 		progress := !slices.Equal(members.VoterIDs(), previous.VoterIDs()) ||
-			fate == fateLost && !slices.Equal(members.All(), previous.All())
+			restart == leavesPermanently && !slices.Equal(members.All(), previous.All())
 		if progress && extensions < maxLeaveExtensions {
 			previous = members
 			extensions++
-			stallTimer.Reset(leaveTimeout(fate, drainTimeout))
+			stallTimer.Reset(leaveTimeout(restart, drainTimeout))
 		}
 		_, voter := members.Has(self)
 		if polled && (!voter || len(members.All()) == 1) {
@@ -93,23 +93,23 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 			d.discovery.probe(ctx, []string{leader}) // wakes the leader's reconciler
 		}
 		select {
-		case result := <-fates:
-			if fate != fateUnknown || polled && result == fateUnknown {
+		case result := <-statuses:
+			if restart != restartUnknown || polled && result == restartUnknown {
 				continue
 			}
-			fate, polled = result, true
-			leaving = leaving || fate == fateLost || d.hasReplacement(ctx, r)
-			if !leaving && fate == fateReturns {
+			restart, polled = result, true
+			leaving = leaving || restart == leavesPermanently || d.hasReplacement(ctx, r)
+			if !leaving && restart == restartsWithDisk {
 				return
 			}
-			d.announceLeaving(leaving, fate == fateLost)
-			if fate != fateUnknown {
-				stallTimer.Reset(leaveTimeout(fate, drainTimeout))
+			d.announceLeaving(leaving, restart == leavesPermanently)
+			if restart != restartUnknown {
+				stallTimer.Reset(leaveTimeout(restart, drainTimeout))
 			}
 		case <-ticker.C:
 		case <-raftChanged:
 		case <-ctx.Done():
-			if fate != fateReturns && voter && context.Cause(ctx) == errHandoverStalled && len(members.All()) > 1 {
+			if restart != restartsWithDisk && voter && context.Cause(ctx) == errHandoverStalled && len(members.All()) > 1 {
 				d.cfg.Logger.Warn("stopping with a vote that could not be passed on; " +
 					"the cluster loses it if this data directory does not return")
 			}
@@ -124,25 +124,25 @@ func (d *departure) announceLeaving(leaving, forGood bool) {
 	d.reconciler.wakeIfDue()
 }
 
-// pollFate queries the registry until it responds or ctx ends, and sends the result of each request to fates. Requests
+// pollRestartStatus queries the registry until it responds or ctx ends, and sends the result of each request to statuses. Requests
 // overlap, so that neither a slow registry nor a request whose packets were lost delays the result.
-func (d *departure) pollFate(ctx context.Context, fates chan<- volumeFate) {
+func (d *departure) pollRestartStatus(ctx context.Context, statuses chan<- restartStatus) {
 	var requests sync.WaitGroup
 	defer requests.Wait()
 	pollCtx, stopPolling := context.WithCancel(ctx)
 	defer stopPolling()
-	retry := time.NewTicker(fateRetryInterval)
+	retry := time.NewTicker(restartStatusRetryInterval)
 	defer retry.Stop()
 	for {
 		requests.Go(func() {
-			fate := d.requestFate(pollCtx)
-			if fate != fateUnknown {
+			restart := d.requestRestartStatus(pollCtx)
+			if restart != restartUnknown {
 				stopPolling()
 			} else if pollCtx.Err() != nil {
 				return
 			}
 			select {
-			case fates <- fate:
+			case statuses <- restart:
 			case <-ctx.Done():
 			}
 		})
@@ -154,19 +154,19 @@ func (d *departure) pollFate(ctx context.Context, fates chan<- volumeFate) {
 	}
 }
 
-// requestFate sends one request to the registry.
-func (d *departure) requestFate(ctx context.Context) volumeFate {
+// requestRestartStatus sends one request to the registry.
+func (d *departure) requestRestartStatus(ctx context.Context) restartStatus {
 	ctx, cancel := context.WithTimeout(ctx, 2*actionTimeout)
 	defer cancel()
 	lost, err := d.cfg.Cluster.Registry().Leaving(ctx, d.local.describeForRegistry())
 	switch {
 	case err != nil:
 		d.cfg.logRetryable("ask the registry whether this node will return", err)
-		return fateUnknown
+		return restartUnknown
 	case lost:
-		return fateLost
+		return leavesPermanently
 	}
-	return fateReturns
+	return restartsWithDisk
 }
 
 // hasReplacement reports whether a standby can take this server's vote, and the cluster has a leader or had one a

@@ -13,7 +13,7 @@ import (
 
 // checkClusterLost resets the data directory if its cluster was replaced, or can be replaced because no majority of its
 // voters can ever return.
-func (rs *resolver) checkClusterLost(ctx context.Context, responses map[string]ProbeResponse) error {
+func (rs *clusterResolver) checkClusterLost(ctx context.Context, responses map[string]ProbeResponse) error {
 	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
 	if registry == nil {
 		if !id.Member && foundersLost(rs.cfg.Cluster.Founders(), rs.local.describe().Address, responses) {

@@ -20,7 +20,7 @@ type Membership struct {
 	waitStatus   *waitStatus
 	discovery    *discovery
 	recordKeeper *recordKeeper
-	resolver     *resolver
+	resolver     *clusterResolver
 	reconciler   *reconciler
 	departure    *departure
 	warnings     *warningReporter
@@ -45,7 +45,7 @@ func New(cfg Config) *Membership {
 	m.recordKeeper = &recordKeeper{
 		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, waitStatus: m.waitStatus, discovery: m.discovery,
 	}
-	m.resolver = &resolver{
+	m.resolver = &clusterResolver{
 		cfg: m.cfg, ids: m.ids, local: m.local, roster: m.roster, waitStatus: m.waitStatus, discovery: m.discovery, recordKeeper: m.recordKeeper,
 		wakeups: make(chan struct{}, 1),
 	}

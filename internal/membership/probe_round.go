@@ -129,7 +129,8 @@ func (d *discovery) lookUpReplicas(ctx context.Context) {
 		go func() { result <- d.local.queryRegistry(ctx) }() // ends with ctx
 	}
 	wait := probeTimeout
-	if r := d.local.currentReplica(); r != nil && r.Leader() != "" { // with a leader, keep rounds short: votes may have to move
+	if r := d.local.currentReplica(); r != nil && r.Leader() != "" {
+		// The leader changes voters between rounds, so a long round would delay the replacement of a voter.
 		wait = stragglerWait
 	}
 	timeout := time.NewTimer(wait)

@@ -11,12 +11,12 @@ import (
 // ErrFounders stops a node whose list of founders is unusable or conflicts with the other nodes.
 var ErrFounders = errors.New("founders differ")
 
-// resolver decides which cluster this data directory belongs to, and checks later that it still does. Only
+// clusterResolver decides which cluster this data directory belongs to, and checks later that it still does. Only
 // ResolveCluster and Run use its mutable fields, so it needs no lock. Any goroutine may call noticeFounder.
 //
 // Each resolveFrom and resolveAfter method makes one attempt, and returns the identity to store and true if it
 // succeeded. If it returns false without an error, the caller retries later.
-type resolver struct {
+type clusterResolver struct {
 	cfg          *Config
 	ids          *identityStore
 	local        *localNode
@@ -32,7 +32,7 @@ type resolver struct {
 }
 
 // resolveCluster implements Membership.ResolveCluster.
-func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
+func (rs *clusterResolver) resolveCluster(ctx context.Context) (done bool, err error) {
 	id := rs.ids.identity()
 	isNew := id.Cluster == "" || id.Restored
 	resolved := true
@@ -75,7 +75,7 @@ func (rs *resolver) resolveCluster(ctx context.Context) (done bool, err error) {
 // checkRejoin reports whether a restarted server may start Raft. A voter first waits until a majority of the voters
 // responds, because only a majority can tell whether its data directory was rolled back. The wait costs nothing,
 // because the cluster cannot work without a majority.
-func (rs *resolver) checkRejoin(ctx context.Context) (bool, error) {
+func (rs *clusterResolver) checkRejoin(ctx context.Context) (bool, error) {
 	id := rs.ids.identity()
 	responses := rs.discovery.probeAll(ctx)
 	if err := rs.checkOtherClusters(responses); err != nil {
@@ -122,7 +122,7 @@ func latestVoters(stored []Member, responses map[string]ProbeResponse) []Member 
 
 // checkRecordBeforeRejoin checks the cluster record for a server that is about to start Raft. It passes if the registry
 // is unavailable, because leases must not depend on the registry.
-func (rs *resolver) checkRecordBeforeRejoin(ctx context.Context) error {
+func (rs *clusterResolver) checkRecordBeforeRejoin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	record, err := rs.cfg.Cluster.Registry().Load(ctx)

@@ -17,7 +17,7 @@ import (
 // Two clusters can therefore never form. Each would need an empty directory at every address, but a cluster that can
 // elect a leader has voters at a majority of the addresses (see spec/membership). The founders must report the same
 // server IDs in two rounds, because only that proves that all were empty at the same moment.
-func (rs *resolver) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (rs *clusterResolver) resolveFromFounders(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	founders := rs.cfg.Cluster.Founders()
 	responses := rs.discovery.probeAll(ctx)
 	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
@@ -135,7 +135,7 @@ func dropReplacedClusters(responses map[string]ProbeResponse) {
 // noticeFounder triggers another attempt if probe comes from a founder that has just started or has formed the cluster.
 // It is called while this node is in no cluster. It ignores other probes from founders that the last round reached,
 // because two waiting founders would otherwise wake each other continuously.
-func (rs *resolver) noticeFounder(probe Probe) {
+func (rs *clusterResolver) noticeFounder(probe Probe) {
 	from := probe.From.ID
 	if len(rs.cfg.Cluster.Founders()) == 0 || from == "" || from == rs.ids.serverID() {
 		return
@@ -147,7 +147,7 @@ func (rs *resolver) noticeFounder(probe Probe) {
 
 // checkSharedAddress rejects a founder's address that leads to several nodes, such as the name of a service. Each of
 // those nodes could find itself there and form a cluster of its own.
-func (rs *resolver) checkSharedAddress(ctx context.Context) error {
+func (rs *clusterResolver) checkSharedAddress(ctx context.Context) error {
 	for _, addr := range rs.cfg.Cluster.Founders() {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		servers := rs.cfg.Calls.Survey(ctx, addr)

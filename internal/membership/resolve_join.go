@@ -10,7 +10,7 @@ import (
 // resolveFromJoinAddress joins the cluster of the member at Config.Join, which is deprecated. It never forms a cluster,
 // so it cannot cause a second one. It rejects a cluster that has a registry, because this node might become its leader
 // and would not keep the record up to date.
-func (rs *resolver) resolveFromJoinAddress(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (rs *clusterResolver) resolveFromJoinAddress(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	addr := rs.cfg.Join
 	responses := rs.discovery.probe(ctx, []string{addr})
 	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {

@@ -17,7 +17,7 @@ const recordRepairTime = probeInterval + 3*probeTimeout
 // resolveFromRegistry joins the cluster that the record names. If there is no record, or that cluster is lost, this
 // server forms a new cluster alone, provided that it wins the compare-and-swap of the record. Silence alone never
 // makes a recorded cluster count as lost.
-func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	if !rs.loadThrottle.allow() {
 		return id, false, nil
 	}
@@ -71,7 +71,7 @@ func (rs *resolver) resolveFromRegistry(ctx context.Context, id raftstore.Identi
 
 // reasonNotToForm returns why this server must not form a cluster yet, or "" if it may. silenceWaitStart is when an
 // earlier attempt began to wait for silent replicas, or zero if no such wait is in progress.
-func (rs *resolver) reasonNotToForm(
+func (rs *clusterResolver) reasonNotToForm(
 	ctx context.Context, id raftstore.Identity, record cluster.Record, obstacle string,
 	responses map[string]ProbeResponse, silenceWaitStart time.Time,
 ) string {

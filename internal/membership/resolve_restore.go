@@ -20,7 +20,7 @@ const restoreElectionWait = 5 * time.Second
 // checks that the previous cluster has no leader, because a running majority would have entries that this directory
 // lacks. The leaderless members of the previous cluster reset their directories once they see the new cluster (see
 // checkClusterNotReplaced).
-func (rs *resolver) resolveAfterRestore(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
+func (rs *clusterResolver) resolveAfterRestore(ctx context.Context, id raftstore.Identity) (raftstore.Identity, bool, error) {
 	switch {
 	case rs.cfg.hasRegistry():
 		formed, resolved, err := rs.resolveFromRegistry(ctx, id)

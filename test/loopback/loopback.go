@@ -34,7 +34,7 @@ func Addr(t testing.TB) string {
 	return addr
 }
 
-// Free is Addr for code without a testing.TB, such as an example.
+// Free returns an unused loopback address, as Addr does. It needs no testing.TB, so examples can call it.
 func Free() (string, error) {
 	mu.Lock()
 	defer mu.Unlock()

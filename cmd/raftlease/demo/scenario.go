@@ -190,9 +190,9 @@ func (d *director) transferLeadership(ctx context.Context, to string) error {
 	})
 }
 
-// waitForRenewal waits until the group's lease has just been renewed, and returns the holder's tenure. It ignores a
-// renewal that is reported late, because the next renewal may already be in flight. Freezing the holder at that moment
-// would leave the SQL table locked.
+// waitForRenewal waits until the group's lease has just been renewed, and returns the holder's tenure. The caller then
+// freezes the holder, and a freeze during a renewal would leave the SQL table locked. A renewal that is reported late
+// is therefore ignored, because the next renewal may already be in flight.
 func (d *director) waitForRenewal(ctx context.Context, g *workerGroup) (tenure, error) {
 	var before, t tenure
 	err := d.waitUntil(ctx, "the holder renews its lease", func() bool {

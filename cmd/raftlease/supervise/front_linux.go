@@ -152,8 +152,9 @@ func (f *front) startKeeper() (pid int, err error) {
 	return p.Pid, nil
 }
 
-// handleSignal forwards a signal to the keeper, unless the terminal has already sent it to the program. Before the
-// program has started, Ctrl-Z suspends only this process, which keeps the keeper from starting the program.
+// handleSignal forwards a signal to the keeper process, unless the terminal has already sent it to the program. If the
+// program has not started, Ctrl-Z suspends only the front process. The keeper then does not start the program until the
+// front resumes.
 func (f *front) handleSignal(s unix.Signal) {
 	terminal := f.fromTerminal(s)
 	if terminal && s == unix.SIGINT || s == unix.SIGTERM || s == unix.SIGHUP {

@@ -15,8 +15,8 @@ import (
 // Keeper starts and stops the program. On this system it is the process that the user started.
 type Keeper struct{ signals chan os.Signal }
 
-// SplitWithNote makes this process the keeper and starts to catch signals. On this system it starts
-// no second process, ignores its arguments and never fails.
+// SplitWithNote returns a Keeper that supervises the program from this process, and starts to catch signals. Unlike on
+// Linux, it starts no second process, ignores its arguments and never fails.
 func SplitWithNote(int, func([]byte)) (*Keeper, error) {
 	k := &Keeper{signals: make(chan os.Signal, 16)}
 	signal.Notify(k.signals, forwardedSignals...)

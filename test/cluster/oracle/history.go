@@ -90,15 +90,14 @@ func CheckHistory(ops []Operation, limit time.Duration) error {
 		case porcupine.Unknown:
 			errs = append(errs, fmt.Errorf("history of %d operations of %q: undecided after %v", len(ops), name, limit))
 		case porcupine.Illegal:
-			errs = append(errs, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, firstUnexplained(ops, time.Now().Add(limit))))
+			errs = append(errs, fmt.Errorf("history of %d operations of %q: no order of them explains %w", len(ops), name, findFirstNonLinearizable(ops, time.Now().Add(limit))))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// firstUnexplained returns an error that names the first operation whose result no order of the preceding calls
-// explains.
-func firstUnexplained(ops []Operation, end time.Time) error {
+// findFirstNonLinearizable returns an error that names the first operation at which the history stops being linearizable.
+func findFirstNonLinearizable(ops []Operation, end time.Time) error {
 	slices.SortFunc(ops, func(a, b Operation) int { return cmp.Compare(a.Return, b.Return) })
 	for i, last := range ops {
 		known := slices.Clone(ops[:i+1])

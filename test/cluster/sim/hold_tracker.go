@@ -36,11 +36,11 @@ type trackerSet struct {
 
 // noteRelease ends the recorded hold of every holder that shares g, because one of them is releasing it.
 func (w *world) noteRelease(g lease.Grant) {
-	w.trackers.mu.Lock()
-	defer w.trackers.mu.Unlock()
+	w.holdTrackers.mu.Lock()
+	defer w.holdTrackers.mu.Unlock()
 	key := ownerKey{g.Name, g.Owner}
-	w.trackers.highestReleasedToken[key] = max(w.trackers.highestReleasedToken[key], g.Token)
-	for _, tracker := range w.trackers.active {
+	w.holdTrackers.highestReleasedToken[key] = max(w.holdTrackers.highestReleasedToken[key], g.Token)
+	for _, tracker := range w.holdTrackers.active {
 		if tracked := tracker.grant.Load(); tracked.Name == g.Name && tracked.Owner == g.Owner && tracked.Token <= g.Token {
 			tracker.end(w.now())
 		}
@@ -50,9 +50,9 @@ func (w *world) noteRelease(g lease.Grant) {
 // mayBeReleased reports whether any holder has tried to release g. The lease.Store contract forbids relying on such a
 // grant.
 func (w *world) mayBeReleased(g lease.Grant) bool {
-	w.trackers.mu.Lock()
-	defer w.trackers.mu.Unlock()
-	return g.Token <= w.trackers.highestReleasedToken[ownerKey{g.Name, g.Owner}]
+	w.holdTrackers.mu.Lock()
+	defer w.holdTrackers.mu.Unlock()
+	return g.Token <= w.holdTrackers.highestReleasedToken[ownerKey{g.Name, g.Owner}]
 }
 
 // trackHold starts recording the interval during which the holder relies on g. The interval is conservative: it starts
@@ -67,11 +67,11 @@ func (h *holder) trackHold(g lease.Grant) *holdTracker {
 		close(tracker.done)
 		return tracker // the grant expired before the response arrived
 	}
-	w.trackers.add(tracker)
+	w.holdTrackers.add(tracker)
 	w.goroutines.Go(func() {
 		defer close(tracker.done)
 		hold.To = h.checkUntilLost(tracker, hold.To)
-		w.trackers.remove(tracker)
+		w.holdTrackers.remove(tracker)
 		if endedAt := tracker.endedAt.Load(); endedAt > 0 {
 			hold.To = max(hold.From, min(hold.To, time.Duration(endedAt)))
 		}

@@ -18,7 +18,7 @@ const longTTL = 30 * time.Second
 func shareOwner(w *world, _ *machine) func() {
 	w.nameCounter++
 	g := lease.Grant{Name: fmt.Sprintf("twins-%d", w.nameCounter), Owner: fmt.Sprintf("twin-%d", w.nameCounter)}
-	if b := w.trackers.pick(w.randomFloat()); b != nil && w.chance(0.3) {
+	if b := w.holdTrackers.pick(w.randomFloat()); b != nil && w.chance(0.3) {
 		g = *b.grant.Load()
 	}
 	w.tracef("several processes act as %s, and request %q", g.Owner, g.Name)
