@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261226195325-d659639cda05
+require github.com/raftlease/raftlease v0.0.0-20261226214248-3c20f080b1ae
 
 require github.com/pandatix/go-abnf v0.5.5 // indirect
 
