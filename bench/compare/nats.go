@@ -129,8 +129,15 @@ func (h *natsHolder) Release(ctx context.Context) error {
 	return err
 }
 
+// errWriteInFlight is the server's refusal of a conditional write while it counts an earlier write to the key as in
+// flight. A holder can get it even after its previous write was acknowledged. APIError.Is compares only the code.
+var errWriteInFlight = &jetstream.APIError{ErrorCode: 10164}
+
 func (h *natsHolder) write(ctx context.Context, value []byte, after uint64) error {
 	revision, err := h.kv.Update(ctx, h.name, value, after)
+	for errors.Is(err, errWriteInFlight) { // Update fails with another error when ctx ends
+		revision, err = h.kv.Update(ctx, h.name, value, after)
+	}
 	if err == nil {
 		h.revision = revision
 	}
