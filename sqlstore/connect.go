@@ -9,6 +9,11 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+// maxConnections bounds the pool that Connect opens, so that a burst of calls cannot use up the database's connections.
+// It is twice the number of calls that a jobs.Runner makes at once, which leaves connections for renewals. The bound
+// cannot cause a deadlock, because no call asks for a connection while it has one.
+const maxConnections = 16
+
 // Connect opens a database and returns a Store with the default configuration. See
 // [Config.Connect].
 func Connect(ctx context.Context, driver, dsn string) (*Store, error) {
@@ -17,11 +22,12 @@ func Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 
 // Connect opens a connection pool with [sql.Open], creates the table if it is missing, and returns
 // a Store that closes the pool when it is closed. It takes the place of raftlease.Open in a
-// service that uses a [lease.CommonStore].
+// service that uses a [lease.CommonStore]. The pool has at most 16 connections, and further calls
+// wait for one.
 //
 // The caller imports the driver. Its name selects the dialect: "pgx", "pgx/v5" or "postgres";
-// "mysql"; "sqlserver" or "azuresql"; "sqlite" or "sqlite3". For any other driver, or to share a
-// pool with the service, use [Config.Open].
+// "mysql"; "sqlserver" or "azuresql"; "sqlite" or "sqlite3". For any other driver or pool size,
+// or to share a pool with the service, use [Config.Open].
 func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 	var d Dialect
 	switch driver {
@@ -42,6 +48,7 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 	if err != nil {
 		return nil, fmt.Errorf("open the database: %w", err)
 	}
+	db.SetMaxOpenConns(maxConnections)
 	s, err := c.Open(db, d)
 	if err == nil {
 		err = s.Migrate(ctx)

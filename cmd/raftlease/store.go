@@ -13,6 +13,9 @@ import (
 // store is a cluster or a SQL table.
 type store = lease.CommonStore
 
+// maxConnections bounds the pool of a tableStore, as sqlstore.Connect does, because some commands hold many leases.
+const maxConnections = 16
+
 // tableStore is a SQL store that owns its connection pool.
 type tableStore struct {
 	*sqlstore.Store
@@ -49,6 +52,7 @@ func (c *cli) openTable() (tableStore, error) {
 	if err != nil {
 		return tableStore{}, usageError{fmt.Errorf("--store: %w", err)}
 	}
+	db.SetMaxOpenConns(maxConnections)
 	config := sqlstore.Config{Table: c.table, Limits: anyTTL, Timeout: c.timeout}
 	if driver == postgresDriver {
 		config.Listen = listenPostgres(dsn)
