@@ -19,6 +19,7 @@ type schedule struct {
 	zone       string // empty for @every
 	location   *time.Location
 	next       lease.Schedule
+	warning    string // why the expression may not mean what its author intended
 }
 
 var (
