@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -63,6 +64,15 @@ func (d *Detector) campaignDelay(v View) (wait time.Duration) {
 	return wait
 }
 
+// backOffCampaign postpones the next campaign by a random time, after the candidate that this server voted for has not
+// won. Rivals that cannot reach each other could otherwise split the vote in every term (rule 29). The range doubles
+// with the second and the third failure in a row. d.mu is held.
+func (d *Detector) backOffCampaign() {
+	limit := (d.cfg.Timeout/5 + d.longestRoundTrip()) << min(d.failedVotes, 2)
+	d.failedVotes++
+	d.campaignDeferredUntil = time.Now().Add(rand.N(limit))
+}
+
 // wantsElection reports whether this server should ask for pre-votes now. d.mu is held.
 func (d *Detector) wantsElection(v View) bool {
 	return !v.Leads && !v.Stopping && slices.Contains(v.Voters, d.cfg.Self) &&
@@ -118,11 +128,14 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 func (d *Detector) requestPreVote(ctx context.Context, id string, term uint64, responses chan<- preVoteResponse) {
 	for pause := minPreVotePause; ; pause = min(2*pause, maxPreVotePause) {
 		d.addPreVotesInFlight(id, 1)
+		sent := time.Now()
 		granted, peerTerm, err := d.cfg.Peers.PreVote(id, term)
 		if err != nil {
 			// The network may have failed for all servers. Use the longest pause, so that the leader is heard first
 			// when the network recovers.
 			granted, peerTerm, pause = false, 0, maxPreVotePause
+		} else if d.recordRoundTrip(id, sent) {
+			d.requestMeasurement(id)
 		}
 		if peerTerm > term {
 			term = peerTerm + 1

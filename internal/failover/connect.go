@@ -16,8 +16,6 @@ const (
 	// connectionRefreshInterval is how often the open connections to a voter are used to keep them alive. It is shorter
 	// than the transport's idle timeout.
 	connectionRefreshInterval = 30 * time.Second
-	// maxRoundTrip caps the round-trip time that is added to timeouts.
-	maxRoundTrip = time.Second
 )
 
 // keepConnected keeps open the connections that an election and a new leader need. Opening them after
@@ -76,9 +74,11 @@ func (d *Detector) setConnectedAt(id string, at time.Time) {
 
 // ping reports whether a peer responds. If the peer is the leader and does not respond, ping requests a probe of it.
 func (d *Detector) ping(ctx context.Context, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, connectInterval)
-	defer cancel()
-	if d.measureRoundTrip(ctx, id) {
+	responded, slow := d.measureRoundTrip(ctx, id)
+	if slow {
+		d.requestMeasurement(id)
+	}
+	if responded {
 		return true
 	}
 	d.mu.Lock()
@@ -87,37 +87,4 @@ func (d *Detector) ping(ctx context.Context, id string) bool {
 		d.requestProbe(id, d.term)
 	}
 	return false
-}
-
-// measureRoundTrip pings a peer, records the round-trip time, and reports whether the peer responded. The first ping
-// may include the time to connect, so a peer without an earlier measurement is pinged twice.
-func (d *Detector) measureRoundTrip(ctx context.Context, id string) bool {
-	d.mu.Lock()
-	known := d.peer(id).minRoundTrip > 0
-	d.mu.Unlock()
-	if !known && d.cfg.Peers.Ping(ctx, id) != nil {
-		return false
-	}
-	sent := time.Now()
-	if d.cfg.Peers.Ping(ctx, id) != nil {
-		return false
-	}
-	took := max(1, time.Since(sent))
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	p := d.peer(id)
-	if p.minRoundTrip == 0 || took < p.minRoundTrip {
-		p.minRoundTrip = took
-	}
-	return true
-}
-
-// roundTripTime returns the duration of n round trips to a peer. It uses the shortest round trip ever measured, so that
-// stalls and load cannot raise the result. d.mu is held.
-func (d *Detector) roundTripTime(id string, n int) time.Duration {
-	p := d.peers[id]
-	if p == nil {
-		return 0
-	}
-	return time.Duration(n) * min(p.minRoundTrip, maxRoundTrip)
 }

@@ -45,7 +45,7 @@ func (d *Detector) extendDeadlineForReconnect(id string) (term uint64, leads boo
 	if id != d.leader || d.leaderSilent {
 		return 0, false
 	}
-	d.setSilenceDeadline(d.lastHeard.Add(d.cfg.Timeout + d.roundTripTime(id, 1+roundTripsPerReconnect)))
+	d.silenceDeadline.roundTrips = 1 + roundTripsPerReconnect
 	return d.term, true
 }
 

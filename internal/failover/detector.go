@@ -78,6 +78,7 @@ type Detector struct {
 	heartbeatInterval time.Duration
 	goroutines        sync.WaitGroup
 	probeRequests     chan probeRequest
+	measureRequests   chan string // IDs of peers
 
 	// oldestPendingCall is the send time of the first call since the last response, in nanoseconds after createdAt. It
 	// is 0 if there has been no such call.
@@ -91,7 +92,7 @@ type Detector struct {
 	leader          string    // the leader that this server follows; "" after this server has voted
 	term            uint64    // the term of that leader
 	lastHeard       time.Time // when a leader was last heard
-	silenceDeadline time.Time // when the leader, or the candidate that this server voted for, counts as silent
+	silenceDeadline deadline  // when the leader, or the candidate that this server voted for, counts as silent
 	silenceTimer    *time.Timer
 	silenceTimerDue time.Time // when silenceTimer fires
 
@@ -99,18 +100,20 @@ type Detector struct {
 	leaderRefused bool // the leader has refused the latest connection
 	leaderCrashed bool // the leader has refused connections for refusalGrace
 	pendingVotes  int  // number of votes that Raft is still storing
+	failedVotes   int  // number of votes since a leader was last heard whose candidate has not won in time
 
-	campaignDeferredUntil time.Time // this server has granted a pre-vote, and does not campaign before this time
+	favorite              favorite  // the best candidate that has this server's pre-vote
+	campaignDeferredUntil time.Time // after a granted pre-vote or a failed election, this server does not campaign before this time
 	steppedDownAt         time.Time // when this server last gave up leadership for lack of a majority
 }
 
 // peerState is what a Detector knows about another server. Detector.mu guards it.
 type peerState struct {
-	lastResponse     time.Time     // when the peer last responded to a heartbeat or an append from this server
-	minRoundTrip     time.Duration // the shortest round trip ever measured; 0 if there is none
-	connectedAt      time.Time     // when the connections to the peer were last refreshed; zero if one has ended since
-	winsTieUntil     time.Time     // until this time, this server takes precedence over the peer as a candidate in tieTerm
-	preVotesInFlight int           // pre-vote requests in flight
+	lastResponse     time.Time // when the peer last responded to a heartbeat or an append from this server
+	roundTrips       roundTrips
+	connectedAt      time.Time // when the connections to the peer were last refreshed; zero if one has ended since
+	winsTieUntil     time.Time // until this time, this server takes precedence over the peer as a candidate in tieTerm
+	preVotesInFlight int       // pre-vote requests in flight
 
 	// Each of the following fields holds a term, or 0 for none.
 	heartbeatTerm   uint64 // term of the heartbeat that is in flight
@@ -124,7 +127,8 @@ type peerState struct {
 func New(cfg Config) *Detector {
 	d := &Detector{
 		cfg: cfg, heartbeatInterval: cfg.Timeout/3 + 1, probeRequests: make(chan probeRequest, maxProbeRequests), createdAt: time.Now(),
-		changed: make(chan struct{}), peers: map[string]*peerState{}, silenceTimer: time.NewTimer(cfg.Timeout), leaderSilent: true,
+		measureRequests: make(chan string, maxMeasureRequests),
+		changed:         make(chan struct{}), peers: map[string]*peerState{}, silenceTimer: time.NewTimer(cfg.Timeout), leaderSilent: true,
 	}
 	d.silenceTimer.Stop()
 	return d
@@ -132,7 +136,7 @@ func New(cfg Config) *Detector {
 
 // Run detects failures until ctx ends. It returns when its requests to peers have ended too.
 func (d *Detector) Run(ctx context.Context) {
-	for _, task := range []func(context.Context){d.watchSilence, d.watchCrashes, d.startProbes, d.keepConnected, d.campaignLoop, d.leaderLoop} {
+	for _, task := range []func(context.Context){d.watchSilence, d.watchCrashes, d.startProbes, d.startMeasurements, d.keepConnected, d.campaignLoop, d.leaderLoop} {
 		d.goroutines.Go(func() { task(ctx) })
 	}
 	d.goroutines.Wait()

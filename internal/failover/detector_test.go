@@ -25,14 +25,17 @@ type fakeServer struct {
 	mu                 sync.Mutex
 	view               View
 	schedulingDelay    time.Duration // the simulated scheduling delay of this process
-	roundTrip          time.Duration
+	roundTrip          time.Duration // the duration of a pre-vote request
+	pingTime           time.Duration
+	sendTime           time.Duration
 	peersGrantPreVotes bool // the other voters grant pre-votes
-	peersSilent        bool // the other voters do not respond to heartbeats
+	peersSilent        bool // the other voters do not respond to heartbeats and pings
 	dropLargeMessages  bool
 
 	campaignTimes []time.Time
 	stepDowns     int
 	heartbeats    int
+	pings         int
 	changed       chan struct{}
 }
 
@@ -103,13 +106,23 @@ func (s *fakeServer) PreVote(string, uint64) (bool, uint64, error) {
 }
 
 func (s *fakeServer) Send(_ string, padding int) error {
+	time.Sleep(getLocked(s, &s.sendTime))
 	if padding > 0 && getLocked(s, &s.dropLargeMessages) {
 		return errors.New("timeout")
 	}
 	return nil
 }
 
-func (s *fakeServer) Ping(context.Context, string) error { return nil }
+func (s *fakeServer) Ping(context.Context, string) error {
+	s.mu.Lock()
+	s.pings++
+	s.mu.Unlock()
+	time.Sleep(getLocked(s, &s.pingTime))
+	if getLocked(s, &s.peersSilent) {
+		return errors.New("timeout")
+	}
+	return nil
+}
 
 // receivePreVote delivers a pre-vote request for term 6 from a candidate with the same log, and reports whether it is
 // granted.
@@ -117,21 +130,71 @@ func (s *fakeServer) receivePreVote(candidate string) bool {
 	return s.Detector.PreVote(candidate, 6, Position{5, 10})
 }
 
+// hearLeader delivers heartbeats of the leader "a" for the given time.
+func (s *fakeServer) hearLeader(length time.Duration) {
+	for range length / s.heartbeatInterval {
+		s.RecordLeaderMessage("a", 5)
+		time.Sleep(s.heartbeatInterval)
+	}
+}
+
 func sleepPast(d time.Duration) {
 	time.Sleep(d + time.Millisecond)
 	synctest.Wait()
 }
 
-func TestDetector_CampaignsAfterTheTimeoutAndAgainAfterASplitVote(t *testing.T) {
+// Rule 29: the first campaign is prompt, and each retry waits for a random time.
+func TestDetector_CampaignsAfterTheTimeoutAndRetriesAtRandom(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		began := time.Now()
 		setLocked(s, &s.peersGrantPreVotes, true)
-		sleepPast(timeout*3/2 + campaignStagger)
-		// Before its second campaign, b no longer knows that a is the failed leader, and so lets a campaign first.
-		if got, want := getLocked(s, &s.campaignTimes), []time.Time{began.Add(timeout), began.Add(timeout*3/2 + campaignStagger)}; !slices.EqualFunc(got, want, time.Time.Equal) {
-			t.Errorf("campaigned at %v, want %v", got, want)
+		sleepPast(time.Minute)
+		times := getLocked(s, &s.campaignTimes)
+		if first := times[0].Sub(began).Round(time.Millisecond); first != timeout {
+			t.Errorf("campaigned after %v, want %v", first, timeout)
+		}
+		var delays []time.Duration
+		for i, at := range times[1:] {
+			// After its first campaign, b no longer knows that a is the failed leader, and so lets a campaign first.
+			delay := (at.Sub(times[i]) - timeout/2 - campaignStagger).Round(time.Millisecond)
+			if limit := timeout / 5 << min(i, 2); delay < 0 || delay > limit {
+				t.Errorf("retry %d was delayed by %v, want up to %v", i+1, delay, limit)
+			}
+			delays = append(delays, delay)
+		}
+		if spread := slices.Max(delays) - slices.Min(delays); spread < timeout/4 {
+			t.Errorf("the delays differ by only %v: %v", spread, delays)
 		}
 	})
+}
+
+// Rule 28: of two rivals that cannot reach each other, only one gets a majority of the pre-votes.
+func TestDetector_PrefersOneOfTwoRivals(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second string
+		secondLog     Position
+		pause         time.Duration
+		want          bool
+	}{
+		"a higher ID":                    {"a", "c", Position{5, 10}, 0, false},
+		"a lower ID":                     {"c", "a", Position{5, 10}, 0, true},
+		"a newer log":                    {"a", "c", Position{5, 11}, 0, true},
+		"the same candidate":             {"c", "c", Position{5, 10}, 0, true},
+		"after the first one has failed": {"a", "c", Position{5, 10}, timeout / 3, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runDetector(t, false, func(t *testing.T, s *fakeServer) {
+				sleepPast(timeout)
+				if !s.receivePreVote(c.first) {
+					t.Fatal("the first candidate is refused")
+				}
+				sleepPast(c.pause)
+				if got := s.Detector.PreVote(c.second, 6, c.secondLog); got != c.want {
+					t.Errorf("granted: %t, want %t", got, c.want)
+				}
+			})
+		})
+	}
 }
 
 func TestDetector_NeedsAMajority(t *testing.T) {
@@ -239,24 +302,18 @@ func TestDetector_WaitsForASlowVote(t *testing.T) {
 
 func TestDetector_ProbesTheLeaderWhenCallsStall(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
-		hear := func(length time.Duration) {
-			for range length / s.heartbeatInterval {
-				s.RecordLeaderMessage("a", 5)
-				time.Sleep(s.heartbeatInterval)
-			}
-		}
 		setLocked(s, &s.dropLargeMessages, true)
-		hear(time.Minute)
+		s.hearLeader(time.Minute)
 		if s.UnreachableLeader() != "" {
 			t.Fatal("an idle follower has sent a large probe")
 		}
 		s.RecordCallSent()
-		hear(4 * timeout)
+		s.hearLeader(4 * timeout)
 		if s.UnreachableLeader() != "a" || !s.receivePreVote("c") {
 			t.Fatal("the follower still trusts its leader")
 		}
 		setLocked(s, &s.dropLargeMessages, false)
-		hear(timeout)
+		s.hearLeader(timeout)
 		if s.UnreachableLeader() != "" || s.receivePreVote("c") {
 			t.Error("the suspicion outlasts its cause")
 		}

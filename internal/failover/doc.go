@@ -10,7 +10,8 @@
 //
 // A voter that has lost its leader asks the others for a pre-vote (campaign.go), which they grant if
 // they have lost the leader too (prevote.go). An election therefore needs a majority. A leader sends
-// heartbeats, and steps down if it has lost a majority (lead.go).
+// heartbeats, and steps down if it has lost a majority (lead.go). The timeouts grow with the round-trip
+// time to the peer (round_trip.go).
 //
 // Safety depends on nothing here. Raft allows a server to start an election, raise its term or step
 // down at any time, and that is all that the [Raft] interface can do.

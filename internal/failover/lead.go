@@ -12,6 +12,10 @@ import (
 // load also delays the measurement of that load.
 const timeoutsBeforeStepDown = 2
 
+// minStepDownDelay is the lower limit of that period. If the latency suddenly rises to the highest that G9 covers, the
+// next response arrives within this time.
+const minStepDownDelay = time.Second
+
 // leaderLoop sends heartbeats in every term in which this server leads.
 func (d *Detector) leaderLoop(ctx context.Context) {
 	var ended uint64 // the latest term for which this server has stopped sending heartbeats
@@ -20,6 +24,9 @@ func (d *Detector) leaderLoop(ctx context.Context) {
 		if v := d.cfg.Raft.View(); v.Leads && v.Term > ended {
 			d.sendHeartbeatsForTerm(ctx, v.Term)
 			ended = v.Term
+			d.mu.Lock()
+			d.failedVotes = 0 // the vote for itself has won, although no leader was heard
+			d.mu.Unlock()
 			continue
 		}
 		select {
@@ -63,7 +70,7 @@ func (d *Detector) untilHeartbeat() time.Duration {
 
 // keepsMajority reports whether a majority responds to heartbeats and passes its probes.
 func (d *Detector) keepsMajority(v View, elected time.Time) bool {
-	limit := timeoutsBeforeStepDown*d.cfg.Timeout + d.cfg.Lag.Extra()
+	limit := max(timeoutsBeforeStepDown*d.cfg.Timeout, minStepDownDelay) + d.cfg.Lag.Extra()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keeps := d.hasMajority(v, func(id string) bool {
@@ -86,7 +93,11 @@ func (d *Detector) startHeartbeat(id string, term uint64) {
 	}
 	p.heartbeatTerm = term
 	d.goroutines.Go(func() {
+		sent := time.Now()
 		peerTerm, err := d.cfg.Peers.Heartbeat(id, term)
+		if err == nil {
+			d.recordRoundTrip(id, sent) // the next heartbeat measures the path again
+		}
 		if err == nil && peerTerm > term {
 			d.cfg.Raft.StepDown(term)
 		}

@@ -10,8 +10,8 @@ import (
 // connection that carries lease calls and quorum checks. A probe tests the rest of the path to a peer
 // (rule 26). It runs only when calls or commits have stalled, or when another voter has lost the leader.
 const (
-	// probePaddingBytes exceeds a jumbo frame, so that a path that drops large packets fails the probe.
-	probePaddingBytes = 10 << 10
+	// ProbePaddingBytes exceeds a jumbo frame, so that a path that drops large packets fails the probe.
+	ProbePaddingBytes = 10 << 10
 	// timeoutsPerProbe is the time within which a probe must pass, as a multiple of Config.Timeout.
 	timeoutsPerProbe = 2
 	// timeoutsBeforeNextCampaign is how long failing probes keep a former leader from campaigning, as a multiple of
@@ -89,16 +89,15 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 	defer d.endProbe(id, term)
 	passed := make(chan struct{})
 	d.goroutines.Go(func() {
-		for d.cfg.Peers.Send(id, probePaddingBytes) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
+		for d.cfg.Peers.Send(id, ProbePaddingBytes) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
 			if !sleep(ctx, d.heartbeatInterval) {
 				return
 			}
 		}
 		close(passed)
 	})
-	d.mu.Lock()
-	deadline := time.Now().Add(timeoutsPerProbe*d.cfg.Timeout + d.roundTripTime(id, 1+roundTripsPerReconnect))
-	d.mu.Unlock()
+	d.requestMeasurement(id) // a path that has slowed down must not fail the probe
+	due := deadline{time.Now().Add(timeoutsPerProbe * d.cfg.Timeout), id, 1 + roundTripsPerReconnect}
 	for d.isProbeNeeded(id, term) {
 		select {
 		case <-passed:
@@ -109,7 +108,10 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 		case <-ctx.Done():
 			return
 		}
-		if time.Now().After(deadline) && time.Now().After(deadline.Add(d.cfg.Lag.Allowance(0))) {
+		d.mu.Lock()
+		overdue := -d.timeLeft(due)
+		d.mu.Unlock()
+		if overdue > 0 && overdue > d.cfg.Lag.Allowance(0) {
 			d.setUnreachable(id, term, true)
 		}
 	}

@@ -5,11 +5,23 @@ import (
 	"time"
 )
 
+// deadline lies a number of round trips to a peer after a base time. It moves when the round-trip time changes.
+type deadline struct {
+	base       time.Time
+	peer       string
+	roundTrips int
+}
+
+// timeLeft returns the time until a deadline, which is negative once it has passed. d.mu is held.
+func (d *Detector) timeLeft(until deadline) time.Duration {
+	return time.Until(until.base) + d.roundTripTime(until.peer, until.roundTrips)
+}
+
 // RecordLeaderMessage records a message from the leader of term. The caller drops messages of earlier terms.
 func (d *Detector) RecordLeaderMessage(leader string, term uint64) {
 	d.mu.Lock()
-	d.lastHeard = time.Now()
-	d.resetSuspicion(leader, term, d.cfg.Timeout+d.roundTripTime(leader, 1))
+	d.lastHeard, d.failedVotes = time.Now(), 0
+	d.resetSuspicion(leader, term, deadline{d.lastHeard.Add(d.cfg.Timeout), leader, 1})
 	d.mu.Unlock()
 	if d.callsStalled() {
 		d.requestProbe(leader, term)
@@ -43,15 +55,15 @@ func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
 		defer d.mu.Unlock()
 		d.pendingVotes--
 		if granted && d.term == term { // if the term has changed, this server has already heard from the election's winner
-			d.resetSuspicion("", term, d.cfg.Timeout/2+d.roundTripTime(candidate, 1))
+			d.resetSuspicion("", term, deadline{time.Now().Add(d.cfg.Timeout / 2), candidate, 1})
 		}
 		d.signalChange()
 	}
 }
 
 // resetSuspicion records the leader and its term, and clears the leader's silent, refused and crashed flags. A failing
-// probe stays in effect. The next message from a leader is then due within timeout. d.mu is held.
-func (d *Detector) resetSuspicion(leader string, term uint64, timeout time.Duration) {
+// probe stays in effect. The next message from a leader is then due by next. d.mu is held.
+func (d *Detector) resetSuspicion(leader string, term uint64, next deadline) {
 	newLeader := leader != d.leader || term != d.term
 	if d.leaderSilent || d.leaderCrashed || newLeader {
 		d.signalChange()
@@ -61,13 +73,8 @@ func (d *Detector) resetSuspicion(leader string, term uint64, timeout time.Durat
 	if newLeader {
 		d.campaignDeferredUntil = time.Time{} // the election for which this server postponed its campaign is over
 	}
-	d.setSilenceDeadline(time.Now().Add(timeout))
-}
-
-// setSilenceDeadline sets the time at which the leader counts as silent, and resets the timer. d.mu is held.
-func (d *Detector) setSilenceDeadline(at time.Time) {
-	d.silenceDeadline, d.silenceTimerDue = at, at
-	d.silenceTimer.Reset(time.Until(at))
+	d.silenceDeadline, d.silenceTimerDue = next, next.base
+	d.silenceTimer.Reset(time.Until(next.base))
 }
 
 // watchSilence suspects the leader when its deadline has passed.
@@ -97,13 +104,16 @@ func (d *Detector) checkSilence() (term uint64, silent bool) {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if left := time.Until(d.silenceDeadline) + allowance; left > 0 {
+	if left := d.timeLeft(d.silenceDeadline) + allowance; left > 0 {
 		left = min(left, d.heartbeatInterval)
 		d.silenceTimerDue = time.Now().Add(left)
 		d.silenceTimer.Reset(left)
 		return 0, false
 	}
 	d.leaderSilent = true
+	if d.leader == "" {
+		d.backOffCampaign()
+	}
 	d.signalChange()
 	return d.term, true
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/failover"
 )
 
 // commitPollInterval is how often an append that is held for a non-voter checks whether its entries are committed.
@@ -17,13 +19,41 @@ const (
 	pingRetryPause = 50 * time.Millisecond
 )
 
+const (
+	// maxReportedFailures is the number of consecutive failed appends that raft sees. Its backoff is then 40 ms.
+	maxReportedFailures = 4
+	// appendRetryPause is the time between two attempts after that.
+	appendRetryPause = 200 * time.Millisecond
+)
+
 // AppendEntries implements raft.Transport.
 //
-// A failed append returns only when the follower responds again, so that raft counts a whole outage as one failure.
-// Otherwise raft's backoff would grow with each failure, up to 10 s, and continue after the follower has returned. That
-// follower would count as a voter but receive none of the entries that need its acknowledgement.
+// raft's backoff grows with each failure, up to 10 s, and continues after the cause has passed. The follower would then
+// count as a voter but receive none of the entries that need its acknowledgement (rule 30). So a failed append returns
+// only when the follower responds again, which makes a whole outage one failure. If appends keep failing although the
+// follower responds, as on a path that drops large packets, the append is repeated here until it succeeds.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	<-t.started
+	for {
+		err := t.appendOnce(id, req, res)
+		if !t.leadsIn(req.Term) {
+			return err
+		}
+		failures := &t.follower(id, req.Term).failedAppends
+		if err == nil {
+			failures.Store(0)
+			return nil
+		}
+		if !t.waitUntilReachable(string(id), t.cfg.Host.Ping) || failures.Add(1) <= maxReportedFailures {
+			return err
+		}
+		time.Sleep(appendRetryPause)
+		*res = raft.AppendEntriesResponse{}
+	}
+}
+
+// appendOnce makes one attempt to send an append for raft.
+func (t *raftTransport) appendOnce(id raft.ServerID, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
 	if len(req.Entries) > 0 {
 		if err := t.waitUntilSendable(string(id), req); err != nil {
 			return err
@@ -36,10 +66,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, re
 	}
 	err := t.sendUnlessSentEarly(f, req, res)
 	last := req.PrevLogEntry + uint64(len(req.Entries))
-	switch {
-	case err != nil:
-		t.waitUntilReachable(string(id))
-	case res.Success && last+maxAppendEntries >= t.raft.CommitIndex():
+	if err == nil && res.Success && last+maxAppendEntries >= t.raft.CommitIndex() {
 		t.recordAccepted(f, req)
 	}
 	return err
@@ -98,8 +125,15 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 		return raft.ErrLeadershipLost
 	}
 	err := t.Transport.InstallSnapshot(id, at, req, res, data)
-	if err != nil { // as in AppendEntries, an outage must count as one failure
-		t.waitUntilReachable(string(id))
+	// As in AppendEntries, an outage must count as one failure. A snapshot is too large to repeat until it succeeds, so
+	// the outage ends when a large message passes.
+	if err != nil {
+		t.waitUntilReachable(string(id), func(ctx context.Context, id string) error {
+			if err := t.cfg.Host.Ping(ctx, id); err != nil {
+				return err
+			}
+			return remotePeers{t}.Send(id, failover.ProbePaddingBytes)
+		})
 	}
 	return err
 }
@@ -118,21 +152,22 @@ func (t *raftTransport) isVoter(id string, req *raft.AppendEntriesRequest) bool 
 	return voter
 }
 
-// waitUntilReachable waits until the server id responds to a ping or is removed, or until this server stops leading.
-func (t *raftTransport) waitUntilReachable(id string) {
+// waitUntilReachable waits until the server id responds to ping. It reports false if that server is removed first, or
+// this server stops leading.
+func (t *raftTransport) waitUntilReachable(id string, ping func(context.Context, string) error) bool {
 	for {
 		leader, leadership := t.cfg.Host.Leadership()
 		if leader != t.cfg.Self || leadership.Err() != nil {
-			return
+			return false
 		}
 		if member, _ := findServer(t.servers(), id); !member {
-			return
+			return false
 		}
 		ctx, cancel := context.WithTimeout(leadership, pingTimeout+t.cfg.Lag.Extra())
-		err := t.cfg.Host.Ping(ctx, id)
+		err := ping(ctx, id)
 		cancel()
 		if err == nil {
-			return
+			return true
 		}
 		pause := time.NewTimer(pingRetryPause)
 		select {

@@ -107,6 +107,10 @@ func (p snapshotPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.I
 	return p.err
 }
 
+func (snapshotPeer) RequestPreVote(raft.ServerID, raft.ServerAddress, *raft.RequestPreVoteRequest, *raft.RequestPreVoteResponse) error {
+	return nil
+}
+
 func TestTransport_SendsNothingBeforeAnAdditionCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		trans := startLeader(t)
@@ -146,17 +150,20 @@ func (h outageHost) Ping(context.Context, string) error {
 	return nil
 }
 
+// sendsToFollower holds the two ways in which raft replicates to the server "n1".
+var sendsToFollower = map[string]func(trans *raftTransport, term uint64) error{
+	"append": func(trans *raftTransport, term uint64) error {
+		return appendEntry(trans, "n1", term, &raft.Log{Index: 1, Term: 1})
+	},
+	"snapshot": func(trans *raftTransport, term uint64) error {
+		return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
+	},
+}
+
 // G9, upstream issue 494: raft sees an outage as one failure, so its backoff does not delay a follower that returns.
 func TestTransport_FailureReturnsWhenTheFollowerDoes(t *testing.T) {
 	const outage = time.Minute
-	for name, send := range map[string]func(trans *raftTransport, term uint64) error{
-		"append": func(trans *raftTransport, term uint64) error {
-			return appendEntry(trans, "n1", term, &raft.Log{Index: 1, Term: 1})
-		},
-		"snapshot": func(trans *raftTransport, term uint64) error {
-			return trans.InstallSnapshot("n1", "n1", &raft.InstallSnapshotRequest{Term: term}, nil, nil)
-		},
-	} {
+	for name, send := range sendsToFollower {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				trans, down := startLeader(t), errors.New("connection refused")
@@ -167,6 +174,58 @@ func TestTransport_FailureReturnsWhenTheFollowerDoes(t *testing.T) {
 				err := send(trans, trans.raft.CurrentTerm())
 				if took := time.Since(began); !errors.Is(err, down) || took < outage || took > outage+pingRetryPause {
 					t.Errorf("got %v after %v, want %v after %v", err, took, down, outage)
+				}
+			})
+		})
+	}
+}
+
+// sizeLimitedPeer is a follower behind a path that drops large packets until a certain time. Pings pass.
+type sizeLimitedPeer struct {
+	Transport
+	repairedAt time.Time
+}
+
+func (p sizeLimitedPeer) sendLarge() error {
+	if time.Now().Before(p.repairedAt) {
+		time.Sleep(100 * time.Millisecond)
+		return errors.New("timeout")
+	}
+	return nil
+}
+
+func (p sizeLimitedPeer) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+	return p.sendLarge()
+}
+
+func (p sizeLimitedPeer) InstallSnapshot(raft.ServerID, raft.ServerAddress, *raft.InstallSnapshotRequest, *raft.InstallSnapshotResponse, io.Reader) error {
+	return p.sendLarge()
+}
+
+func (p sizeLimitedPeer) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, _ *raft.RequestPreVoteResponse) error {
+	if len(req.Addr) < 1400 {
+		return nil
+	}
+	return p.sendLarge()
+}
+
+// Rule 30: raft sees only a few failures if a follower responds to pings while its appends or snapshots fail.
+func TestTransport_ReportsFewFailuresOfAFollowerThatResponds(t *testing.T) {
+	for name, send := range sendsToFollower {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				trans := startLeader(t)
+				defer func() { _ = trans.raft.Shutdown().Error() }()
+				trans.cfg.Self, trans.cfg.Host = "a", outageHost{}
+				for range 2 {
+					repairedAt, failures := time.Now().Add(time.Minute), 0
+					trans.Transport = sizeLimitedPeer{repairedAt: repairedAt}
+					for send(trans, trans.raft.CurrentTerm()) != nil {
+						failures++
+					}
+					if late := time.Since(repairedAt); failures == 0 || failures > maxReportedFailures || late > 2*appendRetryPause {
+						t.Errorf("succeeded %v after the repair, with %d failures", late, failures)
+					}
 				}
 			})
 		})

@@ -2,6 +2,7 @@ package raftshim
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,8 +36,9 @@ func (l earlySendLog) StoreLogs(entries []*raft.Log) error {
 // followerState is the state of the replication to one server in one term. raftTransport.mu guards the fields after
 // sendSemaphore.
 type followerState struct {
-	id   raft.ServerID
-	term uint64
+	id            raft.ServerID
+	term          uint64
+	failedAppends atomic.Int64 // the number of consecutive appends of raft that have failed
 	// sendSemaphore allows only one append in flight. A second append would take the connection that is kept open for
 	// heartbeats. If the follower's disk then stalled, a heartbeat might not have time to open another connection.
 	sendSemaphore       chan struct{}

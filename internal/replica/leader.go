@@ -76,12 +76,16 @@ func (r *Replica) trackLeader() {
 }
 
 // setLeader records the leader and reports whether it has changed. If so, it cancels the attempts in flight.
+//
+// A call that was forwarded to a leader continues while that leader is only suspected. On a path that has just slowed
+// down, the leader can fall silent between any two heartbeats, and no call would ever last a whole round trip.
 func (r *Replica) setLeader(id string) bool {
 	r.mu.Lock()
 	if id == r.leader.id {
 		r.mu.Unlock()
 		return false
 	}
+	sameTarget := (id == "" || id == r.leader.lastKnownID) && r.leader.lastKnownID != r.cfg.Self
 	r.leader.cancel()
 	r.leader.id = id
 	r.leader.leaderlessTimer.Stop()
@@ -92,7 +96,12 @@ func (r *Replica) setLeader(id string) bool {
 	}
 	r.leader.ctx, r.leader.cancel = context.WithCancel(r.ctx)
 	r.signalChange()
-	r.cancelOperationsAndUnlock(context.Canceled, func(o *operation) *async.Task { return o.attempt })
+	r.cancelOperationsAndUnlock(context.Canceled, func(o *operation) *async.Task {
+		if sameTarget && !o.req.Wait {
+			return nil
+		}
+		return o.attempt
+	})
 	return true
 }
 
