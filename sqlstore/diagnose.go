@@ -86,12 +86,17 @@ func (s *Store) Triggers(ctx context.Context) (names []string, err error) {
 // checkHiddenTable looks for another table of the same name in the search path. If there is one, it sets d.Hides and
 // returns ErrUnsafeTable.
 func (s *Store) checkHiddenTable(ctx context.Context, d *Diagnosis) error {
-	if s.table.otherSchemasQuery == "" {
-		return nil
-	}
-	err := s.scanRow(ctx, s.table.otherSchemasQuery, &d.Hides)
+	err := (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
+		return s.withSession(ctx, readAccess, func(in session) error {
+			schema, certain, err := s.findOtherSchema(ctx, in, s.table)
+			if certain {
+				d.Hides = schema
+			}
+			return err
+		})
+	})
 	if s.isRejected(err) {
-		return nil // a user may be denied the catalog and still use the store
+		return nil // a user who may run none of the queries can still use the store
 	}
 	if err != nil || d.Hides == "" {
 		return err

@@ -27,10 +27,14 @@ type Dialect struct {
 	// keysQuery returns the query for a table's keyState. It takes the same arguments as triggersQuery. The query
 	// returns no row for a view or a synonym.
 	keysQuery func(schema, table, quoted string) string
-	// otherSchemasQuery returns a query that lists the other schemas in the search path that have a table of this name.
+	// fallbackKeysQuery, if set, is like keysQuery. It is used if the user may not run keysQuery, or if that finds no key
+	// on MySQL.
+	fallbackKeysQuery func(schema, table, quoted string) string
+	// otherSchemasQueries returns queries that list the other schemas in the search path that have a table of this name.
 	// The unqualified name would refer to such a table if the current table were dropped, or if the user gained access
-	// to the schema. The field is nil for databases without a search path.
-	otherSchemasQuery func(table, quoted string) string
+	// to the schema. The first query that the user may run is used. Its second column is false for a schema whose tables
+	// it cannot see. The field is nil for databases without a search path.
+	otherSchemasQueries func(table, quoted string) []string
 	// isMissingTable reports whether err says that the table does not exist.
 	isMissingTable func(err error) bool
 	// mysqlProtocol is set for MySQL and MariaDB. Their parameters have no numbers, their writes return no row, and

@@ -35,6 +35,8 @@ type fakeDB struct {
 	rowsAffected *int64
 	// noPrimaryKey makes the catalog report that the table has no primary key.
 	noPrimaryKey bool
+	// keysErr, if set, is the error of Dialect.keysQuery.
+	keysErr error
 
 	mu                sync.Mutex
 	openedConnections int
@@ -83,6 +85,9 @@ func (c fakeConn) QueryContext(ctx context.Context, text string, args []driver.N
 		return &fakeRows{response: oneRowOf(true, false, false)}, nil
 	}
 	if strings.HasPrefix(text, "SELECT EXISTS (") || strings.HasPrefix(text, "SELECT CASE WHEN EXISTS (") { // the query of Dialect.keysQuery
+		if c.keysErr != nil {
+			return nil, c.keysErr
+		}
 		return &fakeRows{response: oneRowOf(!c.noPrimaryKey, false, true)}, nil
 	}
 	a := c.reply(ctx, text, args)

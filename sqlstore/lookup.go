@@ -1,10 +1,13 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 )
 
 // ErrReadOnly means that the store reached no server that accepts writes. Reads fail with it too: a
@@ -29,7 +32,7 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 	head := []any{&readOnly, &name}
 	ignored := slices.Repeat([]any{new(any)}, len(to)) // discards the other columns, which are NULL if nothing matches
 	headOnly, all := slices.Concat(head, ignored), slices.Concat(head, to)
-	return s.queryRows(ctx, text, args, func(scan func(to ...any) error) error {
+	scanRow := func(scan func(to ...any) error) error {
 		if err := scan(headOnly...); err != nil {
 			return err
 		}
@@ -44,7 +47,32 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 		}
 		each(name.String)
 		return nil
-	})
+	}
+	return s.withSession(ctx, readAccess, func(in session) error { return s.queryPrimary(ctx, in, text, args, scanRow) })
+}
+
+// queryPrimary is like query, for a statement that selects fragments.readOnly. If that is true, each must return
+// ErrReadOnly and keep nothing of the row. queryPrimary then repeats the statement with the first of fragments.demoted
+// that the user may evaluate, so only a read-only session needs the privileges for those.
+func (s *Store) queryPrimary(ctx context.Context, in session, text string, args []any, each func(scan func(to ...any) error) error) error {
+	f := s.dialect.fragments
+	err := s.query(ctx, in, text, args, each)
+	if !errors.Is(err, ErrReadOnly) {
+		return err
+	}
+	var denied error
+	for _, demoted := range f.demoted {
+		err = s.query(ctx, in, strings.Replace(text, f.readOnly, demoted, 1), args, each)
+		if !s.isRejected(err) {
+			break
+		}
+		denied, err = cmp.Or(denied, err), ErrReadOnly
+	}
+	if denied != nil && errors.Is(err, ErrReadOnly) {
+		return fmt.Errorf("%w, or only this session is; to read in a read-only session, "+
+			"the user needs EXECUTE on pg_show_all_settings() and pg_is_in_recovery(): %w", err, denied)
+	}
+	return err
 }
 
 // lookupOne runs a lookup query for one name, scans the row into to, and reports whether the row exists.

@@ -35,16 +35,44 @@ var MySQL = Dialect{
 		return "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = " + mysqlSchema(schema) + " AND EVENT_OBJECT_TABLE = '" + table + "'"
 	},
 	keysQuery: func(schema, table, _ string) string {
-		where := " WHERE TABLE_SCHEMA = " + mysqlSchema(schema) + " AND TABLE_NAME = '" + table + "'"
-		unique := "SELECT 1 FROM information_schema.STATISTICS" + where + " AND NON_UNIQUE = 0"
-		return "SELECT EXISTS (" + unique + " GROUP BY INDEX_NAME HAVING COUNT(*) = 1 AND LOWER(MAX(COLUMN_NAME)) = 'name'),\n" +
-			"EXISTS (" + unique + " AND INDEX_NAME = 'PRIMARY'), ENGINE NOT IN ('MyISAM', 'Aria', 'MEMORY')\n" +
-			"FROM information_schema.TABLES" + where + " AND ENGINE IS NOT NULL"
+		where := mysqlWhereTable(schema, table)
+		return mysqlKeysQuery(where, mysqlHasNameIndex(where))
+	},
+	// keysQuery misses two kinds of key on MariaDB. The view COLUMNS shows both, but is slower to read.
+	//
+	// The keys of a system-versioned table include its ROW END column, which has the same value in all current rows. And a
+	// user who has only column privileges sees no index, but sees which of those columns belong to a key.
+	fallbackKeysQuery: func(schema, table, _ string) string {
+		where := mysqlWhereTable(schema, table)
+		columns := " FROM information_schema.COLUMNS" + where
+		notRowEnd := " AND COALESCE(COLUMN_NAME, '-') NOT IN (SELECT COLUMN_NAME" + columns + " AND GENERATION_EXPRESSION = 'ROW END')"
+		return mysqlKeysQuery(where, mysqlHasNameIndex(where+notRowEnd)+
+			"\nOR (NOT EXISTS (SELECT 1 FROM information_schema.STATISTICS"+where+")) AND EXISTS (SELECT 1"+columns+notRowEnd+
+			" AND COLUMN_KEY IN ('PRI', 'UNI') GROUP BY COLUMN_KEY\n"+
+			"  HAVING SUM(LOWER(COLUMN_NAME) = 'name') = 1 AND (COLUMN_KEY = 'UNI' OR COUNT(*) = 1))")
 	},
 	isMissingTable: func(err error) bool {
 		number, _ := parseMySQLError(err)
 		return number == 1146
 	},
+}
+
+// mysqlWhereTable returns the WHERE clause that limits a view of information_schema to one table.
+func mysqlWhereTable(schema, table string) string {
+	return " WHERE TABLE_SCHEMA = " + mysqlSchema(schema) + " AND TABLE_NAME = '" + table + "'"
+}
+
+// mysqlHasNameIndex returns a condition that is true if name is the only column of a unique index, among the index
+// columns that where selects.
+func mysqlHasNameIndex(where string) string {
+	return "EXISTS (SELECT 1 FROM information_schema.STATISTICS" + where +
+		" AND NON_UNIQUE = 0 GROUP BY INDEX_NAME HAVING COUNT(*) = 1 AND LOWER(MAX(COLUMN_NAME)) = 'name')"
+}
+
+// mysqlKeysQuery returns a query for the keyState of the table that where selects.
+func mysqlKeysQuery(where, nameIsUnique string) string {
+	return "SELECT " + nameIsUnique + ",\nEXISTS (SELECT 1 FROM information_schema.STATISTICS" + where + " AND INDEX_NAME = 'PRIMARY'),\n" +
+		"ENGINE NOT IN ('MyISAM', 'Aria', 'MEMORY') FROM information_schema.TABLES" + where + " AND ENGINE IS NOT NULL"
 }
 
 // mysqlSchema returns the expression for the name of a table's database. schema may be empty.

@@ -26,6 +26,7 @@ var Postgres = Dialect{
 		hasPrefix:       "name >= $1::text AND name < $2::text",
 		serverInfoQuery: "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
 		readOnly:        postgresReadOnly,
+		demoted:         []string{postgresDemoted(postgresSessionSetting), postgresDemoted(postgresRoleSetting)},
 		// Closing a connection of stdlib.OpenDBFromPool only returns it to pgxpool. But pgxpool and PgBouncer both
 		// close a connection that is left in a transaction, so begin one.
 		forceDisconnect: "BEGIN",
@@ -47,15 +48,15 @@ var Postgres = Dialect{
 ), EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary), true
 FROM pg_class AS c WHERE c.oid = to_regclass('` + quoted + `') AND relkind IN ('r', 'p')`
 	},
-	// The server and current_schemas both skip a schema for which the user lacks USAGE, as if it were not in the search
-	// path. The query therefore parses the search_path setting itself.
-	otherSchemasQuery: func(table, quoted string) string {
-		return `SELECT nspname::text FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
-WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
-  AND (NOT has_schema_privilege(n.oid, 'USAGE') OR c.oid <> to_regclass('` + quoted + `'))
-  AND nspname::text IN (
-    SELECT replace(CASE WHEN p LIKE '%"%' THEN btrim(btrim(p), '"') ELSE lower(btrim(p)) END, '$user', current_user::text)
-    FROM unnest(string_to_array(current_setting('search_path'), ',')) AS p)`
+	otherSchemasQueries: func(table, quoted string) []string {
+		return []string{
+			postgresSearchPath + `SELECT name, true FROM path JOIN pg_class AS c ON relnamespace = id
+WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f') AND (NOT usable OR c.oid <> to_regclass('` + quoted + `'))`,
+			// Without the catalog, the user can look only into the schemas that it may use.
+			postgresSearchPath + `SELECT name, usable FROM path
+WHERE CASE WHEN usable THEN to_regclass(quote_ident(name) || '.` + quoted + `') <> to_regclass('` + quoted + `') ELSE id IS NOT NULL END
+ORDER BY usable DESC`,
+		}
 	},
 	isMissingTable: func(err error) bool {
 		var state interface{ SQLState() string }
@@ -63,14 +64,39 @@ WHERE relname = '` + table + `' AND relkind IN ('r', 'p', 'v', 'f')
 	},
 }
 
-// postgresReadOnly is an SQL condition that is true on a demoted server: a standby, or one that has
+// postgresSearchPath is a WITH clause for the schemas of the search path. The server and current_schemas both skip a
+// schema for which the user lacks USAGE, so it parses the setting itself. It reads no catalog.
+const postgresSearchPath = `WITH path AS (
+  SELECT name, id, has_schema_privilege(id, 'USAGE') AS usable
+  FROM unnest(string_to_array(current_setting('search_path'), ',')) AS p,
+    replace(CASE WHEN p LIKE '%"%' THEN btrim(btrim(p), '"') ELSE lower(btrim(p)) END, '$user', current_user::text) AS name,
+    CAST(to_regnamespace(quote_ident(name)) AS oid) AS id
+  WHERE name <> ''
+)
+`
+
+// postgresReadOnly is an SQL condition that is true in a read-only session. Every acquire evaluates it, so it must not
+// mention a function or catalog that hardened servers deny: PostgreSQL checks those even in a branch that is not taken.
+const postgresReadOnly = `current_setting('transaction_read_only')::boolean`
+
+// postgresDemoted returns an SQL condition that is true on a demoted server: a standby, or one that has
 // default_transaction_read_only set for the whole server or database. It is false for a session on the primary that is
-// read-only only through its role or its own setting, as for monitoring, because that session sees current data. The
-// subquery runs only in a read-only session. It calls the function behind pg_settings, because a role may be denied
-// access to the catalog.
-const postgresReadOnly = `(current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session'))))`
+// read-only only through its own setting, as for monitoring, because that session sees current data. ownSetting is a
+// query that returns a row for such a session.
+func postgresDemoted(ownSetting string) string {
+	return `(` + postgresReadOnly + ` AND (pg_is_in_recovery() OR NOT EXISTS (` + ownSetting + `)))`
+}
+
+// postgresSessionSetting finds a setting of the role or the client. It calls the function behind pg_settings, because a
+// role may be denied the catalog. postgresRoleSetting is for a role that is denied the function instead. It cannot see
+// a setting of the client.
+const (
+	postgresSessionSetting = `SELECT FROM pg_show_all_settings() AS s
+  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session')`
+	postgresRoleSetting = `SELECT FROM pg_db_role_setting AS s, unnest(s.setconfig) AS entry
+  WHERE s.setrole = to_regrole(quote_ident(session_user)) AND entry ~* '^default_transaction_read_only=(on|t|y|1)'
+    AND (s.setdatabase = 0 OR s.setdatabase IN (SELECT d.oid FROM pg_database AS d WHERE d.datname = current_database()))`
+)
 
 // postgresNotifyingRelease sends its notification when the statement commits, and only if the statement has released a
 // lease.

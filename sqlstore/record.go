@@ -82,15 +82,19 @@ func (s *Store) readRowIn(ctx context.Context, in session, name string) (r *leas
 	var token, ttl, expires sql.NullInt64
 	var readOnly bool
 	rows := 0
-	err = s.query(ctx, in, s.statements.read, []any{name}, func(scan func(to ...any) error) error {
+	err = s.queryPrimary(ctx, in, s.statements.read, []any{name}, func(scan func(to ...any) error) error {
+		if err := scan(&owner, &token, &ttl, &expires, &micro, &readOnly); err != nil {
+			return err
+		}
+		if readOnly {
+			return ErrReadOnly
+		}
 		rows++
-		return scan(&owner, &token, &ttl, &expires, &micro, &readOnly)
+		return nil
 	})
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case readOnly:
-		return nil, 0, ErrReadOnly
 	case rows > 1:
 		return nil, 0, errSeveralRows
 	case !token.Valid:

@@ -50,9 +50,14 @@ SELECT owner AS ` + resultColumn + `, token, ttl, expires, {clock} FROM {leases}
 ) THEN 1 ELSE 0 END, 1
 FROM sys.tables AS t WHERE t.object_id = OBJECT_ID(N'` + quoted + `')`
 	},
+	// A user who is denied the catalog views can still detect a copy of the table, because that has no index at all.
+	fallbackKeysQuery: func(_, _, quoted string) string {
+		id := "OBJECT_ID(N'" + quoted + "')"
+		return "SELECT OBJECTPROPERTY(" + id + ", 'TableHasIndex'), 0, 1 WHERE OBJECTPROPERTY(" + id + ", 'IsUserTable') = 1"
+	},
 	// An unqualified name is looked up in the user's default schema, and then in dbo.
-	otherSchemasQuery: func(_, quoted string) string {
-		return "SELECT N'dbo' WHERE OBJECT_ID(N'[dbo]." + quoted + "') <> OBJECT_ID(N'" + quoted + "')"
+	otherSchemasQueries: func(_, quoted string) []string {
+		return []string{"SELECT N'dbo', 1 WHERE OBJECT_ID(N'[dbo]." + quoted + "') <> OBJECT_ID(N'" + quoted + "')"}
 	},
 	isMissingTable: func(err error) bool {
 		var e interface{ SQLErrorNumber() int32 }

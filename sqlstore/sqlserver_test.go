@@ -112,6 +112,16 @@ func TestSQLServer_RefusesATableWithoutItsKey(t *testing.T) {
 	}
 }
 
+func TestSQLServer_ChecksTheKeyWithoutTheCatalog(t *testing.T) {
+	for hasIndex, want := range map[int64]error{1: nil, 0: ErrUnsafeTable} {
+		f := scriptedDB(t, respond(oneRowOf(int64(0))), respond(oneRowOf(hasIndex, int64(0), int64(1))))
+		f.keysErr = sqlServerErr{229, 14}
+		if err := f.newStore(t, SQLServer, Config{}).Migrate(bg); !errors.Is(err, want) {
+			t.Errorf("TableHasIndex is %d: error %v, want %v", hasIndex, err, want)
+		}
+	}
+}
+
 // Migrate creates the table only after a "missing table" error, not after "permission denied". Otherwise a user without
 // access to the table in dbo would create a second table in the user's default schema.
 func TestSQLServer_CreatesOnlyAMissingTable(t *testing.T) {

@@ -57,6 +57,9 @@ type fragments struct {
 
 	// readOnly is a condition that is true on a server that accepts no writes, and whose data may therefore be stale.
 	readOnly string
+	// demoted is set if readOnly is also true in a read-only session on the primary. It lists conditions that are false
+	// there, and that each need other privileges.
+	demoted []string
 	// forceDisconnect, if set, is a statement that makes a pool below database/sql close the connection instead of
 	// reusing it.
 	forceDisconnect string

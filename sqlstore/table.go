@@ -17,10 +17,10 @@ var errSeveralRows = fmt.Errorf("%w: several rows have the same name", ErrUnsafe
 
 // table is the lease table or the cluster table.
 type table struct {
-	schema, name      string // schema is empty for an unqualified name
-	quoted            string
-	otherSchemasQuery string      // the result of Dialect.otherSchemasQuery; empty if the name is qualified or there is no search path
-	verified          atomic.Bool // the last verifyTable found no defect
+	schema, name        string // schema is empty for an unqualified name
+	quoted              string
+	otherSchemasQueries []string    // the result of Dialect.otherSchemasQueries; empty if the name is qualified or there is no search path
+	verified            atomic.Bool // the last verifyTable found no defect
 }
 
 // newTable returns the table for "name" or "schema.name".
@@ -28,8 +28,8 @@ func (d Dialect) newTable(name string) *table {
 	t := &table{name: name, quoted: d.quoteTable(name)}
 	if schema, rest, qualified := strings.Cut(name, "."); qualified {
 		t.schema, t.name = schema, rest
-	} else if d.otherSchemasQuery != nil {
-		t.otherSchemasQuery = d.otherSchemasQuery(t.name, t.quoted)
+	} else if d.otherSchemasQueries != nil {
+		t.otherSchemasQueries = d.otherSchemasQueries(t.name, t.quoted)
 	}
 	return t
 }
@@ -68,20 +68,38 @@ func (s *Store) createTable(ctx context.Context, t *table, probe, schema string)
 	})
 }
 
-// checkInaccessible returns ErrUnsafeTable if t only seems to be missing, because the user has no
+// checkInaccessible returns ErrUnsafeTable if t may only seem to be missing, because the user has no
 // access to its schema.
 func (s *Store) checkInaccessible(ctx context.Context, in session, t *table) error {
-	if t.otherSchemasQuery == "" {
+	schema, certain, err := s.findOtherSchema(ctx, in, t)
+	switch {
+	case err != nil:
+		return fmt.Errorf("look for %s in the search path, which is not needed if its name is qualified with a schema: %w", t.quoted, err)
+	case schema == "":
 		return nil
+	case !certain:
+		return fmt.Errorf("%w: %s may exist in schema %q, which this user cannot access, and a new table would hide it; "+
+			"qualify the table's name with its schema, or run: GRANT SELECT ON pg_catalog.pg_class TO the user", ErrUnsafeTable, t.quoted, schema)
 	}
-	return s.query(ctx, in, t.otherSchemasQuery, nil, func(scan func(to ...any) error) error {
-		var schema string
-		if err := scan(&schema); err != nil {
-			return err
+	return fmt.Errorf("%w: %s exists in schema %q, which this user cannot access, and a new table would hide it; "+
+		"qualify the table's name with its schema, or run: GRANT USAGE ON SCHEMA %s TO the user", ErrUnsafeTable, t.quoted, schema, s.dialect.quote(schema))
+}
+
+// findOtherSchema returns a schema of the search path that has another table with the name of t, or "". certain is false
+// if the schema only may have one, because the user cannot see its tables.
+func (s *Store) findOtherSchema(ctx context.Context, in session, t *table) (schema string, certain bool, err error) {
+	for _, text := range t.otherSchemasQueries {
+		err = s.query(ctx, in, text, nil, func(scan func(to ...any) error) error {
+			if schema != "" {
+				return nil
+			}
+			return scan(&schema, &certain)
+		})
+		if !s.isRejected(err) {
+			break
 		}
-		return fmt.Errorf("%w: %s exists in schema %q, which this user cannot access, and a new table would hide it; "+
-			"qualify the table's name with its schema, or run: GRANT USAGE ON SCHEMA %s TO the user", ErrUnsafeTable, t.quoted, schema, s.dialect.quote(schema))
-	})
+	}
+	return schema, certain, err
 }
 
 // keyState is the result of the query from Dialect.keysQuery.
@@ -107,12 +125,11 @@ func (c *call) requireSafeTable(ctx context.Context, t *table, inserts bool) err
 // verifyTable checks the key and the storage engine of t in the catalog. If either is unsafe, it returns ErrUnsafeTable
 // with the statement that repairs t.
 func (c *call) verifyTable(ctx context.Context, t *table) error {
-	var keys keyState
-	found := false
-	err := c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
-		found, err = c.queryRow(ctx, c.dialect.keysQuery(t.schema, t.name, t.quoted), nil, &keys.nameIsUnique, &keys.hasPrimaryKey, &keys.supportsTransactions)
-		return err
-	})
+	keys, found, err := c.readKeys(ctx, t, c.dialect.keysQuery)
+	mayMissKey := found && !keys.nameIsUnique && c.dialect.mysqlProtocol
+	if c.dialect.fallbackKeysQuery != nil && (mayMissKey || c.isRejected(err)) {
+		keys, found, err = c.readKeys(ctx, t, c.dialect.fallbackKeysQuery)
+	}
 	if c.isRejected(err) && c.dialect.fragments.onConflict != "" {
 		err = nil // the user cannot read the catalog, but ON CONFLICT fails anyway if the key is missing
 	}
@@ -127,6 +144,15 @@ func (c *call) verifyTable(ctx context.Context, t *table) error {
 		return c.finalError(ctx, err)
 	}
 	return nil
+}
+
+// readKeys runs a query like Dialect.keysQuery for t, with retries. found is false for a view or a synonym.
+func (c *call) readKeys(ctx context.Context, t *table, query func(schema, table, quoted string) string) (keys keyState, found bool, err error) {
+	err = c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
+		found, err = c.queryRow(ctx, query(t.schema, t.name, t.quoted), nil, &keys.nameIsUnique, &keys.hasPrimaryKey, &keys.supportsTransactions)
+		return err
+	})
+	return keys, found, err
 }
 
 // explainRejection checks whether a defect of table t may have caused the database to reject a statement with err. If

@@ -15,21 +15,15 @@ SELECT COUNT(*) FROM "app"."leases" WHERE 1 = 0
   AND (name = owner OR token + ttl + expires + data_token + updated > 0 OR data IS NULL);
 
 -- read
-SELECT owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint, (current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session'))))
+SELECT owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint, current_setting('transaction_read_only')::boolean
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name = $1::text;
 
 -- get
-SELECT (current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session')))), name, owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint, data_token, data
+SELECT current_setting('transaction_read_only')::boolean, name, owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint, data_token, data
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name = $1::text;
 
 -- list
-SELECT (current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session')))), name, owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint, data_token, data
+SELECT current_setting('transaction_read_only')::boolean, name, owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint, data_token, data
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= $1::text AND name < $2::text AND (data_token > 0 OR expires > floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint);
 
 -- first
@@ -126,9 +120,7 @@ CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
 SELECT COUNT(*) FROM "app"."leases_cluster" WHERE 1 = 0 AND (name IS NULL OR value IS NULL OR updated > 0);
 
 -- read
-SELECT (current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session')))), name, value, updated, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint
+SELECT current_setting('transaction_read_only')::boolean, name, value, updated, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases_cluster" ON name = $1::text;
 
 -- create
@@ -142,9 +134,7 @@ WHERE name = $1::text AND updated = $3::bigint
 RETURNING updated;
 
 -- find
-SELECT (current_setting('transaction_read_only')::boolean AND (pg_is_in_recovery() OR NOT EXISTS (
-  SELECT FROM pg_show_all_settings() AS s
-  WHERE s.name = 'default_transaction_read_only' AND s.source IN ('user', 'database user', 'client', 'session')))), name, value
+SELECT current_setting('transaction_read_only')::boolean, name, value
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases_cluster" ON name >= $1::text AND name < $2::text AND updated > floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint - 3600000;
 
 -- forget

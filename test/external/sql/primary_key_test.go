@@ -2,6 +2,7 @@ package sqltest
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -124,19 +125,27 @@ func TestStore_WorksThroughAView(t *testing.T) {
 	})
 }
 
-// The store works on a hardened PostgreSQL server that does not let the application read the catalog.
-func TestStore_WorksWithoutTheCatalog(t *testing.T) {
-	admin := openPostgres(t)
-	name := admin.table
-	admin.exec(t, "CREATE DATABASE "+name)
-	admin.exec(t, "CREATE ROLE "+name+" LOGIN")
-	d := openPostgresWith(t, " dbname="+name)
-	d.newStore(t)
-	d.exec(t, "GRANT SELECT, INSERT, UPDATE ON "+d.table+" TO "+name)
-	d.exec(t, "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog FROM PUBLIC")
-	d.dsn += " user=" + name
-	_, err := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{}).Diagnose(bg)
-	must(t, err)
+// MariaDB adds the ROW END column to every key of a system-versioned table.
+func TestMariaDB_AcceptsASystemVersionedTable(t *testing.T) {
+	const period = "ADD valid_from %[1]s GENERATED ALWAYS AS ROW START %[2]s, ADD valid_to %[1]s GENERATED ALWAYS AS ROW END %[2]s, " +
+		"ADD PERIOD FOR SYSTEM_TIME (valid_from, valid_to), "
+	for name, columns := range map[string]string{
+		"implicit columns":  "",
+		"named columns":     fmt.Sprintf(period, "timestamp(6)", ""),
+		"invisible columns": fmt.Sprintf(period, "timestamp(6)", "INVISIBLE"),
+		"transaction IDs":   fmt.Sprintf(period, "bigint unsigned", ""),
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := openMariaDBWith(t, "&system_versioning_alter_history=KEEP")
+			s := d.newStore(t)
+			d.exec(t, "ALTER TABLE "+d.table+" "+columns+"ADD SYSTEM VERSIONING")
+			checkServesLeases(t, d.newStore(t))
+
+			d.exec(t, "ALTER TABLE "+d.table+" DROP PRIMARY KEY, ADD UNIQUE (name, token, owner)")
+			d.exec(t, requireRepairStatement(t, "Migrate", s.Migrate(bg)))
+			acquire(t, s, "another", "a", time.Hour)
+		})
+	}
 }
 
 // Without the primary key, two concurrent first checks can each insert a row for the same lease. The fence must not
