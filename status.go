@@ -3,6 +3,7 @@ package raftlease
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -39,12 +40,35 @@ func (n *Node) Status() Status {
 	}
 	s.Limits = n.resourceUsage()
 	n.guard.AddToStatus(&s)
-	s.Warnings = n.members.Warnings()
+	s.Warnings = append(n.members.Warnings(), quotaWarnings(s)...)
 	_, s.CertificateExpiry = secure.Validity(n.creds)
 	if n.ctx.Err() != nil {
 		s.State = monitor.StateStopping
 	}
 	return s
+}
+
+// The names of the two quotas in Status.Limits.
+const (
+	limitNames = "names"
+	limitData  = "bytes of data"
+)
+
+// quotaWarnings returns a warning if more than four fifths of a quota are used, the level at which the alert
+// RaftleaseNearLimit fires. The text omits the exact use, so that all members report the same warning.
+func quotaWarnings(s Status) []cluster.Warning {
+	var quotas []string
+	for _, l := range s.Limits {
+		if (l.Of == limitNames || l.Of == limitData) && l.Used > l.Most-l.Most/5 {
+			quotas = append(quotas, fmt.Sprintf("%d %s", l.Most, l.Of))
+		}
+	}
+	if len(quotas) == 0 {
+		return nil
+	}
+	text := "more than 80% of the quota of " + strings.Join(quotas, " and of ") +
+		" is used: delete unused data, or raise Quota (--max-names, --max-data) on all nodes"
+	return []cluster.Warning{{Kind: cluster.WarningQuota, Node: s.ID, Text: text}}
 }
 
 // credentialStatus returns the validity period of this node's certificate and the state of its access rules, which the
@@ -93,7 +117,7 @@ func (n *Node) resourceUsage() []cluster.Limit {
 		return all
 	}
 	names, data := n.machine.state.Size()
-	all = append(all, cluster.Limit{Of: "names", Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: "bytes of data", Used: data, Most: n.cfg.Quota.Data})
+	all = append(all, cluster.Limit{Of: limitNames, Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: limitData, Used: data, Most: n.cfg.Quota.Data})
 	if use, leads := n.replica.Usage(); leads {
 		all = append(all, cluster.Limit{Of: "waiting acquires", Used: use.Waiters, Most: granter.Limits.Waiters},
 			cluster.Limit{Of: "waiting acquires for one name", Used: use.Queue, Most: granter.Limits.Queue},

@@ -181,6 +181,10 @@ type Record struct {
 	// or above. If Token is 0, the replacement starts above Generation × 2^40, which can be months ahead of the clock,
 	// so a Registry should store this field.
 	Token uint64 `json:"token,omitempty"`
+
+	// DataLost is the Unix time, in seconds, at which a cluster of the service last started without the lease data of
+	// its predecessor. It is 0 if that has never happened, or if an operator has restored a backup since.
+	DataLost int64 `json:"dataLost,omitempty"`
 }
 
 // Voter identifies a voting member in a [Record].
@@ -192,5 +196,5 @@ type Voter struct {
 // Equal reports whether all fields of r and s are equal. The order of voters matters.
 func (r Record) Equal(s Record) bool {
 	return r.Cluster == s.Cluster && r.Origin == s.Origin && r.Generation == s.Generation && r.Change == s.Change && r.Term == s.Term && r.TTL == s.TTL &&
-		r.Token == s.Token && slices.EqualFunc(r.Voters, s.Voters, slices.Equal[[]Voter])
+		r.Token == s.Token && r.DataLost == s.DataLost && slices.EqualFunc(r.Voters, s.Voters, slices.Equal[[]Voter])
 }

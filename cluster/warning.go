@@ -17,4 +17,9 @@ const (
 	WarningCertificate = "certificate"
 	// WarningRules means that the node's access rules file is invalid, so earlier rules are in force.
 	WarningRules = "rules"
+	// WarningDataLost means that the cluster started without the lease data of its predecessor within the last 24 hours.
+	// The text gives the time.
+	WarningDataLost = "data-lost"
+	// WarningQuota means that more than 80% of the quota of names or of data is used.
+	WarningQuota = "quota"
 )

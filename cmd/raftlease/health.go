@@ -45,8 +45,9 @@ healthy while that voter is up.
 A voter counts as up if it responds and can serve its own jobs.
 
 The line also warns when one machine hosts a majority of the voters, the members have
-different settings, the cluster record cannot be written, a certificate expires soon or
-the access rules cannot be loaded. A warning changes the exit code only with --strict.`,
+different settings, the cluster record cannot be written, a certificate expires soon,
+the access rules cannot be loaded, more than 80% of a quota is used, or lease data was
+lost in the last 24 hours. A warning changes the exit code only with --strict.`,
 		Example: "  raftlease cluster health --strict || notify-oncall",
 		Args:    cobra.NoArgs,
 		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {

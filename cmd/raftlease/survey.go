@@ -99,7 +99,7 @@ func (s memberSurvey) bestStatus() client.Status {
 	for _, st := range all {
 		for _, w := range st.Warnings {
 			known := slices.ContainsFunc(best.Warnings, func(k cluster.Warning) bool {
-				return k.Kind == w.Kind && (k.Node == w.Node || w.Kind == cluster.WarningSettings)
+				return k.Kind == w.Kind && (k.Node == w.Node || k.Text == w.Text || w.Kind == cluster.WarningSettings)
 			})
 			if !known && st.Cluster == best.Cluster {
 				best.Warnings = append(best.Warnings, w)

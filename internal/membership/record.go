@@ -191,10 +191,14 @@ func (k *recordKeeper) writeVotersOver(
 		Term: record.Term, Change: record.Change, Voters: recordedVoters(sets),
 		TTL: max(ttl, minRecordedTTL), Token: reserveTokens(record.Token, token, k.cfg.clockToken()),
 	}
+	if record.Cluster == id.Cluster {
+		next.DataLost = record.DataLost
+	}
 	// A change of the voters is recorded in its own term even if an earlier leader recorded the same change. That
 	// leader could otherwise still drop the new set.
 	if len(sets) > 1 || !next.Equal(record) {
-		next.Term, next.Change = term, change
+		// A missing DataLost is no reason to write, because a registry may predate that field and never store it.
+		next.Term, next.Change, next.DataLost = term, change, max(next.DataLost, id.DataLost)
 		if err := swap(ctx, next); err != nil {
 			return err
 		}

@@ -68,6 +68,9 @@ func (rs *clusterResolver) resolveCluster(ctx context.Context) (done bool, err e
 		rs.cfg.Logger.Warn("starting a new cluster, which grants nothing until the leases of the previous one have expired",
 			"wait", id.GrantDelay)
 	}
+	if when, recent := recentLoss(id, rs.cfg.Date()); recent { // on every member, because the founder's log may be gone
+		rs.cfg.Logger.Warn("lease data was lost: pauses, checkpoints and earlier outcomes of jobs are unknown", "at", when)
+	}
 	id.Place = rs.local.describe().Place
 	return true, rs.ids.activate(id)
 }

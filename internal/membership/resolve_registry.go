@@ -59,6 +59,9 @@ func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore
 			rs.waitStatus.set(reason)
 			return id, false, nil
 		}
+		if !id.Restored && mayHaveHeldData(record) {
+			own.DataLost = rs.cfg.Date().Unix()
+		}
 		if err := registry.Swap(ctx, record, own); err != nil {
 			rs.waitStatus.set(fmt.Sprintf("cannot write the cluster record: %v", err))
 			return id, false, nil // if the write took effect, the next attempt finds it
@@ -149,7 +152,7 @@ func joinRecordedCluster(
 	for _, resp := range responses {
 		if resp.Cluster == record.Cluster {
 			id = asJoiner(id, resp)
-			id.Generation, id.Origin = record.Generation, record.Origin
+			id.Generation, id.Origin, id.DataLost = record.Generation, record.Origin, record.DataLost
 			return id, true
 		}
 	}
@@ -163,7 +166,7 @@ func asRecordedFounder(
 	id raftstore.Identity, record cluster.Record, previousTTL time.Duration, anySilent bool,
 ) raftstore.Identity {
 	id = asFounder(id, id.ServerID)
-	id.Generation, id.Origin, id.MinToken = record.Generation, record.Origin, record.Token
+	id.Generation, id.Origin, id.MinToken, id.DataLost = record.Generation, record.Origin, record.Token, record.DataLost
 	switch {
 	case anySilent: // silent replicas may have had a cluster whose record was lost or rolled back
 		id.GrantDelay = record.TTL

@@ -87,6 +87,10 @@ func (w *warningReporter) ownWarnings() (all []cluster.Warning) {
 	if credentials.RulesInvalid { // omit the parse error: it may contain lease names, which only operators may see
 		add(cluster.WarningRules, "%s cannot load its access rules file and uses the previous rules: correct the file", node)
 	}
+	if when, recent := recentLoss(w.ids.identity(), w.cfg.Date()); recent {
+		add(cluster.WarningDataLost, "lease data was lost at %s, when a new cluster replaced a lost one, "+
+			"so pauses, checkpoints and earlier outcomes of jobs are unknown: pause jobs again, or restore a backup", when)
+	}
 	return all
 }
 
@@ -94,15 +98,15 @@ func (w *warningReporter) allWarnings() []cluster.Warning {
 	return mergeWarnings(w.ownWarnings(), w.discovery.recentWarnings())
 }
 
-// mergeWarnings sorts others, and appends them to own. It keeps only one warning about mismatched settings, because
-// every node reports the same mismatch.
+// mergeWarnings sorts others, and appends them to own. It keeps only one warning about mismatched settings, and one
+// about lost data, because every node reports the same problem.
 func mergeWarnings(own, others []cluster.Warning) []cluster.Warning {
 	slices.SortFunc(others, func(a, b cluster.Warning) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))
 	})
-	isSettings := func(w cluster.Warning) bool { return w.Kind == cluster.WarningSettings }
 	for _, w := range others {
-		if !isSettings(w) || !slices.ContainsFunc(own, isSettings) {
+		shared := w.Kind == cluster.WarningSettings || w.Kind == cluster.WarningDataLost
+		if !shared || !slices.ContainsFunc(own, func(known cluster.Warning) bool { return known.Kind == w.Kind }) {
 			own = append(own, w)
 		}
 	}

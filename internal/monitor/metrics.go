@@ -2,10 +2,16 @@ package monitor
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/metric"
 )
+
+var warningKinds = []string{
+	cluster.WarningSettings, cluster.WarningRegistry, cluster.WarningCertificate, cluster.WarningRules,
+	cluster.WarningQuota, cluster.WarningDataLost,
+}
 
 // Metrics implements raftlease.Node.Metrics.
 func (o *Monitor) Metrics() []cluster.Metric {
@@ -41,8 +47,8 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		gauge("raftlease_snapshot_bytes", "Size of the newest snapshot.", float64(snapshot)),
 		histogram("raftlease_write_seconds", "Duration of a disk write, including the flush and the wait for earlier writes.", writes),
 	}
-	for _, kind := range []string{cluster.WarningSettings, cluster.WarningRegistry, cluster.WarningCertificate, cluster.WarningRules} {
-		warning := gauge("raftlease_warning", "1 while this node reports a warning of this kind: settings, registry, certificate or rules.", 0)
+	for _, kind := range warningKinds {
+		warning := gauge("raftlease_warning", "1 while this node reports a warning of this kind: "+strings.Join(warningKinds, ", ")+".", 0)
 		if slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Kind == kind && w.Node == s.ID }) {
 			warning.Value = 1
 		}
@@ -52,7 +58,8 @@ func (o *Monitor) Metrics() []cluster.Metric {
 	if !s.CertificateExpiry.IsZero() {
 		expiry.Value = float64(s.CertificateExpiry.Unix())
 	}
-	all = append(all, expiry)
+	all = append(all, expiry, gauge("raftlease_data_lost_timestamp_seconds",
+		"When a cluster of this service last started without the earlier lease data, as Unix time; 0 if never.", float64(o.cfg.Members.DataLost())))
 	for _, l := range s.Limits {
 		all = append(all,
 			withLabel(gauge("raftlease_limit_used", "Current use of a limited resource. Some are reported only by the leader.", float64(l.Used)), "of", l.Of),
@@ -60,19 +67,19 @@ func (o *Monitor) Metrics() []cluster.Metric {
 		)
 	}
 	r := o.cfg.Calls.ReplicaIfJoined()
-	if r == nil {
-		return all
+	leader := gauge("raftlease_leader", "1 while this node serves as the leader.", 0)
+	if r == nil { // an alert must see that nodes which wait for lost voters have no leader
+		return append(all, leader)
 	}
 	m := r.Metrics()
 	use, serves := r.Usage()
-	leads := 0.0
 	if serves {
-		leads = 1
+		leader.Value = 1
 	}
 	const ended = "raftlease_endings_total"
 	const endedHelp = "Grants that ended while this node led, by the reason."
 	return append(all,
-		gauge("raftlease_leader", "1 while this node serves as the leader.", leads),
+		leader,
 		gauge("raftlease_waiting", "Acquires that are waiting for a lease. Always 0 on a follower.", float64(use.Waiters)),
 		counter("raftlease_grants_total", "Leases granted while this node led.", float64(m.Granted.Load())),
 		counter("raftlease_refusals_total", "Acquires that were refused, because another owner had the lease.", float64(m.Refused.Load())),

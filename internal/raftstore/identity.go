@@ -47,6 +47,8 @@ type Identity struct {
 	// RetiredTTL is the TTL that must be restored in the cluster record before this server takes part in the cluster.
 	// It is 0 if nothing needs restoring.
 	RetiredTTL time.Duration `json:"Retired,omitempty"`
+	// DataLost is the time of the service's last loss of lease data, from the cluster record.
+	DataLost int64 `json:"DataLost,omitempty"`
 	// Predecessors lists the clusters from which this one inherited its state, oldest first.
 	Predecessors []string `json:"Follows,omitempty"`
 	// StartIndex is the log index of the state with which this server founded its cluster.
