@@ -53,6 +53,9 @@ func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore
 			return joined, true, nil
 		}
 		if len(absentPlaces) > 0 {
+			if silent, _ := rs.local.silentReplicas(responses); len(silent) > 0 {
+				obstacle += ", and no node responds at " + strings.Join(silent, ", ")
+			}
 			obstacle += ": " + rs.waitStatus.advice(ctx, absentPlaces)
 		}
 		if reason := rs.reasonNotToForm(ctx, id, record, obstacle, responses, silenceWaitStart); reason != "" {

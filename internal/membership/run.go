@@ -178,6 +178,11 @@ func (m *Membership) storeMembership(r *replica.Replica) error {
 
 // explainOutage keeps StallReason and the log up to date while a member knows no leader.
 func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]ProbeResponse) {
+	id := m.ids.identity()
+	unadmitted := !id.Member && r.Leader() == "" && m.discovery.leaderResponded(id.Cluster)
+	if m.waitStatus.explainAdmission(unadmitted, m.local.describe().Address) {
+		return
+	}
 	if r.Leader() != "" || m.local.timeWithoutLeader() < electionTime {
 		return
 	}

@@ -13,13 +13,17 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
+// listenAdvice is the remedy for a node that advertises an address which its peers cannot reach.
+const listenAdvice = "set --listen (Config.Listen) to an address that the other nodes can reach"
+
 // waitStatus explains why the node has no cluster or no leader, and what an operator can do about it.
 type waitStatus struct {
 	cfg *Config
 
 	// Only ResolveCluster and Run use these fields, so they need no lock.
 	adviceThrottle throttle
-	lastAdvice     string // the most recent advice from the registry
+	lastAdvice     string    // the most recent advice from the registry
+	unadmitted     condition // set while a leader responds, but has not added this node
 
 	mu           sync.Mutex
 	reason       string            // "" while the node waits for nothing
@@ -76,6 +80,22 @@ func (w *waitStatus) setNoMajority(ctx context.Context, absent []Member) {
 	w.set("no majority of the voters is reachable, waiting for " + describeMembers(absent) + ": " + w.advice(ctx, places))
 }
 
+// explainAdmission records whether this node waits for a responding leader to add it, and reports whether that has
+// lasted long enough to be the reason for the wait. A leader adds only a node that responds at its advertised address.
+func (w *waitStatus) explainAdmission(waits bool, address string) bool {
+	var err error
+	if waits {
+		err = fmt.Errorf("the leader responds, but has not added this node, which advertises %s: "+
+			"open the network path from the leader to that address, or %s", address, listenAdvice)
+	}
+	w.unadmitted.observe(err)
+	if w.unadmitted.duration() < silenceLimit {
+		return false
+	}
+	w.set(err.Error())
+	return true
+}
+
 // advice returns what an operator should do about the unresponsive voters at places. Only ResolveCluster and Run may
 // call it.
 func (w *waitStatus) advice(ctx context.Context, places []string) string {
@@ -86,7 +106,7 @@ func (w *waitStatus) advice(ctx context.Context, places []string) string {
 		return "check the credentials"
 	}
 	places = slices.DeleteFunc(places, func(place string) bool { return place == "" })
-	const start = "start them, or restore the network path to them"
+	const start = "start them, or restore the network path to them; if they are running, " + listenAdvice
 	switch registry := w.cfg.Cluster.Registry().(type) {
 	case cluster.Adviser:
 		if w.adviceThrottle.allow() {
