@@ -52,6 +52,9 @@ func (d *Detector) campaignLoop(ctx context.Context) {
 	}
 }
 
+// Campaigns returns how many elections this server has started because it had no leader.
+func (d *Detector) Campaigns() uint64 { return d.campaigns.Load() }
+
 // campaignDelay returns how long this voter waits before it campaigns, so that voters with lower IDs can go first.
 func (d *Detector) campaignDelay(v View) (wait time.Duration) {
 	d.mu.Lock()
@@ -106,6 +109,7 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 			d.mu.Unlock()
 			cancel()
 			d.cfg.Logger.Debug("starting an election", "reason", reason, "after_term", v.Term)
+			d.campaigns.Add(1)
 			d.cfg.Raft.Campaign(v.Term, highestTerm(latest))
 			endVote(true)
 			return

@@ -79,6 +79,7 @@ type Detector struct {
 	goroutines        sync.WaitGroup
 	probeRequests     chan probeRequest
 	measureRequests   chan string // IDs of peers
+	campaigns         atomic.Uint64
 
 	// oldestPendingCall is the send time of the first call since the last response, in nanoseconds after createdAt. It
 	// is 0 if there has been no such call.

@@ -2,6 +2,8 @@ package failover
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/clock"
@@ -38,14 +40,16 @@ func (d *Detector) leaderLoop(ctx context.Context) {
 
 // sendHeartbeatsForTerm sends heartbeats until term ends, or until this server has lost its majority.
 func (d *Detector) sendHeartbeatsForTerm(ctx context.Context, term uint64) {
-	elected := time.Now()
-	commits := commitProgress{lastProgressAt: elected}
+	commits := commitProgress{lastProgressAt: time.Now()}
+	voters := votingTimes{}
+	voters.observe(d.cfg.Raft.View())
 	for sleep(ctx, d.untilHeartbeat()) {
 		v := d.cfg.Raft.View()
 		if !v.Leads || v.Term != term {
 			return
 		}
-		if !d.keepsMajority(v, elected) {
+		voters.observe(v)
+		if !d.keepsMajority(v, voters) {
 			d.cfg.Logger.Warn("stepping down: a majority of the voters is unreachable", "term", term)
 			d.cfg.Raft.StepDown(term)
 			return
@@ -69,12 +73,12 @@ func (d *Detector) untilHeartbeat() time.Duration {
 }
 
 // keepsMajority reports whether a majority responds to heartbeats and passes its probes.
-func (d *Detector) keepsMajority(v View, elected time.Time) bool {
+func (d *Detector) keepsMajority(v View, votingSince votingTimes) bool {
 	limit := max(timeoutsBeforeStepDown*d.cfg.Timeout, minStepDownDelay) + d.cfg.Lag.Extra()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keeps := d.hasMajority(v, func(id string) bool {
-		silence := min(time.Since(elected), time.Since(d.peer(id).lastResponse))
+		silence := min(time.Since(votingSince[id]), time.Since(d.peer(id).lastResponse))
 		return silence < limit+d.roundTripTime(id, roundTripsPerReconnect) && !d.isUnreachable(id, v.Term)
 	})
 	if !keeps {
@@ -124,6 +128,19 @@ func (d *Detector) LastResponse(id string) time.Time {
 		return p.lastResponse
 	}
 	return time.Time{}
+}
+
+// votingTimes holds, by server ID, when the leader first saw each voter in its term. A voter's silence counts from
+// then, because a new member can be promoted before it has had the time to respond to a heartbeat.
+type votingTimes map[string]time.Time
+
+func (t votingTimes) observe(v View) {
+	maps.DeleteFunc(t, func(id string, _ time.Time) bool { return !slices.Contains(v.Voters, id) })
+	for _, id := range v.Voters {
+		if t[id].IsZero() {
+			t[id] = time.Now()
+		}
+	}
 }
 
 // commitProgress tracks how long the commit index has lagged behind the log without moving.

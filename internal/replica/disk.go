@@ -31,6 +31,7 @@ func (r *Replica) TransferFromSlowDisk() {
 	r.mu.Unlock()
 	if !tooSoon {
 		r.log.Warn("disk is slow, transferring leadership")
+		r.CountForcedTransfer()
 		r.transferOrWarn(fastVoters)
 	}
 }
