@@ -19,8 +19,13 @@ import (
 )
 
 const (
-	maxAttempts   = 3           // for a request that the server throttles
-	maxRetryAfter = time.Minute // caps Retry-After, so that one response cannot block membership changes
+	maxAttempts = 3 // for a request that the server throttles
+
+	// Retry-After delays a request for at most these times. Lists cause most of the load, and only a new replica depends
+	// on them. Requests for one object hand over the vote of a terminating pod. An overloaded server asks for up to 32 s,
+	// which is longer than a voter waits for that.
+	maxListDelay   = time.Minute
+	maxObjectDelay = 2 * time.Second
 )
 
 // apiClient is an HTTP client for the API server that authenticates as the pod's service account. It reads the
@@ -32,18 +37,29 @@ type apiClient struct {
 	timeout        time.Duration // for one request
 	keepAlive      time.Duration // how long an idle connection stays open; 0 disables reuse
 
-	mu        sync.Mutex
-	client    *http.Client
-	ca        []byte    // the CA that client trusts
-	notBefore time.Time // no request is sent before this time; set from Retry-After
+	mu          sync.Mutex
+	client      *http.Client
+	ca          []byte    // the CA that client trusts
+	throttledAt time.Time // when the latest Retry-After header arrived
+	retryAt     time.Time // the latest time that such a header has named
 }
 
-// do sends a request and returns the body of a successful response. Any other response is a *statusError. After a
-// Retry-After header, no request is sent until that time has passed. Only status 429 is retried here, because it
-// guarantees that the request was not executed.
+// do sends a request for one object and returns the body of a successful response. Any other response is a
+// *statusError.
 func (a *apiClient) do(ctx context.Context, method, path string, in any) ([]byte, error) {
+	return a.sendWithBackOff(ctx, maxObjectDelay, method, path, in)
+}
+
+// list is like do, for reading a collection.
+func (a *apiClient) list(ctx context.Context, path string) ([]byte, error) {
+	return a.sendWithBackOff(ctx, maxListDelay, http.MethodGet, path, nil)
+}
+
+// sendWithBackOff sends a request once the time of any Retry-After header has passed, or maxDelay after that header. Only
+// status 429 is retried here, because it guarantees that the request was not executed.
+func (a *apiClient) sendWithBackOff(ctx context.Context, maxDelay time.Duration, method, path string, in any) ([]byte, error) {
 	for attempt := 1; ; attempt++ {
-		if err := a.backOff(ctx); err != nil {
+		if err := a.backOff(ctx, maxDelay); err != nil {
 			return nil, err
 		}
 		body, err := a.send(ctx, method, path, in)
@@ -52,8 +68,9 @@ func (a *apiClient) do(ctx context.Context, method, path string, in any) ([]byte
 			return body, err
 		}
 		a.mu.Lock()
-		if until := time.Now().Add(failure.retryAfter); until.After(a.notBefore) {
-			a.notBefore = until
+		a.throttledAt = time.Now()
+		if until := a.throttledAt.Add(failure.retryAfter); until.After(a.retryAt) {
+			a.retryAt = until
 		}
 		a.mu.Unlock()
 		if failure.Code != http.StatusTooManyRequests || attempt == maxAttempts {
@@ -62,14 +79,13 @@ func (a *apiClient) do(ctx context.Context, method, path string, in any) ([]byte
 	}
 }
 
-// backOff waits until the time given by the latest Retry-After header. It returns an error at once if the deadline of
-// ctx is earlier.
-func (a *apiClient) backOff(ctx context.Context) error {
+// backOff waits as sendWithBackOff describes. It returns an error at once if the deadline of ctx is earlier.
+func (a *apiClient) backOff(ctx context.Context, maxDelay time.Duration) error {
 	a.mu.Lock()
-	until := a.notBefore
+	wait := min(time.Until(a.retryAt), maxDelay-time.Since(a.throttledAt))
 	a.mu.Unlock()
-	if wait := time.Until(until); wait > 0 {
-		if deadline, ok := ctx.Deadline(); ok && deadline.Before(until) {
+	if wait > 0 {
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
 			return errors.New("the API server is overloaded and has asked this client to retry later")
 		}
 		select {
@@ -83,10 +99,10 @@ func (a *apiClient) backOff(ctx context.Context) error {
 // parseRetryAfter parses a Retry-After header, which holds seconds or a date.
 func parseRetryAfter(header string) time.Duration {
 	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil {
-		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+		return min(time.Duration(seconds)*time.Second, maxListDelay)
 	}
 	if date, err := http.ParseTime(header); err == nil {
-		return min(max(time.Until(date), 0), maxRetryAfter)
+		return min(max(time.Until(date), 0), maxListDelay)
 	}
 	return 0
 }

@@ -69,30 +69,38 @@ func TestClient_HonoursRetryAfter(t *testing.T) {
 		"throttled":    {http.StatusTooManyRequests, "7", 7 * time.Second},
 		"unavailable":  {http.StatusServiceUnavailable, "7", 7 * time.Second},
 		"a date":       {http.StatusTooManyRequests, "Sat, 01 Jan 2000 00:00:20 GMT", 20 * time.Second},
-		"far too long": {http.StatusTooManyRequests, "86400", maxRetryAfter},
+		"far too long": {http.StatusTooManyRequests, "86400", maxListDelay},
 		"malformed":    {http.StatusTooManyRequests, "-1", 0},
 	} {
-		t.Run(name, func(t *testing.T) {
-			s := apitest.New(t)
-			r := newRegistry(t, s, "")
-			r.api.keepAlive = 0
-			var once sync.Once
-			s.InjectFaults(func(*http.Request) (f apitest.Fault) {
-				once.Do(func() { f = apitest.Fault{Status: c.status, RetryAfter: c.header} })
-				return f
+		for request, want := range map[string]time.Duration{"list": c.wait, "one object": min(c.wait, maxObjectDelay)} {
+			t.Run(name+"/"+request, func(t *testing.T) {
+				s := apitest.New(t)
+				r := newRegistry(t, s, "")
+				r.api.keepAlive = 0
+				var once sync.Once
+				s.InjectFaults(func(*http.Request) (f apitest.Fault) {
+					once.Do(func() { f = apitest.Fault{Status: c.status, RetryAfter: c.header} })
+					return f
+				})
+				synctest.Test(t, func(t *testing.T) {
+					began := time.Now()
+					short, cancel := context.WithTimeout(backgroundCtx, time.Second)
+					defer cancel()
+					_, err := r.Load(short)
+					if err == nil || s.Connections() != 1 {
+						t.Errorf("error %v after %d requests, want an error after one", err, s.Connections())
+					}
+					if request == "list" {
+						_, err = r.Find(backgroundCtx, replicaIn(dataDir))
+					} else {
+						_, err = r.Load(backgroundCtx)
+					}
+					if err != nil || time.Since(began) != want {
+						t.Errorf("error %v after %v, want success after %v", err, time.Since(began), want)
+					}
+				})
 			})
-			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
-				short, cancel := context.WithTimeout(backgroundCtx, time.Second)
-				defer cancel()
-				if _, err := r.Load(short); err == nil || s.Connections() != 1 {
-					t.Errorf("error %v after %d requests, want an error after one", err, s.Connections())
-				}
-				if _, err := r.Load(backgroundCtx); err != nil || time.Since(began) != c.wait {
-					t.Errorf("error %v after %v, want success after %v", err, time.Since(began), c.wait)
-				}
-			})
-		})
+		}
 	}
 }
 

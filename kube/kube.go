@@ -32,7 +32,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"os"
 	"regexp"
@@ -124,7 +123,7 @@ func (r *registry) Find(ctx context.Context, self cluster.Replica) (addresses []
 			} `json:"metadata"`
 			Items []pod `json:"items"`
 		}
-		body, err := r.api.do(ctx, http.MethodGet, pods.path(namespace)+"?"+query.Encode(), nil)
+		body, err := r.api.list(ctx, pods.path(namespace)+"?"+query.Encode())
 		if err == nil {
 			err = json.Unmarshal(body, &page)
 		}

@@ -3,12 +3,14 @@ package kube
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/kube/internal/apitest"
 )
 
 // apiFaults describes the latency and outages of the API server, for all pods.
@@ -116,6 +118,29 @@ func TestDeployment_ScaleDownWithAPIFaults(t *testing.T) {
 				d.faults.latency.Store(0)
 				d.checkRenews(kept)
 				d.awaitVoters(c.pods - 3)
+			})
+		})
+	}
+}
+
+// G5: the API server throttles all requests as a scale-down begins, and asks for a longer pause than a voter can wait.
+func TestDeployment_ScaleDownWhileThrottled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	for _, length := range []time.Duration{2 * time.Second, 20 * time.Second} {
+		t.Run(length.String(), func(t *testing.T) {
+			withDeployment(t, func(t *testing.T, d *deployment) {
+				d.addPods(3)
+				kept := d.acquire("owner", time.Hour)
+				time.Sleep(10 * time.Second)
+				d.api.InjectFaults(func(*http.Request) apitest.Fault {
+					return apitest.Fault{Status: http.StatusTooManyRequests, RetryAfter: "32"}
+				})
+				time.AfterFunc(length, func() { d.api.InjectFaults(nil) })
+				d.removeOldestPods(3)
+				d.checkRenews(kept)
+				d.awaitVoters(3)
 			})
 		})
 	}
