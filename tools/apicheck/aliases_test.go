@@ -1,0 +1,50 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// Each change of a type behind an alias is reported, and other internal types are free to change.
+func TestFindBreaks_FollowsAliases(t *testing.T) {
+	const record = `package record
+type Status struct { Name string; Counts map[string][]*Counts; Next *Status; private Private }
+func (*Status) Describe() string { return "" }
+type Counts struct { Failed int }
+type Private struct { Unused int }
+`
+	write := func(record string) string {
+		dir := filepath.Join(t.TempDir(), "module")
+		err := os.CopyFS(dir, fstest.MapFS{
+			"go.mod":                    {Data: []byte("module " + module + "\ngo 1.26.0\n")},
+			"jobs/jobs.go":              {Data: []byte("package jobs\nimport \"" + module + "/internal/record\"\ntype Status = record.Status\n")},
+			"internal/record/record.go": {Data: []byte(record)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	t.Setenv("GOWORK", "off")
+	released, err := load(write(record))
+	if err != nil {
+		t.Fatal(err)
+	}
+	changes := strings.NewReplacer("Name string", "Title string", "Describe", "String", "Failed int", "Failed uint; Added int", "Unused", "Renamed")
+	current, err := load(write(changes.Replace(record)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"./internal/record.(*Status).Describe: removed",
+		"./internal/record.Counts.Failed: changed from int to uint",
+		"./internal/record.Status.Name: removed",
+	}
+	if got := findBreaks(released, current); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
