@@ -161,7 +161,7 @@ func (h *holders) awaitRenewals() {
 // A cluster that runs a release is upgraded to this build member by member, and then rolled back. Meanwhile, holders of
 // both versions keep their leases. Each replaced member becomes the leader once.
 func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
-	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record"} {
+	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record", "fafea46/founders", "fafea46/record"} {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -202,7 +202,7 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 			for i := range 3 {
 				replace(i, "current")
 			}
-			if release == "16d2c6d" { // the first release with both log stores
+			if release != "4d25bd2" { // later releases have both log stores
 				replace(0, "current", "--log-store", "boltdb")
 				replace(0, release, "--log-store", "boltdb")
 				replace(0, "current", "--log-store", "boltdb")

@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// The last release and this build take turns running on one directory, and each turn ends with a crash. Each version
+// A release and this build take turns running on one directory, and each turn ends with a crash. Each version
 // must read the other's journal, schedule marks and backups.
 func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
-	versions := []string{"16d2c6d", "current"}
-	for _, logStore := range []string{"journal", "boltdb"} {
-		t.Run(logStore, func(t *testing.T) {
+	for _, name := range []string{"16d2c6d/journal", "16d2c6d/boltdb", "fafea46/journal", "fafea46/boltdb"} {
+		release, logStore, _ := strings.Cut(name, "/")
+		versions := []string{release, "current"}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newProcessCluster(t)
 			p.addrs = p.addrs[:1]
