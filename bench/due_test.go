@@ -1,0 +1,162 @@
+package bench
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	dueJobCount = 5000
+	duePeriod   = 20 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
+)
+
+var dueWarmUp = flag.Int("due.warmup", 0, "scheduled times that pass before BenchmarkDueTogether measures one; 8 fill the job records")
+
+// BenchmarkDueTogether reports how late the last of 5,000 empty jobs starts when all are due in the same second. Each
+// of three nodes has all jobs. An iteration measures package jobs and then lease.RunSchedule, each on a new cluster.
+// Run it with -benchtime 1x -count 3.
+func BenchmarkDueTogether(b *testing.B) {
+	for b.Loop() {
+		runner := measureDue(b, "jobs", scheduleWithRunner)
+		plain := measureDue(b, "RunSchedule", scheduleWithRunSchedule)
+		b.ReportMetric(runner.Seconds()/plain.Seconds(), "ratio")
+	}
+	b.ReportMetric(0, "ns/op")
+}
+
+// scheduler runs dueJobCount jobs on one node until ctx ends. They are due at first, and then once per duePeriod. Each
+// run calls started with its scheduled time.
+type scheduler func(ctx context.Context, node *countingNode, first time.Time, started func(time.Time))
+
+func scheduleWithRunner(ctx context.Context, node *countingNode, first time.Time, started func(time.Time)) {
+	period := int(duePeriod.Seconds())
+	expression := fmt.Sprintf("%d/%d * * * * *", first.Second()%period, period)
+	r := jobs.New(node, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
+	for i := range dueJobCount {
+		r.Cron(fmt.Sprint("tenant/", i), expression, func(_ context.Context, run *jobs.Run) error {
+			started(run.ScheduledAt)
+			return nil
+		})
+	}
+	if err := r.Run(ctx); err != nil {
+		node.b.Error(err)
+	}
+}
+
+func scheduleWithRunSchedule(ctx context.Context, node *countingNode, first time.Time, started func(time.Time)) {
+	offset := first.Sub(first.Truncate(duePeriod))
+	schedule := func(after time.Time) time.Time { return after.Add(-offset).Truncate(duePeriod).Add(duePeriod + offset) }
+	var all sync.WaitGroup
+	for i := range dueJobCount {
+		all.Go(func() {
+			job := lease.Job{Name: fmt.Sprint("tenant/", i), Logger: slog.New(slog.DiscardHandler)}
+			err := lease.RunSchedule(ctx, node, job, schedule, func(_ context.Context, slot time.Time, _ lease.Grant) error {
+				started(slot)
+				return nil
+			})
+			if err != nil && !node.b.Failed() {
+				node.b.Error(err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// measureDue returns how late the last run of one scheduled time starts. It reports that, the largest share of the runs
+// that one node got, and the writes that the cluster accepted per run.
+func measureDue(b *testing.B, name string, schedule scheduler) time.Duration {
+	c := openCluster(b)
+	ctx, cancel := context.WithCancel(b.Context())
+	var replicas sync.WaitGroup
+	defer func() {
+		cancel()
+		replicas.Wait()
+		for _, n := range c.nodes {
+			n.Close()
+		}
+	}()
+
+	first := time.Now().Truncate(time.Second).Add(duePeriod)
+	due := first.Add(time.Duration(*dueWarmUp) * duePeriod)
+	var (
+		writes atomic.Int64
+		mu     sync.Mutex
+		delays []time.Duration
+		shares = make([]int, len(c.nodes))
+	)
+	for i, n := range c.nodes {
+		replicas.Go(func() {
+			schedule(ctx, &countingNode{n, b, &writes}, first, func(scheduled time.Time) {
+				if scheduled.Equal(due) {
+					mu.Lock()
+					defer mu.Unlock()
+					delays = append(delays, time.Since(due))
+					shares[i]++
+				}
+			})
+		})
+	}
+	<-time.After(time.Until(due) - time.Second)
+	writes.Store(0)
+	<-time.After(duePeriod)
+
+	mu.Lock()
+	defer mu.Unlock()
+	if len(delays) != dueJobCount {
+		b.Fatalf("%s started %d runs within %v, want %d", name, len(delays), duePeriod, dueJobCount)
+	}
+	last := slices.Max(delays)
+	b.Logf("%s: the nodes started %v runs, half of them within %v", name, shares, delays[dueJobCount/2].Round(time.Millisecond))
+	b.ReportMetric(last.Seconds(), name+"-last-s")
+	b.ReportMetric(100*float64(slices.Max(shares))/dueJobCount, name+"-%busiest")
+	b.ReportMetric(float64(writes.Load())/dueJobCount, name+"-writes/run")
+	return last
+}
+
+// countingNode counts the writes that the cluster accepts. Renewals and refused calls write nothing.
+type countingNode struct {
+	*raftlease.Node
+	b      *testing.B
+	writes *atomic.Int64
+}
+
+func (n *countingNode) count(err error) error {
+	if err == nil {
+		n.writes.Add(1)
+	}
+	return err
+}
+
+func (n *countingNode) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	g, err := n.Node.Acquire(ctx, name, owner, ttl)
+	return g, n.count(err)
+}
+
+func (n *countingNode) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	g, err := n.Node.AcquireWait(ctx, name, owner, ttl)
+	return g, n.count(err)
+}
+
+func (n *countingNode) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	grants, err := n.Node.AcquireAll(ctx, names, owner, ttl)
+	return grants, n.count(err)
+}
+
+func (n *countingNode) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	return n.count(n.Node.Put(ctx, g, data))
+}
+
+func (n *countingNode) Release(ctx context.Context, g lease.Grant) error {
+	return n.count(n.Node.Release(ctx, g))
+}
