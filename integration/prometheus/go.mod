@@ -4,7 +4,10 @@ go 1.26.0
 
 require github.com/raftlease/raftlease v0.0.0-20261226214248-3c20f080b1ae
 
-require github.com/pandatix/go-abnf v0.5.5 // indirect
+require (
+	github.com/netresearch/go-cron v0.19.0 // indirect
+	github.com/pandatix/go-abnf v0.5.5 // indirect
+)
 
 require (
 	connectrpc.com/connect v1.21.1 // indirect
@@ -26,7 +29,6 @@ require (
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/procfs v0.23.0 // indirect
-	github.com/robfig/cron/v3 v3.0.1 // indirect
 	go.etcd.io/bbolt v1.5.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect

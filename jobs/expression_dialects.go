@@ -1,0 +1,123 @@
+package jobs
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file finds expressions that the parser accepts, but whose author probably meant other times. An expression is
+// rejected if no scheduler reads it as the parser does. If some do, it keeps its times and gets a warning.
+
+// The positions of the fields in an expression that has seconds.
+const (
+	secondField = iota
+	minuteField
+	hourField
+	dayField
+	monthField
+	weekdayField
+	fieldCount
+)
+
+var (
+	numericRange    = regexp.MustCompile(`(?:^|,)(\d+)-(\d+)`)
+	numericWeekday  = regexp.MustCompile(`(?:^|[,-])[1-7]`)
+	everyValue      = regexp.MustCompile(`(?:^|,)[*?](?:/1)?(?:,|$)`)
+	wildcardStep    = regexp.MustCompile(`^(?:\*|0)/(\d+)$`)
+	minutesOrMonths = regexp.MustCompile(`^@every\s+\d+\s*M$`)
+)
+
+// withSeconds returns the six fields of an expression, or nil if it has neither five nor six.
+func withSeconds(fields []string) []string {
+	switch len(fields) {
+	case fieldCount - 1:
+		return slices.Concat([]string{"0"}, fields)
+	case fieldCount:
+		return fields
+	}
+	return nil
+}
+
+// checkMisreading rejects an expression that would run at times that its author cannot have meant. The text of the
+// error says what is allowed instead.
+func checkMisreading(fields []string) error {
+	if joined := joinLists(fields); len(joined) < len(fields) {
+		meant := strings.Join(joined, " ")
+		if _, err := cronParser.Parse(meant); err == nil {
+			return fmt.Errorf("no space inside a list, because a space starts the next field: %q", meant)
+		}
+	}
+	// EventBridge requires ? as the day or the weekday. Its fields come one position earlier than ours with seconds.
+	if len(fields) == fieldCount && (fields[hourField] == "?" || fields[monthField] == "?") {
+		return errors.New("no year, because the first of six fields is the second: " +
+			"remove the last field of an EventBridge expression, and write its weekdays as names")
+	}
+	all := withSeconds(fields)
+	if all == nil {
+		return nil
+	}
+	// The parser lets every range wrap around, so the office hours 9-5 would include the night.
+	for _, field := range all[:monthField] {
+		for _, match := range numericRange.FindAllStringSubmatch(field, -1) {
+			first, _ := strconv.Atoi(match[1]) // the parser reports a number that is too large
+			last, _ := strconv.Atoi(match[2])
+			if first > last {
+				return fmt.Errorf("ascending ranges such as 9-17 or 22-23,0-5, not %s-%s", match[1], match[2])
+			}
+		}
+	}
+	if all[dayField] == "?" && strings.Contains(all[weekdayField], "#") && numericWeekday.MatchString(all[weekdayField]) {
+		return errors.New("the name of a weekday before #, such as FRI#3, because 1 is Sunday in Quartz and Monday in cron")
+	}
+	return nil
+}
+
+// joinLists joins each two fields that have a comma between them, unless one is a wildcard, which no list contains.
+func joinLists(fields []string) (joined []string) {
+	isWildcard := func(field string) bool { return field == "*" || field == "?" }
+	for i, field := range fields {
+		if i > 0 && !isWildcard(fields[i-1]) && !isWildcard(field) &&
+			(strings.HasSuffix(fields[i-1], ",") || strings.HasPrefix(field, ",")) {
+			joined[len(joined)-1] += field
+		} else {
+			joined = append(joined, field)
+		}
+	}
+	return joined
+}
+
+// fieldAmbiguity returns why a valid expression may not mean what its author intended, or "".
+func fieldAmbiguity(fields []string) string {
+	all := withSeconds(fields)
+	if all == nil {
+		return ""
+	}
+	day, weekday := all[dayField], all[weekdayField]
+	if (day[0] == '*' || weekday[0] == '*') && !everyValue.MatchString(day) && !everyValue.MatchString(weekday) {
+		return "it runs when the day or the weekday matches, as in Kubernetes, but crontab requires both if one starts with *; " +
+			"write the first Sunday of a month as SUN#1"
+	}
+	if day == "?" && numericWeekday.MatchString(weekday) {
+		return "weekday 1 is Monday here, but Sunday in Quartz and EventBridge; write weekdays as names"
+	}
+	for i, size := range []int{secondField: 60, minuteField: 60, hourField: 24, dayField: 31, monthField: 12} {
+		if match := wildcardStep.FindStringSubmatch(all[i]); match != nil {
+			if step, _ := strconv.Atoi(match[1]); step > size {
+				return fmt.Sprintf("%s matches only the first of the field's %d values; use @every for a longer interval", all[i], size)
+			}
+		}
+	}
+	return ""
+}
+
+// intervalAmbiguity is like fieldAmbiguity for an @every expression as its author typed it.
+func intervalAmbiguity(text string) string {
+	if minutesOrMonths.MatchString(text) {
+		return "M means minutes; write m for minutes, or @monthly for a month"
+	}
+	return ""
+}

@@ -1,0 +1,59 @@
+package jobs
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestNewSchedule_RejectsWhatItWouldMisread(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 9, 17 * * *":       `"0 9,17 * * *"`,
+		"0 9 ,17 * * *":       `"0 9,17 * * *"`,
+		"0 9 , 17 * * *":      `"0 9,17 * * *"`,
+		"0, 30 9 * * *":       `"0,30 9 * * *"`,
+		"0 0 1, 15 * *":       `"0 0 1,15 * *"`,
+		"0 9 * * MON, FRI":    `"0 9 * * mon,fri"`,
+		"0 0 9, 13, 17 * * ?": `"0 0 9,13,17 * * ?"`,
+		"0 2 * * ? *":         "no year",
+		"0 8 1 * ? *":         "no year",
+		"0/15 * * * ? *":      "no year",
+		"0 2 ? * * *":         "no year",
+		"0 2 ? * 2-6 *":       "no year",
+		"0 2 * * ? 2030":      "no year",
+		"0 9-5 * * *":         "not 9-5",
+		"0 0 1,28-3 * *":      "not 28-3",
+		"0 15 10 ? * 6#3":     "such as FRI#3",
+	} {
+		if _, err := newSchedule(expression, nil, time.LoadLocation); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", expression, err, want)
+		}
+	}
+}
+
+func TestNewSchedule_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 4 1-7 * */7":    "crontab requires both",
+		"0 4 */2 * MON":    "crontab requires both",
+		"0 0 12 ? * 2-6":   "Sunday in Quartz",
+		"*/90 * * * *":     "use @every",
+		"0 0/48 * * *":     "use @every",
+		"@every 1M":        "M means minutes",
+		"0 4 1,15 * MON":   "",
+		"0 4 */2 * *":      "",
+		"0 4 * * */2":      "",
+		"0 4 */1 * 1":      "",
+		"0 0 12 ? * FRI#3": "",
+		"0 0 12 * * ?":     "",
+		"0 0 9, * * *":     "",
+		"*/60 */24 * * *":  "",
+		"@every 1m":        "",
+		"@EVERY 1M":        "",
+		"@daily":           "",
+	} {
+		s, err := newSchedule(expression, nil, time.LoadLocation)
+		if err != nil || !strings.Contains(s.warning, want) || want == "" && s.warning != "" {
+			t.Errorf("%q: warning %q and error %v, want the warning %q", expression, s.warning, err, want)
+		}
+	}
+}
