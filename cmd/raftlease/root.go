@@ -106,6 +106,7 @@ permission denied.`,
 	normalizeFlags(root)
 	c.registerCompletions(root)
 	c.rejectUnknownTopics(root)
+	wrapHelp(root)
 	return root
 }
 

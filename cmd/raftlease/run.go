@@ -98,8 +98,8 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
   raftlease run import --slots 3 -- ./import --from queue
   raftlease run --shards orders --count 16 -- ./consume --partition {shard}
   raftlease run nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
-  0 3 * * *    raftlease run nightly --once 24h --max 2h -- /usr/local/bin/nightly
-  0 3-8 * * *  raftlease run backup --once 24h --until-success -- /usr/local/bin/backup`,
+  0 3 * * *    raftlease run nightly --once 24h --max 2h -- /opt/nightly
+  0 3-8 * * *  raftlease run backup --once 24h --until-success -- /opt/backup`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.newRunE(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			args, err := o.parseArgs(cmd, args)
