@@ -2,6 +2,7 @@ package raftlease
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 )
@@ -15,6 +16,8 @@ type jobTracker struct {
 	mu           sync.Mutex
 	runningCount int
 	allReturned  chan struct{} // closed when the last job has returned; nil if there is no waiter
+
+	finishing map[chan struct{}]time.Duration // for each call of HoldFor, a channel that its release closes, and its limit
 }
 
 // Owner returns a default owner name for the embedding service. It consists of the node's ID and a
@@ -37,6 +40,43 @@ func (n *Node) Hold() (drain context.Context, release func()) {
 			j.allReturned = nil
 		}
 	})
+}
+
+// HoldFor is like [Node.Hold], for a job that may go on for up to d after drain has ended. Until then, or until release is
+// called, the closing node stays a full member of the cluster, and Config.DrainTimeout does not start. Package jobs
+// calls it with its ShutdownTimeout.
+func (n *Node) HoldFor(d time.Duration) (drain context.Context, release func()) {
+	drain, releaseHold := n.Hold()
+	j, released := &n.jobs, make(chan struct{})
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.finishing == nil {
+		j.finishing = map[chan struct{}]time.Duration{}
+	}
+	j.finishing[released] = d
+	return drain, sync.OnceFunc(func() {
+		releaseHold()
+		close(released)
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		delete(j.finishing, released)
+	})
+}
+
+// letFinish cancels the jobs with cause if any has called HoldFor, and waits for those up to their limits or until ctx
+// ends.
+func (j *jobTracker) letFinish(ctx context.Context, cause error) {
+	j.mu.Lock()
+	finishing, began := maps.Clone(j.finishing), time.Now()
+	j.mu.Unlock()
+	for released, limit := range finishing {
+		j.cancel(cause)
+		select {
+		case <-released:
+		case <-time.After(limit - time.Since(began)):
+		case <-ctx.Done():
+		}
+	}
 }
 
 // cancelAndWait cancels the jobs with cause, and reports whether all returned within limit and before ctx ended.
