@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -36,6 +38,15 @@ type Config struct {
 	// from 0 to TTL/2.
 	Margin time.Duration
 
+	// ShutdownTimeout is how long runs of cron jobs and start-up tasks may go on after a shutdown has begun, before their
+	// context is canceled. They keep their leases, and their outcomes count as usual. No new run starts, and loops and
+	// shards move at once. Give the process at least 15 s more to exit. Defaults to 0, which cancels runs at once.
+	ShutdownTimeout time.Duration
+
+	// MaxRuns limits the runs of cron jobs that are in progress on this replica. Further runs go to other replicas, or
+	// wait, the oldest first. Defaults to no limit.
+	MaxRuns int
+
 	// Require is the weakest guarantee that the jobs accept. The zero value accepts any store.
 	Require lease.Guarantee
 
@@ -52,6 +63,11 @@ type Options struct {
 	//   - Loop and Shards: in a row on one replica, before another goes first. Defaults to 3.
 	Attempts int
 
+	// Restartable makes a run of a cron job or a start-up task start again on another replica if an orderly shutdown
+	// interrupts it. The new run gets the checkpoint and uses up no attempt; crashes and failures still do. Set it only
+	// if the function can repeat or resume its work.
+	Restartable bool
+
 	// Backoff is the delay before the second attempt. Further delays double, up to a minute or
 	// Backoff, whichever is longer. Defaults to 1 s.
 	Backoff time.Duration
@@ -63,12 +79,18 @@ type Options struct {
 	// Zone is the time zone of a cron expression. Defaults to UTC.
 	Zone *time.Location
 
-	// CatchUp is how late a scheduled time may start, at least 1 s. A later one is skipped. Defaults to
-	// no limit, so the latest missed time runs however late that is.
+	// CatchUp is how late a scheduled time may start, at least 1 s. A later one is skipped. It also limits how late
+	// a further attempt may start after it became due. Defaults to no limit, so the latest missed time runs however late
+	// that is.
 	CatchUp time.Duration
 
+	// Jitter delays each run of a cron job by a fixed offset below Jitter, so that jobs with the same schedule do not all
+	// start at once. The offset depends only on the job's name. Run.ScheduledAt does not change, and CatchUp counts from
+	// the delayed time.
+	Jitter time.Duration
+
 	// Events receives the events of the job's leases, as [lease.Job] describes. It does not receive
-	// the outcomes of runs.
+	// the outcomes of runs; see [Runner.OnResult].
 	Events func(lease.HoldEvent)
 }
 
@@ -92,14 +114,18 @@ func (c Config) validate(store Store) error {
 	if c.URL != "" && (err != nil || u.Scheme == "" || u.Host == "" || len(c.URL) > maxURLLen) {
 		f.Add("URL", c.URL, fmt.Sprintf(`an absolute URL of at most %d bytes, such as "http://10.0.0.7:8080"`, maxURLLen))
 	}
+	f.NotNegative("ShutdownTimeout", c.ShutdownTimeout)
+	if c.MaxRuns < 0 {
+		f.Add("MaxRuns", c.MaxRuns, "1 or more, or 0 for no limit")
+	}
 	if store != nil && store.Guarantee() < c.Require {
 		f.Add("Require", c.Require, fmt.Sprintf("at most the store's guarantee (%v)", store.Guarantee()))
 	}
 	return f.Err()
 }
 
-// leaseJob returns the settings for the lease of a job. Outcomes go into the job's record, not into the history of the
-// lease. In that history, a replica that acquired the lease but found nothing to do would appear to have succeeded.
+// leaseJob returns the settings for the lease of a job. It keeps package lease from recording successes, because a
+// replica that acquired the lease but found nothing to do would appear to have succeeded.
 func (c Config) leaseJob(name string) lease.Job {
 	return lease.Job{Name: name, Owner: c.Replica, TTL: c.TTL, Margin: c.Margin, Require: c.Require, Logger: c.Logger, RecordFailuresOnly: true}
 }
@@ -116,9 +142,22 @@ func (o Options) validate(f *lease.Faults, cron bool) {
 	if !cron && o.Zone != nil {
 		f.Add("Zone", o.Zone, "nil, because only a cron job has a schedule")
 	}
+	if o.Jitter < 0 || o.Jitter > 0 && !cron {
+		f.Add("Jitter", o.Jitter, "0, or more for a cron job")
+	}
 	if o.CatchUp != 0 && (!cron || o.CatchUp < time.Second) {
 		f.Add("CatchUp", o.CatchUp, "0, or at least 1s for a cron job")
 	}
+}
+
+// offset returns the delay that Jitter adds to the times of the named job, in whole milliseconds. Replicas of different
+// releases must compute the same value.
+func (o Options) offset(name string) time.Duration {
+	if o.Jitter < time.Millisecond {
+		return 0
+	}
+	hash := sha256.Sum256([]byte(name))
+	return time.Duration(binary.BigEndian.Uint64(hash[:])%uint64(o.Jitter.Milliseconds())) * time.Millisecond
 }
 
 // backoff returns the delay after the given number of failures in a row.

@@ -27,29 +27,34 @@ const maxCountedSkips = 100_000
 // the earlier times that were missed.
 type cronPlanner struct {
 	*job
-	registeredAt time.Time // when this replica registered the job
-	retry        retryTimer
+	turns       turns
+	warnedClock bool // the log already says that the clock is before the job's first time
 }
 
+// plan starts at most one run: an operator's request, the scheduled time that is due, or a further attempt. A request and a
+// scheduled time that both wait take turns, so that neither can keep the other waiting for ever.
 func (c *cronPlanner) plan(p *plan) {
 	r := p.record
-	if !r.Trigger.IsZero() {
-		p.run = &Result{ScheduledAt: r.Trigger, Manual: true, Attempt: 1}
-		r.Trigger = time.Time{}
-		return
-	}
 	if p.now.Before(c.registeredAt) { // the clock was set back
 		c.registeredAt = p.now
 	}
+	c.checkClock(p)
 	due := c.dueTime(p)
-	if !c.hasSchedule(r) && !r.Next.IsZero() {
-		p.wakeAt(r.Next)
-		if !p.now.Before(r.Next) && !c.takeOverSchedule(p, due) {
-			return
-		}
+	afterRequest := len(r.Recent) > 0 && r.Recent[0].Manual
+	if (due.IsZero() || !afterRequest) && c.planRequest(p) {
+		return
+	}
+	p.wakeAt(c.schedule.next(p.now.Add(-c.offset)).Add(c.offset))
+	if !c.hasSchedule(r) && !r.Next.IsZero() && !c.takeOverSchedule(p) {
+		return
 	}
 	if !due.IsZero() {
-		c.startOrSkip(p, due)
+		startAt := due.Add(c.offset + c.turns.forScheduledTime(c.job, r, due))
+		if p.isPreview && p.now.Before(startAt) {
+			p.wakeAt(startAt)
+			return
+		}
+		c.startOrSkip(p, due, p.now.Sub(startAt))
 	}
 	paused := r.Pause.Active(p.now)
 	if paused {
@@ -57,72 +62,139 @@ func (c *cronPlanner) plan(p *plan) {
 	} else if r.Pause != nil {
 		r.Pause, p.recordChanged = nil, true
 	}
-	switch failure := r.LastFailure; {
-	case r.Retry == nil:
-	case !due.IsZero() || failure == nil || paused && !failure.Manual:
-		r.Retry, p.recordChanged = nil, true
-	case c.retry.checkDue(c.job, p):
-		p.run = &Result{ScheduledAt: failure.ScheduledAt, Manual: failure.Manual, Attempt: failure.Attempt + 1}
+	if r.DropRequests(func(q jobrecord.Request) bool { return !q.Manual && (paused || !due.IsZero()) }) {
+		p.recordChanged = true
 	}
-	p.wakeAt(c.schedule.next(p.now))
+	if p.run == nil {
+		c.planAttempt(p)
+	}
+}
+
+// planRequest starts a run that an operator has requested, and reports whether there was one.
+func (c *cronPlanner) planRequest(p *plan) bool {
+	r := p.record
+	if !r.Trigger.IsZero() {
+		p.run, p.dueSince = &Result{ScheduledAt: r.Trigger, Manual: true, Attempt: 1}, r.Trigger
+		r.Trigger = time.Time{}
+		return true
+	}
+	for _, q := range r.Requests() {
+		if q.Reason == jobrecord.Rerun {
+			p.start(q)
+			return true
+		}
+	}
+	return false
+}
+
+// planAttempt starts the oldest further attempt that is due, and drops those that are too late.
+func (c *cronPlanner) planAttempt(p *plan) {
+	for _, q := range p.record.Requests() {
+		due, late := c.turns.checkDue(c.job, p, q)
+		if !due {
+			continue
+		}
+		if q.Reason == jobrecord.Rerun || c.options.CatchUp == 0 || late <= c.options.CatchUp {
+			p.start(q)
+			return
+		}
+		p.recordChanged = p.record.DropRequests(func(other jobrecord.Request) bool { return other == q })
+		if !p.isPreview {
+			c.config.Logger.Warn("attempt dropped", "job", c.name, "scheduled", q.ScheduledAt, "attempt", q.Attempt, "reason", c.lateReason())
+		}
+	}
+}
+
+// start makes the waiting run q the plan's run.
+func (p *plan) start(q jobrecord.Request) {
+	p.record.DropRequests(func(other jobrecord.Request) bool { return other == q })
+	p.run, p.dueSince = &Result{ScheduledAt: q.ScheduledAt, Manual: q.Manual, Attempt: q.Attempt}, q.At
+}
+
+func (j *job) lateReason() string {
+	return fmt.Sprintf("%s%v late", jobrecord.ReasonLate, j.options.CatchUp)
 }
 
 // dueTime returns the latest time of this replica's schedule that is due and may still run, or the zero time if there
 // is none.
-func (c *cronPlanner) dueTime(p *plan) time.Time {
-	times := p.closedTimes()
-	after := times.Before(p.now)
-	if after.IsZero() || !c.hasSchedule(p.record) && after.Before(c.registeredAt) {
-		after = c.registeredAt
+func (j *job) dueTime(p *plan) time.Time {
+	times, now := p.closedTimes(), p.now.Add(-j.offset)
+	after := times.Before(now)
+	if after.IsZero() || !j.hasSchedule(p.record) && after.Before(j.registeredAt) {
+		after = j.registeredAt
 	}
-	due := slotmark.LatestDue(c.schedule.next, after, p.now).UTC()
+	due := slotmark.LatestDue(j.schedule.next, after, now).UTC()
 	// If a later time is already recorded, due may run only if a replica with a fast clock recorded that later time. To
 	// be sure of that, the later time must be further in the future than due is in the past. Otherwise a slightly slow
 	// clock on this replica would run an outdated time.
-	if due.After(p.now) || !times.IsOpen(due, p.now.Add(p.now.Sub(due))) {
+	if due.After(now) || !times.IsOpen(due, p.now.Add(now.Sub(due))) || j.predatesJob(p) {
 		return time.Time{}
 	}
 	return due
 }
 
-// takeOverSchedule is called when a time of the record's schedule is due, and this replica has a different schedule.
-// Replicas with the record's schedule get one TTL to act. If none does, takeOverSchedule assumes that they are gone,
-// writes this replica's schedule into the record and returns true.
-func (c *cronPlanner) takeOverSchedule(p *plan, due time.Time) bool {
-	idleSince := p.record.Next
+// predatesJob reports whether this replica's clock must be wrong, because it is more than a day before the job's first time,
+// and another replica has run the job since. Without such a run, the wrong clock may be the one that registered the job.
+func (j *job) predatesJob(p *plan) bool {
+	byOther := func(r *Result) bool { return r != nil && r.Replica != j.config.Replica }
+	return p.closedTimes().First().Sub(p.now) > 24*time.Hour && (byOther(p.record.LastSuccess) || byOther(p.record.LastFailure))
+}
+
+// checkClock logs once that this replica's clock is before the job's first time.
+func (c *cronPlanner) checkClock(p *plan) {
+	first := p.closedTimes().First()
+	behind := first.Sub(p.now) > time.Minute
+	switch {
+	case !behind || c.warnedClock:
+	case c.predatesJob(p):
+		c.config.Logger.Error("the clock is before the job existed, so this replica does not run it; "+
+			"correct the clock or, if it is right, forget the job", "job", c.name, "clock", p.now, "registered", first)
+	default:
+		c.config.Logger.Warn("the clock is before the job existed; check the clocks of all replicas", "job", c.name, "clock", p.now, "registered", first)
+	}
+	c.warnedClock = behind
+}
+
+// takeOverSchedule is called when this replica's schedule is not the record's, and reports whether the planner may go on.
+// When a time of the record's schedule is due, the replicas with that schedule get one TTL to act. If none does,
+// takeOverSchedule assumes that they are gone, and writes this replica's schedule into the record.
+func (c *cronPlanner) takeOverSchedule(p *plan) bool {
+	idleSince := p.record.Next.Add(p.record.Offset())
+	if p.now.Before(idleSince) {
+		p.wakeAt(idleSince)
+		return true
+	}
 	if recent := p.record.Recent; len(recent) > 0 && recent[0].Ended.After(idleSince) && !recent[0].Ended.After(p.now) {
 		idleSince = recent[0].Ended
 	}
-	if deadline := idleSince.Add(c.config.TTL); p.now.Before(deadline) {
+	if deadline := idleSince.Add(max(c.config.TTL, maxTurn)); p.now.Before(deadline) {
 		p.wakeAt(deadline)
 		return false
 	}
-	start := p.now
-	if !due.IsZero() {
-		start = due.Add(-1)
-	}
-	p.replaceSchedule(c.schedule, start)
+	c.takeOver(p)
 	return true
 }
 
 // startOrSkip starts or skips the due time, and records the times before it that were missed.
-func (c *cronPlanner) startOrSkip(p *plan, due time.Time) {
+func (c *cronPlanner) startOrSkip(p *plan, due time.Time, late time.Duration) {
 	r, times := p.record, p.closedTimes()
-	paused := func(t time.Time) bool { return r.Pause.Active(p.now) || r.Pause != nil && t.Before(r.Pause.Until) }
+	paused := r.Pause.Active(p.now) || r.Pause != nil && due.Add(c.offset).Before(r.Pause.Until)
+	p.dueSince = due.Add(c.offset)
 	if previous := times.Before(due); c.hasSchedule(r) && !previous.IsZero() {
 		first, reason := c.schedule.next(previous), reasonMissed
-		if paused(due) && !first.Before(r.Pause.Since) {
+		if paused && !first.Add(c.offset).Before(r.Pause.Since) {
 			reason = reasonPaused
 		}
 		p.recordSkipped(c.schedule.next, first, due.Add(-1), reason)
+		p.dueSince = first.Add(c.offset)
 	}
 	switch {
 	case !p.mark.IsOpen(due, p.now):
 		p.recordSkipped(c.schedule.next, due, due, reasonOnce)
-	case paused(due):
+	case paused:
 		p.recordSkipped(c.schedule.next, due, due, reasonPaused)
-	case c.options.CatchUp > 0 && p.now.Sub(due) > c.options.CatchUp:
-		p.recordSkipped(c.schedule.next, due, due, fmt.Sprintf("it would have started more than %v late", c.options.CatchUp))
+	case c.options.CatchUp > 0 && late > c.options.CatchUp:
+		p.recordSkipped(c.schedule.next, due, due, c.lateReason())
 	default:
 		p.run = &Result{ScheduledAt: due, Attempt: 1}
 	}
@@ -155,16 +227,19 @@ func (p *plan) recordSkipped(s lease.Schedule, first, limit time.Time, reason st
 	p.skipped = append(p.skipped, result)
 }
 
-// replaceSchedule makes s the record's schedule, beginning with the first time of s after start. Times of the former
-// schedule that were due by start are recorded as skipped. s is zero if the job no longer has a schedule.
-func (p *plan) replaceSchedule(s schedule, start time.Time) {
-	r, times := p.record, p.closedTimes()
+// replaceSchedule makes this replica's schedule, if it has one, that of the record, beginning with its first time after
+// start. Times of the former schedule that were due by start are recorded as skipped.
+func (j *job) replaceSchedule(p *plan, start time.Time) {
+	r, s, times := p.record, j.schedule, p.closedTimes()
 	if !r.Next.IsZero() && !r.Next.After(start) {
 		p.recordSkipped(recordedSchedule(r), r.Next, start, reasonReplaced)
 	}
 	r.Schedule, r.Zone, r.Next, p.recordChanged = s.expression, s.zone, time.Time{}, true
 	if s.next == nil {
 		return
+	}
+	if j.predatesJob(p) {
+		start = times.Latest
 	}
 	if times.IsOpen(start, start) {
 		times = times.With(start) // closes all earlier times

@@ -126,7 +126,7 @@ func TestCron_ChangedScheduleStartsWithItsNextTime(t *testing.T) {
 		s.replicas[2].stop()
 		time.Sleep(time.Hour)
 		s.wantEvents("03:40")
-		if status := s.wantStatus("report", "idle {5 0 0 0 1}"); status.Schedule != "40 * * * *" {
+		if status := s.wantStatus("report", "idle {5 0 0 0 0}"); status.Schedule != "40 * * * *" {
 			t.Errorf("the schedule is %q", status.Schedule)
 		}
 	})

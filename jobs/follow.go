@@ -1,10 +1,15 @@
 package jobs
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
-	"unicode/utf8"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/lease"
@@ -14,81 +19,157 @@ import (
 // poll lists the leases instead.
 const maxIndividualReads = 16
 
-// followRecords notifies each job when its record changes, until ctx ends or the store closes. It uses one watch for
-// all jobs, because a node allows only a few watches. While no watch is running, it polls. Notifications only reduce
-// delays: a job reads its record again once it holds its lease.
+// feed holds the version of a job's record that a replica has seen last. That version only decides when the replica
+// competes for the lease: it reads the record again before it changes it.
+type feed struct {
+	data    atomic.Pointer[[]byte] // nil if the record must be read from the store
+	changed chan struct{}          // signaled when data has changed
+	writing chan struct{}          // a semaphore, so that one replica's shards do not compete for the companion lease
+}
+
+func newFeed() *feed {
+	return &feed{changed: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
+}
+
+// set stores a version that the watch or a poll has delivered. It may be older than one from a read, but then the newer
+// one follows.
+func (f *feed) set(data []byte) {
+	if old := f.data.Swap(&data); old == nil || !bytes.Equal(*old, data) {
+		signal(f.changed)
+	}
+}
+
+// replace stores a version that the job has read or written itself. seen is the value of f.data from before. If the watch
+// has delivered a version since, that one stays, because it may be the last.
+func (f *feed) replace(seen *[]byte, data []byte) {
+	if (seen == nil || !bytes.Equal(*seen, data)) && f.data.CompareAndSwap(seen, &data) {
+		signal(f.changed)
+	}
+}
+
+// followRecords feeds each job with its record, until ctx ends or the store closes. It uses one watch for all jobs, because
+// a node allows only a few watches. While no watch is running, it polls.
 func (r *Runner) followRecords(ctx context.Context) error {
-	prefix := r.commonPrefix()
-	lastWriters := map[string]uint64{} // for each companion lease, the token that last wrote the record
-	watcher, _ := r.store.(lease.Watcher)
 	for {
-		if watcher != nil {
-			_ = watcher.Watch(ctx, prefix, 0, r.handleEvent) // if the error persists, the poll below reports it
+		select {
+		case <-r.prefixGrew:
+		default:
 		}
-		if err := r.pollRecords(ctx, prefix, lastWriters); errors.Is(err, lease.ErrClosed) {
+		r.mu.Lock()
+		prefix, hasJobs := r.prefix, r.hasPrefix
+		r.mu.Unlock()
+		if watcher, ok := r.store.(lease.Watcher); ok && hasJobs && r.watchRecords(ctx, watcher, prefix) {
+			continue
+		}
+		if err := r.pollRecords(ctx); errors.Is(err, lease.ErrClosed) {
 			return err
 		}
-		if !sleep(ctx, r.config.pollInterval(), nil) {
+		if !sleep(ctx, r.config.pollInterval(), r.prefixGrew) {
 			return nil
 		}
 	}
 }
 
-func (r *Runner) handleEvent(e lease.Event) error {
-	switch e.Kind {
-	case lease.EventSynced:
-		for _, j := range r.jobs {
-			j.notify()
+// watchRecords runs one watch. It returns true if it ended because a new job needs a wider one.
+func (r *Runner) watchRecords(ctx context.Context, watcher lease.Watcher, prefix string) (widened bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	defer cancel()
+	waiting.Go(func() {
+		select {
+		case <-r.prefixGrew:
+			widened = true
+			cancel()
+		case <-ctx.Done():
 		}
-	case lease.EventData:
-		if name, ok := strings.CutSuffix(e.Record.Name, jobrecord.Suffix); ok && r.jobs[name] != nil {
-			r.jobs[name].notify()
+	})
+	inSnapshot := map[*feed]bool{}
+	_ = watcher.Watch(ctx, prefix, 0, func(e lease.Event) error { // if an error persists, the poll reports it
+		switch name, isRecord := strings.CutSuffix(e.Record.Name, jobrecord.Suffix); {
+		case e.Kind == lease.EventSynced:
+			for _, j := range r.currentJobs() {
+				if !inSnapshot[j.feed] {
+					j.feed.data.Store(nil)
+					signal(j.feed.changed)
+				}
+			}
+			clear(inSnapshot)
+		case isRecord && (e.Kind == lease.EventData || e.Kind == lease.EventState):
+			r.mu.Lock()
+			j := r.jobs[name]
+			r.mu.Unlock()
+			if j != nil && e.Kind == lease.EventState {
+				inSnapshot[j.feed] = true
+			}
+			if j != nil {
+				j.feed.set(e.Record.Data)
+			}
 		}
-	}
-	return nil
+		return nil
+	})
+	cancel()
+	waiting.Wait()
+	return widened
 }
 
-func (r *Runner) pollRecords(ctx context.Context, prefix string, lastWriters map[string]uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	writers := map[string]uint64{}
-	if len(r.jobs) > maxIndividualReads {
-		leases, err := r.store.List(ctx, prefix)
-		if err != nil {
-			return err
+func (r *Runner) pollRecords(ctx context.Context) error {
+	jobs := r.currentJobs()
+	r.mu.Lock()
+	prefix := r.prefix
+	r.mu.Unlock()
+	return r.call(ctx, urgent, func(ctx context.Context) error {
+		seen := make([]*[]byte, len(jobs))
+		for i, j := range jobs {
+			seen[i] = j.feed.data.Load()
 		}
-		for _, l := range leases {
-			writers[l.Name] = l.DataToken
-		}
-	}
-	for name, j := range r.jobs {
-		name += jobrecord.Suffix
-		if len(r.jobs) <= maxIndividualReads {
-			l, err := getLease(ctx, r.store, name)
+		records := map[string][]byte{}
+		if len(jobs) > maxIndividualReads {
+			leases, err := r.store.List(ctx, prefix)
 			if err != nil {
 				return err
 			}
-			writers[name] = l.DataToken
+			for _, l := range leases {
+				records[l.Name] = l.Data
+			}
 		}
-		if lastWriters[name] != writers[name] {
-			lastWriters[name] = writers[name]
-			j.notify()
+		for i, j := range jobs {
+			name := j.name + jobrecord.Suffix
+			if len(jobs) <= maxIndividualReads {
+				l, err := getLease(ctx, r.store, name)
+				if err != nil {
+					return err
+				}
+				records[name] = l.Data
+			}
+			j.feed.replace(seen[i], records[name])
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
-// commonPrefix returns the longest common prefix of the names of all jobs' companion leases.
-func (r *Runner) commonPrefix() string {
-	prefix, first := "", true
-	for name := range r.jobs {
-		name += jobrecord.Suffix
-		if first {
-			prefix, first = name, false
-		}
-		for !strings.HasPrefix(name, prefix) || !utf8.ValidString(prefix) {
-			prefix = prefix[:len(prefix)-1]
-		}
+func (r *Runner) currentJobs() []*job {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.jobs))
+}
+
+// signal sends on a channel with a buffer of one, unless a value is already waiting there.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
-	return prefix
+}
+
+// sleep waits for d or for a value from wake. It returns false if ctx has ended.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

@@ -219,7 +219,8 @@ func (s *service) wantEvents(want ...string) {
 func (s *service) wantStatus(name, want string) jobs.Status {
 	s.t.Helper()
 	status := s.status(name)
-	if got := fmt.Sprint(status.State, " ", status.Counts); got != want {
+	n := status.Counts
+	if got := fmt.Sprintf("%s {%d %d %d %d %d}", status.State, n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped); got != want {
 		s.t.Errorf("job %q is %s, want %s", name, got, want)
 	}
 	return status

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
@@ -20,8 +19,13 @@ const (
 	maxIdleTime = time.Minute
 )
 
+// urgent puts a call to the store ahead of all others. It is for the calls between acquiring a job's lease and starting its
+// function, so that a runner completes the starts that it has begun before it begins more.
+var urgent time.Time
+
 // job is one registered job on one replica.
 type job struct {
+	runner   *Runner
 	store    Store
 	config   Config
 	options  Options
@@ -29,96 +33,155 @@ type job struct {
 	kind     string
 	userFunc func(context.Context, *Run) error
 
-	schedule   schedule // only for a cron job
-	version    string   // only for a start-up task
+	schedule   schedule      // only for a cron job
+	offset     time.Duration // the delay that Options.Jitter adds
+	version    string        // only for a start-up task
+	succeeded  chan struct{} // closed when a start-up task has succeeded
 	shardCount int
 
-	runnerCtx      context.Context // ends when the runner stops
-	stopRunner     context.CancelCauseFunc
-	recordChanged  chan struct{} // signaled when the record may have changed
-	writeSemaphore chan struct{} // a semaphore, so that shards do not compete for the companion lease
+	feed            *feed
+	active          context.Context // ends when the runner shuts down, or the job is replaced or removed
+	stop            context.CancelCauseFunc
+	done            chan struct{} // closed when the job has returned
+	predecessorDone chan struct{} // done of the job that this one replaces, or nil
+
+	// Only the job's own goroutine uses these.
+	registeredAt time.Time
+	lastRead     []byte // the data of the record that readRecord returned last
+	rival        rival
+	warnedAt     time.Time // the start of the last conflict that was logged
+
+	unconfirmed []outcome // written to the record, but not known to be stored; guarded by feed.writing
 }
 
-// run registers the job and runs it until ctx ends or, for a start-up task, until it has succeeded.
+// run registers the job and runs it until ctx ends.
 func (j *job) run(ctx context.Context) {
-	registered := jobrecord.Now(ctx)
-	err := j.retry(ctx, func(ctx context.Context) error {
-		record, err := readRecord(ctx, j.store, j.name)
-		if err != nil || j.matchesRecord(record) {
-			return err
-		}
-		return j.register(ctx)
-	})
+	if ctx.Err() != nil {
+		return
+	}
+	if j.schedule.warning != "" {
+		j.config.Logger.Warn("the cron expression is ambiguous", "job", j.name, "schedule", j.schedule.expression, "reason", j.schedule.warning)
+	}
+	record, err := j.registerAtStart(ctx)
 	if err != nil {
 		return
 	}
 	switch j.kind {
 	case jobrecord.KindCron:
-		j.runPlanned(ctx, (&cronPlanner{job: j, registeredAt: registered}).plan)
+		j.runPlanned(ctx, (&cronPlanner{job: j}).plan)
 	case jobrecord.KindStartup:
-		j.runPlanned(ctx, (&startupPlanner{job: j}).plan)
+		j.runStartup(ctx, record)
 	default:
 		j.runUnlessPaused(ctx)
 	}
 }
 
-// matchesRecord reports whether the record has this replica's definition of the job.
-func (j *job) matchesRecord(r *jobrecord.Record) bool {
-	return r.Kind == j.kind && j.hasSchedule(r) && r.Shards == j.shardCount && recordTTL(r) == j.config.TTL
+// call makes one request, or a few that belong together, within the runner's limit on calls. It waits behind the
+// callers whose since is not later.
+func (r *Runner) call(ctx context.Context, since time.Time, f func(context.Context) error) error {
+	leave := r.calls.enter(ctx, since, nil)
+	if leave == nil {
+		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
+	}
+	defer leave()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return f(ctx)
 }
 
-func (j *job) hasSchedule(r *jobrecord.Record) bool {
-	return r.Schedule == j.schedule.expression && r.Zone == j.schedule.zone
-}
-
-// register writes this replica's definition of the job into the record.
-func (j *job) register(ctx context.Context) error {
-	return j.update(ctx, func(r *jobrecord.Record) error {
-		if r.Kind != j.kind {
-			r.Retry, r.Trigger, r.Versions, r.Checkpoint = nil, time.Time{}, nil, nil
-		}
-		r.Kind, r.Shards, r.TTLMillis = j.kind, j.shardCount, j.config.TTL.Milliseconds()
-		if !j.hasSchedule(r) {
-			p := plan{record: r, now: jobrecord.Now(ctx)}
-			p.replaceSchedule(j.schedule, p.now)
-			j.logResults(ctx, p.skipped...)
-		}
-		return nil
+// getLease reads a lease within the runner's limit on calls.
+func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err error) {
+	err = j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
+		l, err = getLease(ctx, j.store, name)
+		return err
 	})
+	return l, err
 }
 
-// loadRecord reads the job's record, and retries until ctx ends. If Forget has deleted the record, loadRecord registers
-// the job again.
-func (j *job) loadRecord(ctx context.Context) (record *jobrecord.Record, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
-		for {
-			record, err = readRecord(ctx, j.store, j.name)
-			if err != nil || record.Kind != "" {
+// readRecord returns a copy of the latest version of the record that this replica has seen, and reads the store only if
+// there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered.
+func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
+	err = j.retry(ctx, func() error {
+		data := j.feed.data.Load()
+		if data == nil {
+			companion, err := j.getLease(ctx, j.name+jobrecord.Suffix)
+			if err != nil {
 				return err
 			}
-			if err := j.register(ctx); err != nil {
-				return err
-			}
+			data = &companion.Data
+			j.feed.data.CompareAndSwap(nil, data)
 		}
+		j.lastRead = *data
+		record, err = jobrecord.Decode(*data)
+		if err != nil {
+			j.feed.data.CompareAndSwap(data, nil)
+		}
+		return err
 	})
 	return record, err
 }
 
-// update makes one attempt to change the job's record. See updateRecord.
-func (j *job) update(ctx context.Context, change func(*jobrecord.Record) error) error {
+// loadRecord is readRecord for a job that waits for work. If Forget has deleted the record, it registers the job again.
+func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
+	for {
+		record, err := j.readRecord(ctx)
+		if err != nil {
+			return nil, err
+		}
+		j.observeRival(ctx, record)
+		if record.Kind != "" || j.kind == jobrecord.KindStartup && j.hasSucceeded() {
+			return record, nil
+		}
+		if err := j.register(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// update makes one attempt to change the job's record, as updateRecord describes. It then passes the outcomes that change
+// has added with addOutcome to the hooks.
+func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecord.Record) error) error {
 	select {
-	case j.writeSemaphore <- struct{}{}:
-		defer func() { <-j.writeSemaphore }()
+	case j.feed.writing <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
-	return updateRecord(ctx, j.store, j.name, j.config.TTL, change)
+	var recorded []outcome
+	var seen *[]byte
+	var stored []byte
+	err := awaitOtherWriters(ctx, func() error {
+		return j.runner.call(ctx, since, func(ctx context.Context) (err error) {
+			stored, err = updateRecord(ctx, j.store, j.name, j.config.TTL, func(r *jobrecord.Record) error {
+				for _, o := range j.unconfirmed { // the response to the previous write was lost
+					if r.Has(o.Result) {
+						recorded = append(recorded, o)
+					}
+				}
+				j.unconfirmed, seen = nil, j.feed.data.Load()
+				return change(r)
+			})
+			return err
+		})
+	})
+	if err == nil {
+		recorded, j.unconfirmed = append(recorded, j.unconfirmed...), nil
+		j.feed.replace(seen, stored)
+	}
+	<-j.feed.writing
+	for _, o := range recorded {
+		for _, hook := range j.runner.hooks {
+			hook(j.name, j.kind, o.Result, o.err)
+		}
+	}
+	return err
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
 // Calling it inside an update of the record fences that update, because any later holder can read the record only after
 // the update.
 func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
 	jobLease, err := getLease(ctx, j.store, g.Name)
 	if err == nil && jobLease.Token != g.Token {
 		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: jobLease.Owner, NewToken: jobLease.Token}
@@ -128,12 +191,10 @@ func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, err
 
 // retry calls f until it succeeds or ctx ends, and logs the first error. An error that no retry can
 // fix stops the runner.
-func (j *job) retry(ctx context.Context, f func(context.Context) error) error {
+func (j *job) retry(ctx context.Context, f func() error) error {
 	logged := false
 	for pause := firstRetryDelay; ; pause = min(2*pause, j.config.pollInterval()) {
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		err := f(call)
-		cancel()
+		err := j.withRoom(ctx, f)
 		if err == nil || ctx.Err() != nil || j.stopIfPermanent(err) {
 			return err
 		}
@@ -151,7 +212,7 @@ func (j *job) retry(ctx context.Context, f func(context.Context) error) error {
 func (j *job) stopIfPermanent(err error) bool {
 	permanent := errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrInvalid)
 	if permanent {
-		j.stopRunner(fmt.Errorf("job %q: %w", j.name, err))
+		j.runner.stop(fmt.Errorf("job %q: %w", j.name, err))
 	}
 	return permanent
 }
@@ -162,51 +223,16 @@ func (j *job) leaseJob() lease.Job {
 	return settings
 }
 
-// notify signals to the job that its record may have changed.
-func (j *job) notify() {
-	select {
-	case j.recordChanged <- struct{}{}:
-	default:
-	}
-}
-
-// idle waits for d, or for maxIdleTime if that is shorter. It returns false if the record changed or ctx ended first.
+// idle waits for d, or for maxIdleTime if that is shorter, and meanwhile keeps this replica's definition in the record.
+// It returns false if the record changed or ctx ended first. Only the job's own goroutine calls it.
 func (j *job) idle(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(min(d, maxIdleTime))
+	timer := time.NewTimer(min(d, maxIdleTime, j.displaceRival(ctx)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-j.recordChanged:
+	case <-j.feed.changed:
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// logResults writes a line for each result that is not a success.
-func (j *job) logResults(ctx context.Context, results ...Result) {
-	for _, r := range results {
-		level := slog.LevelWarn
-		switch {
-		case r.Outcome == jobrecord.Succeeded:
-			continue
-		case r.Outcome == jobrecord.Failed || r.Outcome == jobrecord.Crashed:
-			level = slog.LevelError
-		case j.kind == jobrecord.KindLoop:
-			level = slog.LevelInfo // the normal end of a loop
-		}
-		attrs := []any{"job", j.name}
-		if !r.ScheduledAt.IsZero() {
-			attrs = append(attrs, "scheduled", r.ScheduledAt)
-		}
-		if r.Shard != "" {
-			attrs = append(attrs, "shard", r.Shard)
-		}
-		if r.Outcome == jobrecord.Skipped {
-			attrs = append(attrs, "through", r.Through, "times", r.Times)
-		} else {
-			attrs = append(attrs, "attempt", r.Attempt, "replica", r.Replica, "token", r.Token)
-		}
-		j.config.Logger.Log(ctx, level, "run "+r.Outcome, append(attrs, "error", r.Error)...)
-	}
 }

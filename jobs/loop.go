@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -25,7 +25,7 @@ func (j *job) runUnlessPaused(ctx context.Context) {
 		go func() {
 			defer close(done)
 			if err := j.competeForLeases(unpaused, failures); err != nil && unpaused.Err() == nil {
-				j.stopRunner(fmt.Errorf("job %q: %w", j.name, err))
+				j.runner.stop(fmt.Errorf("job %q: %w", j.name, err))
 			}
 		}()
 		j.awaitPauseState(ctx, true)
@@ -99,65 +99,70 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 // runLoop calls a loop's function once and records the run. It returns nil if it did not call the function, for example
 // because the job is paused.
 func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
-	current, _, jobLease := j.beginRun(ctx, g, func(r *jobrecord.Record, _ lease.Record) *Result {
-		if r.Pause.Active(jobrecord.Now(ctx)) {
-			return nil
+	record, jobLease := j.startRun(ctx, g, func(p *plan) {
+		if !p.record.Pause.Active(p.now) {
+			p.run = &Result{Attempt: attempt}
 		}
-		return &Result{Attempt: attempt}
 	})
-	if current == nil {
+	if record == nil {
 		return nil
 	}
-	result := j.callFunction(ctx, j.newLoopRun(g, jobLease, attempt), *current)
-	j.finishRun(ctx, result)
-	return &result
+	o := j.callFunction(ctx, j.newLoopRun(g, jobLease, attempt), *record.Current, nil)
+	j.finishRun(ctx, o)
+	return &o.Result
 }
 
 // runShard calls the job's function once for a shard, unless the job is paused. It records neither the start of the run
 // nor an interruption, because thousands of shards can move at once.
 func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *Result {
-	record, err := j.loadRecord(ctx)
-	if err != nil || record.Pause.Active(jobrecord.Now(ctx)) {
-		return nil
-	}
 	var shardLease lease.Record
-	err = j.retry(ctx, func(ctx context.Context) (err error) {
-		shardLease, err = getLease(ctx, j.store, g.Name)
-		if err == nil && record.URLs[jobrecord.ReplicaKey(g.Owner)] != j.config.URL {
+	paused := false
+	err := j.retry(ctx, func() error {
+		companion, err := j.getLease(ctx, j.name+jobrecord.Suffix) // the feed may not show a pause yet
+		if err != nil {
+			return err
+		}
+		record, err := jobrecord.Decode(companion.Data)
+		if err != nil {
+			return err
+		}
+		paused = record.Pause.Active(jobrecord.Now(ctx))
+		shardLease, err = j.getLease(ctx, g.Name)
+		if err == nil && !paused && record.URLs[jobrecord.ReplicaKey(g.Owner)] != j.config.URL {
 			err = j.advertiseURL(ctx, jobrecord.ReplicaKey(g.Owner))
 		}
 		return err
 	})
-	if err != nil {
+	if err != nil || paused {
 		return nil
 	}
 	run := j.newLoopRun(g, shardLease, attempt)
 	run.Shard = shard
-	result := j.callFunction(ctx, run, Result{
+	o := j.callFunction(ctx, run, Result{
 		Shard: strconv.Itoa(shard), Attempt: attempt, Replica: j.config.Replica, Token: g.Token, Started: jobrecord.Now(ctx),
-	})
-	if result.Outcome != jobrecord.Interrupted {
-		j.logResults(ctx, result)
+	}, nil)
+	if o.Outcome != jobrecord.Interrupted {
+		j.logOutcome(ctx, o)
 		j.updateWithRetries(func(r *jobrecord.Record) {
-			stored := func(o Result) bool {
-				return o.Shard == result.Shard && o.Token == result.Token && o.Started.Equal(result.Started)
-			}
-			if !slices.ContainsFunc(r.Recent, stored) {
-				r.Add(result)
+			if !r.Has(o.Result) {
+				r.Add(o.Result)
+				j.unconfirmed = append(j.unconfirmed, o)
 			}
 		})
 	}
-	return &result
+	return &o.Result
 }
 
 // advertiseURL adds this replica's URL to the record of a sharded job. It also removes the URLs of replicas that hold
 // none of the job's leases. Those replicas are gone, because lease.Spread holds at least one lease for each running
 // replica.
 func (j *job) advertiseURL(ctx context.Context, key string) error {
-	return j.update(ctx, func(r *jobrecord.Record) error {
+	return j.update(ctx, time.Now(), func(r *jobrecord.Record) error {
 		if r.URLs[key] == j.config.URL {
 			return nil
 		}
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
 		leases, err := j.store.List(ctx, j.name+"/")
 		present := map[string]bool{}
 		for _, l := range leases {
@@ -173,6 +178,14 @@ func (j *job) advertiseURL(ctx context.Context, key string) error {
 
 // newLoopRun returns a Run whose checkpoint is the data of its own lease.
 func (j *job) newLoopRun(g lease.Grant, jobLease lease.Record, attempt int) *Run {
-	save := func(ctx context.Context, data []byte) error { return j.store.Put(ctx, g, data) }
-	return &Run{Grant: g, Attempt: attempt, checkpoint: jobLease.Data, saveCheckpoint: save}
+	run := &Run{Name: j.name, Kind: j.kind, Grant: g, Attempt: attempt, checkpoint: jobLease.Data}
+	if _, isMark := slotmark.ParseMark(jobLease.Data); isMark { // the job was a cron job before
+		run.checkpoint = nil
+	}
+	run.saveCheckpoint = func(ctx context.Context, data []byte) error {
+		return j.withRoom(ctx, func() error {
+			return j.runner.call(ctx, time.Now(), func(ctx context.Context) error { return j.store.Put(ctx, g, data) })
+		})
+	}
+	return run
 }

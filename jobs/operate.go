@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -48,7 +50,8 @@ func Resume(ctx context.Context, store Store, name string) error {
 
 // Trigger requests one extra run of a cron job, and returns without waiting for it. The run starts as
 // soon as no other is in progress, even during a pause. Requests that arrive before it starts share
-// it. The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] for
+// it, and attempts that wait follow it. Its ScheduledAt is the time of the request; to repeat a scheduled
+// time, use [Rerun]. The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] for
 // other kinds of job. A retry after [lease.ErrUnknownOutcome] can cause a second run.
 func Trigger(ctx context.Context, store Store, name string) error {
 	return applyOperatorChange(ctx, store, "trigger", name, func(r *jobrecord.Record, now time.Time) error {
@@ -63,62 +66,135 @@ func Trigger(ctx context.Context, store Store, name string) error {
 	})
 }
 
-// Forget deletes the stored state of a job that was removed from the service: its record, checkpoints and scheduled
-// times. A runner that still has the job registers it again, as a new job, so a forgotten start-up task runs again
-// at the next start. The error is [lease.ErrHeld] while the job runs, and [lease.ErrNotFound] if there is no such
-// job.
-func Forget(ctx context.Context, store Store, name string) error {
-	if err := forget(ctx, store, name); err != nil {
-		return fmt.Errorf("forget job %q: %w", name, err)
-	}
-	return nil
-}
-
-func forget(ctx context.Context, store Store, name string) error {
-	record, err := existingRecord(ctx, store, name)
-	if errors.Is(err, jobrecord.ErrUnreadable) {
-		record, err = new(jobrecord.Record), nil
-	}
-	if err != nil {
-		return err
-	}
-	var leases []lease.Record
-	if record.Kind == jobrecord.KindShards {
-		leases, err = store.List(ctx, jobrecord.ShardPrefix(name))
-		if err != nil {
-			return err
-		}
-	}
-	for _, shard := range leases {
-		if shard.Held() {
-			return &lease.HeldError{Name: shard.Name, Owner: shard.Owner, Token: shard.Token, Remaining: shard.Remaining}
-		}
-	}
-	// Delete the job's record last, so that a call that fails midway can be repeated.
-	leases = append(leases, lease.Record{Name: name + jobrecord.Suffix})
-	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
-	return withLease(ctx, store, name, recordTTL(record), func(ctx context.Context, g lease.Grant) error {
-		if err := deleteData(ctx, g); err != nil {
-			return err
-		}
-		for _, l := range leases {
-			if err := withLease(ctx, store, l.Name, recordTTL(record), deleteData); err != nil {
-				return err
+// Cancel ends the run in progress of a cron job or a start-up task, on whichever replica it runs. It does not wait for the
+// function to return. The outcome is "canceled", and no further attempt follows. If no run is in progress, Cancel drops the
+// attempts, the trigger and the reruns that wait. Replicas that wait for a canceled start-up task return an error from Run,
+// and a replica that starts later tries the task again, unless it is paused.
+//
+// The error is [lease.ErrNotFound] if no runner has registered the job, [lease.ErrInvalid] if there is nothing to cancel, and
+// [errors.ErrUnsupported] if the run is on a replica whose version of this package cannot cancel it.
+func Cancel(ctx context.Context, store Store, name string) error {
+	return applyOperatorChange(ctx, store, "cancel", name, func(r *jobrecord.Record, now time.Time) error {
+		var f lease.Faults
+		switch control := r.CurrentControl(); {
+		case r.Kind != jobrecord.KindCron && r.Kind != jobrecord.KindStartup:
+			f.Add("kind", r.Kind, "a cron job or a start-up task; pause a loop or shards instead")
+		case control != nil:
+			control.Canceled = true
+			if control.Deadline.IsZero() || now.Before(control.Deadline) {
+				control.Deadline = now
 			}
+		case r.Current != nil:
+			return unsupportedError(fmt.Sprintf("replica %s has an earlier version of raftlease, which cannot cancel a run; "+
+				"pause the job and stop that replica", r.Current.Replica))
+		case r.Kind == jobrecord.KindStartup:
+			f.Add("run in progress", "none", "one; pause a start-up task to stop its attempts")
+		case r.Trigger.IsZero() && len(r.Requests()) == 0:
+			f.Add("run in progress", "none", "one, or a run that waits to start")
+		default:
+			r.Trigger, r.Waiting, r.Retry, r.Restart = time.Time{}, nil, nil, 0
 		}
-		return nil
+		return f.Err()
 	})
 }
+
+// maxReruns limits the runs that wait in a record.
+const maxReruns = 16
+
+// Rerun requests that a past scheduled time of a cron job runs again, with that time as Run.ScheduledAt. If at is zero, it
+// chooses the latest time that did not succeed among the job's recent results. It returns the time, and does not wait for
+// the run. The run starts as one of [Trigger] does, gets its own attempts, and replaces the attempts that wait for that time.
+//
+// The error is [lease.ErrNotFound] if no runner has registered the job, [lease.ErrInvalid] if the job has no such time, and
+// [errors.ErrUnsupported] if the job's replicas have a version of this package without reruns. A retry after
+// [lease.ErrUnknownOutcome] can cause a second run.
+func Rerun(ctx context.Context, store Store, name string, at time.Time) (time.Time, error) {
+	err := applyOperatorChange(ctx, store, "rerun", name, func(r *jobrecord.Record, now time.Time) error {
+		if at.IsZero() {
+			at = latestUnsuccessfulTime(r)
+		}
+		at = at.UTC()
+		if err := checkRerun(r, at, now); err != nil {
+			return err
+		}
+		r.DropRequests(func(q jobrecord.Request) bool { return q.ScheduledAt.Equal(at) })
+		r.Waiting = append(r.Waiting, jobrecord.Request{Reason: jobrecord.Rerun, ScheduledAt: at, Manual: true, Attempt: 1, At: now})
+		return nil
+	})
+	if err != nil {
+		return time.Time{}, err
+	}
+	return at, nil
+}
+
+// latestUnsuccessfulTime returns the latest scheduled time that has not succeeded, as far as the record tells. It returns the
+// zero time if there is none.
+func latestUnsuccessfulTime(r *jobrecord.Record) (latest time.Time) {
+	results, schedule := slices.Clone(r.Recent), recordedSchedule(r)
+	if r.LastRunFailed() {
+		results = append(results, *r.LastFailure)
+	}
+	succeeded := func(t time.Time) bool {
+		return slices.ContainsFunc(results, func(o Result) bool { return o.Outcome == jobrecord.Succeeded && o.ScheduledAt.Equal(t) })
+	}
+	for _, o := range results {
+		t := o.ScheduledAt
+		if o.Outcome == jobrecord.Skipped {
+			t = o.Through
+			for t.After(o.ScheduledAt) && succeeded(t) { // earlier reruns have made up for the end of the series
+				t = slotmark.LatestDue(schedule, o.ScheduledAt.Add(-1), t.Add(-1))
+			}
+		}
+		isScheduled := !o.Manual || schedule(t.Add(-1)).Equal(t)
+		if isScheduled && o.Error != reasonOnce && !succeeded(t) && t.After(latest) {
+			latest = t
+		}
+	}
+	return latest
+}
+
+// checkRerun returns an error unless the time at of the job can run again.
+func checkRerun(r *jobrecord.Record, at, now time.Time) error {
+	var f lease.Faults
+	text, next := at.Format(time.RFC3339Nano), recordedSchedule(r)(at.Add(-1))
+	isRecent := slices.ContainsFunc(r.Recent, func(o Result) bool { return o.ScheduledAt.Equal(at) || o.Through.Equal(at) })
+	switch {
+	case r.Kind != jobrecord.KindCron:
+		f.Add("kind", r.Kind, "a cron job")
+	case r.DefinedAs != r.Definition():
+		return unsupportedError("the job's replicas have an earlier version of raftlease, which cannot rerun a time; upgrade them, or trigger the job")
+	case at.IsZero():
+		f.Add("time", "missing", "a scheduled time, because all recent ones have succeeded")
+	case !isRecent && !next.Equal(at):
+		f.Add("time", text, fmt.Sprintf("a time of the schedule %q, such as %s", r.Schedule, next.Format(time.RFC3339Nano)))
+	case !isRecent && (at.After(now) || !r.Next.IsZero() && !at.Before(r.Next)):
+		f.Add("time", text, "a time that has passed and has an outcome")
+	case r.Current != nil && r.Current.ScheduledAt.Equal(at):
+		f.Add("time", text, "a time that is not running; cancel that run first")
+	case len(r.Waiting) >= maxReruns:
+		f.Add("waiting runs", len(r.Waiting), fmt.Sprintf("fewer than %d; wait for them, or cancel them", maxReruns))
+	}
+	return f.Err()
+}
+
+// unsupportedError matches errors.ErrUnsupported.
+type unsupportedError string
+
+func (e unsupportedError) Error() string      { return string(e) }
+func (unsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
 
 // applyOperatorChange applies an operator's change to the record of an existing job.
 func applyOperatorChange(ctx context.Context, store Store, verb, name string, change func(*jobrecord.Record, time.Time) error) error {
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
-		err = updateRecord(ctx, store, name, recordTTL(record), func(r *jobrecord.Record) error {
-			if r.Kind == "" {
-				return notFoundError{}
-			}
-			return change(r, jobrecord.Now(ctx))
+		err = awaitOtherWriters(ctx, func() error {
+			_, err := updateRecord(ctx, store, name, recordTTL(record), func(r *jobrecord.Record) error {
+				if r.Kind == "" {
+					return notFoundError{}
+				}
+				return change(r, jobrecord.Now(ctx))
+			})
+			return err
 		})
 	}
 	if err != nil {

@@ -2,10 +2,13 @@ package jobs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +18,18 @@ import (
 
 // Run describes one call of a job's function. Its methods are safe for concurrent use.
 //
-// The function must return promptly when its context ends: at shutdown, after [Options.Timeout], when
-// a loop is paused, and for the reasons that [lease.Run] lists. Whatever it returns then, the run
-// has not succeeded. A panic in a goroutine that the function starts is not recovered.
+// The function must return promptly when its context ends: at shutdown (see [Config.ShutdownTimeout]), after
+// [Options.Timeout] or [Cancel], when a loop is paused, replaced or removed, and for the reasons that [lease.Run]
+// lists. Whatever it returns then, the run has not succeeded. A panic in a goroutine that the function starts is
+// not recovered.
+//
+// A unit test can build a Run itself. Such a Run keeps its checkpoints in memory.
 type Run struct {
+	Name        string      // the job's name
+	Kind        string      // "loop", "shards", "cron" or "startup"
 	Grant       lease.Grant // the job's lease, with the fencing token; it tracks the renewals
 	ScheduledAt time.Time   // in a cron job, the scheduled time in the job's zone, or the time of the Trigger
-	Manual      bool        // the run was requested with Trigger
+	Manual      bool        // the run was requested with Trigger or Rerun
 	Attempt     int         // 1, plus the preceding attempts that did not succeed
 	Shard       int         // from 0, in a job registered with Shards
 
@@ -38,12 +46,14 @@ type Run struct {
 // over to the next scheduled time. Empty data deletes it. The size limit is 32 KiB, or 64 KiB for loops
 // and shards.
 func (r *Run) Checkpoint(ctx context.Context, data []byte) error {
-	err := r.Grant.Check()
-	if err == nil {
-		err = r.saveCheckpoint(ctx, data)
-	}
-	if err != nil {
-		return fmt.Errorf("save checkpoint: %w", err)
+	if r.saveCheckpoint != nil {
+		err := r.Grant.Check()
+		if err == nil {
+			err = r.saveCheckpoint(ctx, data)
+		}
+		if err != nil {
+			return fmt.Errorf("save checkpoint: %w", err)
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,63 +68,90 @@ func (r *Run) LastCheckpoint() []byte {
 	return bytes.Clone(r.checkpoint)
 }
 
-// callFunction calls the job's function, and returns result with the outcome.
-func (j *job) callFunction(ctx context.Context, run *Run, result Result) Result {
+var errCanceled = fmt.Errorf("an operator canceled the run: %w", context.Canceled)
+
+// callFunction calls the job's function, and returns result with its outcome. meanwhile, if not nil, runs on the caller's
+// goroutine until the function returns or its context ends.
+func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhile func(context.Context)) outcome {
 	ctx, cancel := context.WithCancel(ctx) // also cancels any work that the function leaves running
 	defer cancel()
-	timeout := fmt.Errorf("timed out after %v: %w", j.options.Timeout, context.DeadlineExceeded)
+	var timeout error
 	if j.options.Timeout > 0 {
+		timeout = fmt.Errorf("timed out after %v: %w", j.options.Timeout, context.DeadlineExceeded)
 		ctx, cancel = context.WithTimeoutCause(ctx, j.options.Timeout, timeout)
 		defer cancel()
 	}
-	var err error
-	var panicked bool
-	if run.Grant.Check() == nil && ctx.Err() == nil {
-		panicked, err = j.callRecovering(ctx, run)
+	if run.Grant.Check() != nil || ctx.Err() != nil {
+		return j.judge(ctx, run, result, timeout, nil)
 	}
-	lost := run.Grant.Check() // cancels ctx if the deadline has passed unnoticed
-	switch cause := context.Cause(ctx); {
-	case panicked:
-		result.Outcome, result.Error = jobrecord.Failed, err.Error()
-	case cause == timeout:
-		result.Outcome, result.Error = jobrecord.Failed, cause.Error()
-	case cause != nil:
-		result.Outcome, result.Error = jobrecord.Interrupted, cause.Error()
-	case lost != nil:
-		result.Outcome, result.Error = jobrecord.Interrupted, lost.Error()
-	case err != nil:
-		result.Outcome, result.Error = jobrecord.Failed, fmt.Sprint(err) // Sprint survives a nil pointer in err
-	default:
-		result.Outcome = jobrecord.Succeeded
-	}
-	result.Ended = jobrecord.Now(ctx)
-	return result
-}
 
-// callRecovering calls the job's function, and turns a panic into an error. The function runs on its own goroutine, so
-// that a call of runtime.Goexit is also reported as an error instead of ending the job.
-func (j *job) callRecovering(ctx context.Context, run *Run) (panicked bool, err error) {
+	// The function runs on its own goroutine, so that a call of runtime.Goexit is a failure instead of the end of the job.
+	running, returned := context.WithCancel(ctx)
 	done := make(chan struct{})
+	var o outcome
 	go func() {
 		defer close(done)
+		defer returned()
+		aborted := errors.New("the function called runtime.Goexit")
 		defer func() {
 			if value := recover(); value != nil {
-				err = fmt.Errorf("panic: %v", value)
-				j.config.Logger.Error("recovered from a panic", "job", j.name, "error", err, "stack", string(debug.Stack()))
+				aborted = fmt.Errorf("panic: %v", value)
+				if err, ok := value.(error); ok {
+					aborted = fmt.Errorf("panic: %w", err)
+				}
+				j.config.Logger.Error("recovered from a panic", "job", j.name, "error", aborted, "stack", string(debug.Stack()))
+			}
+			if aborted != nil {
+				o = j.end(ctx, result, jobrecord.Failed, aborted)
 			}
 		}()
-		panicked, err = true, errors.New("the function called runtime.Goexit")
-		err = j.userFunc(ctx, run)
-		panicked = false
+		err := j.withMiddleware()(ctx, run)
+		o, aborted = j.judge(ctx, run, result, timeout, err), nil
 	}()
-	select {
-	case <-done:
-	case <-ctx.Done():
-		late := time.AfterFunc(j.config.TTL, func() {
-			j.config.Logger.Error("the function ignores the end of its context", "job", j.name, "error", context.Cause(ctx))
-		})
-		<-done
-		late.Stop()
+	if meanwhile != nil {
+		meanwhile(running)
 	}
-	return panicked, err
+	<-running.Done()
+	late := time.AfterFunc(j.config.TTL, func() {
+		j.config.Logger.Error("the function ignores the end of its context", "job", j.name, "error", context.Cause(ctx))
+	})
+	<-done
+	late.Stop()
+	return o
 }
+
+// withMiddleware returns the job's function, wrapped in the runner's middleware.
+func (j *job) withMiddleware() func(context.Context, *Run) error {
+	f := j.userFunc
+	for _, middleware := range slices.Backward(j.runner.middleware) {
+		next := f
+		f = func(ctx context.Context, run *Run) error { return middleware(ctx, run, next) }
+	}
+	return f
+}
+
+// judge returns the outcome of a function that has returned err. timeout is the cause of ctx after Options.Timeout.
+func (j *job) judge(ctx context.Context, run *Run, result Result, timeout, err error) outcome {
+	lost := run.Grant.Check() // cancels ctx if the deadline has passed unnoticed
+	cause, verdict := cmp.Or(context.Cause(ctx), lost), jobrecord.Interrupted
+	switch {
+	case cause == nil && err == nil:
+		return j.end(ctx, result, jobrecord.Succeeded, nil)
+	case cause == nil:
+		return j.end(ctx, result, jobrecord.Failed, err)
+	case timeout != nil && errors.Is(cause, timeout):
+		verdict = jobrecord.Failed
+	case errors.Is(cause, errCanceled):
+		verdict = jobrecord.Canceled
+	}
+	o := j.end(ctx, result, verdict, cause)
+	// The function's own error names the step that was cut short, unless it only repeats the context's.
+	if text := errorText(err); err != nil && !strings.Contains(o.Error, text) && text != errorText(ctx.Err()) {
+		o.err = fmt.Errorf("%w; the function returned: %w", cause, err)
+		o.Error = o.err.Error()
+	}
+	return o
+}
+
+// errorText returns the text of err. Unlike a call of Error, it survives a nil pointer in err.
+func errorText(err error) string { return fmt.Sprint(err) }

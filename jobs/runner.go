@@ -4,172 +4,228 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 
+// The limits on a runner's concurrent calls to the store, apart from those that keep leases. They leave room for
+// renewals in the connection pool of a SQL store, and in the calls that a node accepts.
 const (
-	maxNameLen    = 200 // leaves space for the suffixes of the job's other leases
-	maxShards     = 10_000
-	maxVersionLen = 128
+	maxPolledCalls  = 8
+	maxWatchedCalls = 128
 )
 
-// Runner runs the jobs of one replica. Register all jobs from one goroutine, and then call [Runner.Run].
-// The registration methods take at most one [Options]. They leave their errors to Run, and panic if
-// Run has been called.
+// errInterrupted is the cause of a shutdown that Runner.Interrupt began.
+var errInterrupted = fmt.Errorf("the runner was interrupted: %w", context.Canceled)
+
+// Runner runs the jobs of one replica. Register jobs with Loop, Shards, Cron and Startup, and then call [Runner.Run].
+// These methods take at most one [Options]. They leave their errors to Run, and panic if Run has been called.
+// [Runner.SetCron], [Runner.SetLoop], [Runner.SetShards] and [Runner.Remove] change the jobs at any time.
 type Runner struct {
-	store            Store
-	config           Config
-	jobs             map[string]*job
-	startupTasks     []*job  // in the order of registration
-	registrationErrs []error // the errors of the registrations
-	started          atomic.Bool
-	ready            chan struct{}
+	store        Store
+	config       Config
+	calls, runs  *gate // limit the calls to the store, and the runs of cron jobs
+	middleware   []func(context.Context, *Run, func(context.Context, *Run) error) error
+	hooks        []func(name, kind string, result Result, err error)
+	ready        chan struct{}
+	interrupted  chan struct{}
+	interrupt    func()
+	prefixGrew   chan struct{} // signaled when the watch no longer covers all jobs
+	changesJobs  atomic.Bool   // a Set method or Remove has been called
+	jobsReturned sync.WaitGroup
+
+	// Run sets the following before it starts a job.
+	startedAt time.Time
+	active    context.Context // ends when the shutdown begins
+	runCtx    context.Context // ends when the runs of cron jobs and start-up tasks must stop
+	stop      context.CancelCauseFunc
+
+	mu               sync.Mutex
+	jobs             map[string]*job // a removed job stays until it has returned
+	startupTasks     []*job          // in the order of registration
+	registrationErrs []error
+	prefix           string // the common prefix of the names of all records so far
+	hasPrefix        bool
+	started          bool // Run has been called
+	launching        bool // jobs start as soon as they are added
 }
 
 // New returns a Runner without jobs. It does not call the store.
 func New(store Store, config Config) *Runner {
-	return &Runner{store: store, config: config.withDefaults(store), jobs: map[string]*job{}, ready: make(chan struct{})}
+	calls := maxPolledCalls
+	if _, ok := store.(lease.Watcher); ok {
+		calls = maxWatchedCalls
+	}
+	r := &Runner{
+		store: store, config: config.withDefaults(store), calls: newGate(calls), runs: newGate(config.MaxRuns), jobs: map[string]*job{},
+		ready: make(chan struct{}), interrupted: make(chan struct{}), prefixGrew: make(chan struct{}, 1),
+	}
+	r.interrupt = sync.OnceFunc(func() { close(r.interrupted) })
+	return r
 }
 
-// Loop registers work that always runs on one replica. f should run until its context ends. If it
-// returns earlier, it is called again after [Options.Backoff], and nil counts as a success.
-func (r *Runner) Loop(name string, f func(context.Context, *Run) error, options ...Options) {
-	r.add(name, jobrecord.KindLoop, f, options, func(*job, *lease.Faults) {})
+// Use wraps every call of every job's function in middleware, which must call next to run the job. Run.Name and Run.Kind
+// identify the job. The middleware that was added first is the outermost. An error or a panic of a middleware counts as
+// one of the job. Use panics if Run has been called.
+func (r *Runner) Use(middleware func(ctx context.Context, run *Run, next func(context.Context, *Run) error) error) {
+	r.beforeRun("Use is called", func() { r.middleware = append(r.middleware, middleware) })
 }
 
-// Shards registers n units of work, numbered from 0, that are spread evenly over the replicas as by
-// [lease.Spread]. f is called concurrently for each shard of this replica, as for a [Runner.Loop].
-// The record has the calls that fail or return early, but not the moves or crashes of shards.
-func (r *Runner) Shards(name string, n int, f func(context.Context, *Run) error, options ...Options) {
-	r.add(name, jobrecord.KindShards, f, options, func(j *job, faults *lease.Faults) {
-		j.shardCount = n
-		if n < 1 || n > maxShards {
-			faults.Add("shards", n, fmt.Sprintf("1 to %d", maxShards))
-		}
-	})
-}
-
-// Cron registers work that runs on one replica at each time of a schedule. expression has five fields
-// ("30 2 * * MON-FRI"), or six with the seconds first, or is a descriptor such as "@daily" or
-// "@every 90s". The times of @every are multiples of the interval in UTC, and the same on all replicas.
-// A time that daylight saving skips or repeats runs once, as [lease.InZone] describes.
+// OnResult adds a hook that receives each outcome that this replica records, including skipped times and the crashes of
+// other replicas. So each outcome reaches the hook of one replica, unless that replica dies or loses the store at that
+// moment. err is nil for a success, and otherwise is or wraps the function's error, if there was one.
 //
-// Runs of one job never overlap. After an outage or an overrun, only the latest missed time runs. A
-// new or changed schedule starts with its next time. While replicas with different schedules are
-// running, each runs its own times.
-func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) error, options ...Options) {
-	r.add(name, jobrecord.KindCron, f, options, func(j *job, faults *lease.Faults) {
-		j.schedule = parseSchedule(expression, j.options.Zone, faults)
-	})
+// The hook is called concurrently for different jobs, and delays its job until it returns. OnResult panics if Run has
+// been called.
+func (r *Runner) OnResult(hook func(name, kind string, result Result, err error)) {
+	r.beforeRun("OnResult is called", func() { r.hooks = append(r.hooks, hook) })
 }
 
-// Startup registers a task, such as a migration, that must succeed once per version before this runner
-// starts its other jobs. One replica runs it while the others wait. Several tasks run in the order of
-// registration. The store remembers the last 64 versions, so an old replica that restarts runs nothing.
-//
-// f must be idempotent, because it is repeated if its replica dies before the success is recorded.
-func (r *Runner) Startup(name, version string, f func(context.Context, *Run) error, options ...Options) {
-	r.add(name, jobrecord.KindStartup, f, options, func(j *job, faults *lease.Faults) {
-		j.version = version
-		r.startupTasks = append(r.startupTasks, j)
-		if lease.CheckName(version) != nil || len(version) > maxVersionLen {
-			faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersionLen))
-		}
-	})
-}
-
-func (r *Runner) add(name, kind string, f func(context.Context, *Run) error, options []Options, configure func(*job, *lease.Faults)) {
-	if r.started.Load() {
-		panic(fmt.Sprintf("jobs: job %q is registered after Run was called", name))
+func (r *Runner) beforeRun(what string, change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.started {
+		panic("jobs: " + what + " after Run was called")
 	}
-	j := &job{
-		store: r.store, config: r.config, name: name, kind: kind, userFunc: f,
-		recordChanged: make(chan struct{}, 1), writeSemaphore: make(chan struct{}, 1),
-	}
-	var faults lease.Faults
-	switch {
-	case r.jobs[name] != nil:
-		faults.Add("name", name, "a name that no other job has")
-	case len(name) > maxNameLen || strings.HasSuffix(name, jobrecord.Suffix):
-		faults.Add("name", name, fmt.Sprintf("at most %d bytes that do not end in %s", maxNameLen, jobrecord.Suffix))
-	default:
-		faults.Name(name)
-	}
-	if f == nil {
-		faults.Add("function", nil, "a function")
-	}
-	if len(options) > 1 {
-		faults.Add("options", len(options), "at most one Options")
-	}
-	if len(options) > 0 {
-		j.options = options[0]
-	}
-	j.options.validate(&faults, kind == jobrecord.KindCron)
-	configure(j, &faults)
-	if err := faults.Err(); err != nil {
-		r.registrationErrs = append(r.registrationErrs, fmt.Errorf("job %q: %w", name, err))
-	}
-	r.jobs[name] = j
+	change()
 }
 
 // Validate reports every invalid setting and registration, in an error that matches [lease.ErrInvalid].
 // Run calls it. It sends no request to the store, which may be nil.
 func (r *Runner) Validate() error {
-	return errors.Join(r.config.leaseJob("job").Validate(), r.config.validate(r.store), errors.Join(r.registrationErrs...))
+	r.mu.Lock()
+	registrations := errors.Join(r.registrationErrs...)
+	r.mu.Unlock()
+	return errors.Join(r.config.leaseJob("job").Validate(), r.config.validate(r.store), registrations)
 }
 
 // Ready returns a channel that is closed when Run has seen all start-up tasks succeed. Wait for it
-// before you serve requests that need them. It stays open if Run returns earlier.
+// before you serve requests that need them, and include it in the readiness probe, so that a task that
+// fails stops the rollout. It stays open if Run returns earlier.
 func (r *Runner) Ready() <-chan struct{} { return r.ready }
 
+// Interrupt shuts the runner down, and cancels the runs in progress without waiting for the rest of
+// [Config.ShutdownTimeout]. Call it on a second signal. It does not block.
+func (r *Runner) Interrupt() { r.interrupt() }
+
 // Run runs the jobs until ctx ends, waits for their functions to return, and returns nil. It retries
-// while the store is unavailable. It can be called once.
+// while the store is unavailable. It can be called once. [Config.ShutdownTimeout] describes the shutdown.
 //
 // Run returns an error only if a registration is invalid or the store rejects a setting
 // ([lease.ErrInvalid]), the store closes ([lease.ErrClosed]), or a start-up task has used up its
-// [Options.Attempts].
+// [Options.Attempts] or was canceled.
 func (r *Runner) Run(ctx context.Context) error {
 	var faults lease.Faults
 	if r.store == nil {
 		faults.Add("store", nil, "a store")
 	}
-	if r.started.Swap(true) {
+	r.mu.Lock()
+	if r.started {
 		faults.Add("Runner", "already started", "one call of Run per Runner")
 	}
+	r.started = true
+	r.mu.Unlock()
 	if err := errors.Join(faults.Err(), r.Validate()); err != nil {
 		return fmt.Errorf("run jobs: %w", err)
 	}
-	running, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
+
+	r.mu.Lock()
+	r.startedAt = time.Now()
+	r.active, r.stop = context.WithCancelCause(ctx)
+	r.mu.Unlock()
+	drain, release := r.holdStore()
+	defer release()
+	defer context.AfterFunc(drain, func() { r.stop(fmt.Errorf("%w: %w", lease.ErrClosed, context.Cause(drain))) })()
+	lifetime, end := context.WithCancelCause(context.WithoutCancel(ctx)) // the watch outlasts the runs, which can be canceled
+	runCtx, cancelRuns := context.WithCancelCause(lifetime)
+	r.runCtx = runCtx
+	if r.config.ShutdownTimeout == 0 {
+		r.runCtx = r.active
+	}
+	var background sync.WaitGroup
+	background.Go(func() { r.stop(r.followRecords(lifetime)) })
+	background.Go(func() { r.deleteRemovedJobs(r.active) })
+	background.Go(func() {
+		select {
+		case <-r.active.Done():
+			sleep(lifetime, r.config.ShutdownTimeout, r.interrupted)
+		case <-r.interrupted:
+			r.stop(errInterrupted)
+		}
+		cancelRuns(context.Cause(r.active))
+	})
+
+	r.runJobs()
+	end(nil)
+	background.Wait()
+	cause := context.Cause(r.active)
+	if ctx.Err() != nil && errors.Is(cause, context.Cause(ctx)) || errors.Is(cause, errInterrupted) {
+		return nil
+	}
+	return fmt.Errorf("run jobs: %w", cause)
+}
+
+// holdStore makes a store that drains, such as a node, wait for the runner before it closes.
+func (r *Runner) holdStore() (drain context.Context, release func()) {
+	if node, ok := r.store.(interface {
+		HoldFor(time.Duration) (context.Context, func())
+	}); ok && r.config.ShutdownTimeout > 0 {
+		return node.HoldFor(r.config.ShutdownTimeout)
+	}
 	if drainer, ok := r.store.(lease.Drainer); ok {
-		drain, release := drainer.Hold()
-		defer release()
-		defer context.AfterFunc(drain, func() { stop(fmt.Errorf("%w: %w", lease.ErrClosed, context.Cause(drain))) })()
+		return drainer.Hold()
 	}
-	for _, j := range r.jobs {
-		j.runnerCtx, j.stopRunner = running, stop
-	}
-	var work sync.WaitGroup
-	work.Go(func() { stop(r.followRecords(running)) })
+	return context.Background(), func() {}
+}
+
+// runJobs runs the start-up tasks one after another, and then the other jobs. It returns when the shutdown has begun
+// and all jobs have returned.
+func (r *Runner) runJobs() {
 	for _, j := range r.startupTasks {
-		j.run(running)
+		r.mu.Lock()
+		r.launch(j)
+		r.mu.Unlock()
+		select {
+		case <-j.succeeded:
+		case <-j.done:
+		}
 	}
-	if running.Err() == nil {
+	r.mu.Lock()
+	r.launching = r.active.Err() == nil
+	if r.launching {
 		close(r.ready)
 		for _, j := range r.jobs {
 			if j.kind != jobrecord.KindStartup {
-				work.Go(func() { j.run(running) })
+				r.launch(j)
 			}
 		}
 	}
-	work.Wait()
-	if ctx.Err() != nil && errors.Is(context.Cause(running), context.Cause(ctx)) {
-		return nil
-	}
-	return fmt.Errorf("run jobs: %w", context.Cause(running))
+	r.mu.Unlock()
+	<-r.active.Done()
+	r.mu.Lock()
+	r.launching = false
+	r.mu.Unlock()
+	r.jobsReturned.Wait()
+}
+
+// launch starts j as soon as the job that it replaces has returned. The caller holds r.mu.
+func (r *Runner) launch(j *job) {
+	j.active, j.stop = context.WithCancelCause(r.active)
+	r.jobsReturned.Go(func() {
+		if j.predecessorDone != nil {
+			<-j.predecessorDone
+		}
+		j.run(j.active)
+		j.stop(nil)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.jobs[j.name] == j {
+			delete(r.jobs, j.name)
+		}
+		close(j.done)
+	})
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -10,11 +11,43 @@ import (
 // maxVersions is the number of versions of a start-up task that the record remembers.
 const maxVersions = 64
 
+// runStartup runs a start-up task until it has succeeded. It then follows the record until ctx ends, because this replica
+// may outlive a later version that fails. initial is the record as the replica found it.
+func (j *job) runStartup(ctx context.Context, initial *jobrecord.Record) {
+	planner := &startupPlanner{job: j}
+	if initial.LastFailure != nil {
+		planner.earlierFailure = initial.LastFailure.Token
+	}
+	j.runPlanned(ctx, planner.plan)
+	if ctx.Err() != nil {
+		return
+	}
+	close(j.succeeded)
+	for ctx.Err() == nil {
+		if _, err := j.loadRecord(ctx); err != nil {
+			return
+		}
+		for j.idle(ctx, maxIdleTime) {
+		}
+	}
+}
+
+// hasSucceeded reports whether this replica has seen its start-up task succeed.
+func (j *job) hasSucceeded() bool {
+	select {
+	case <-j.succeeded:
+		return true
+	default:
+		return false
+	}
+}
+
 // startupPlanner decides what a start-up task does next.
 type startupPlanner struct {
 	*job
-	maxFailures int // the number of failures at which this replica gives up; 0 until the record was read
-	retry       retryTimer
+	maxFailures    int    // the number of failures at which this replica gives up; 0 until the record was read
+	earlierFailure uint64 // the token of the last failure before this replica started
+	turns          turns
 }
 
 func (s *startupPlanner) plan(p *plan) {
@@ -30,10 +63,15 @@ func (s *startupPlanner) plan(p *plan) {
 		s.maxFailures = (version.Failures/attempts + 1) * attempts
 	}
 	failedLast := r.LastFailure != nil && r.LastFailure.Version == s.version
+	canceled := failedLast && r.LastFailure.Outcome == jobrecord.Canceled && r.LastFailure.Token != s.earlierFailure
+	due := true
+	if requests := r.Requests(); failedLast && len(requests) > 0 {
+		due, _ = s.turns.checkDue(s.job, p, requests[0])
+	}
 	switch {
 	case version.Succeeded:
 		p.jobFinished = true
-	case s.maxFailures > 0 && version.Failures >= s.maxFailures:
+	case canceled || s.maxFailures > 0 && version.Failures >= s.maxFailures:
 		p.jobFinished = true
 		p.err = fmt.Errorf("start-up task %q, version %q: attempt %d did not succeed", s.name, s.version, version.Failures)
 		if failedLast {
@@ -41,9 +79,9 @@ func (s *startupPlanner) plan(p *plan) {
 		}
 	case r.Pause.Active(p.now):
 		p.wakeAt(r.Pause.Until)
-	case r.Retry == nil || !failedLast || s.retry.checkDue(s.job, p):
+	case due:
 		p.run = &Result{Version: s.version, Attempt: version.Failures + 1}
-		if i != len(r.Versions)-1 {
+		if i < 0 || i != len(r.Versions)-1 {
 			r.Checkpoint = nil // the checkpoint belongs to a different version, which ran last
 		}
 		if i >= 0 {

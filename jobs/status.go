@@ -14,19 +14,22 @@ import (
 // Status is the state of a job, as "raftlease jobs -o json" prints it. Its main fields are:
 //
 //   - Name, and Kind: "loop", "shards", "cron" or "startup".
-//   - State: the first that applies of "unreadable", "paused", "crashed", "running", "unheld",
-//     "overdue", "retrying", "done", "failed" and "idle".
+//   - State: the first that applies of "unreadable", "hung", "paused", "crashed", "running", "unheld",
+//     "overdue", "retrying", "done", "skipped", "canceled", "failed" and "idle".
+//   - Problems: why the job needs attention; empty if it does not.
 //   - Holder and URL: the owner of the job's lease, and the URL that it advertises.
-//   - Schedule, Zone and Next: the cron expression and its next time.
+//   - Schedule, Zone and Next: the cron expression and its next time, including the jitter.
+//   - Upcoming: the next three times, in a result of [Get].
+//   - Conflict: another definition of the job, if replicas have disagreed for ten minutes or more.
 //   - PausedSince and PausedUntil: zero unless the job is paused.
 //   - Current, LastSuccess and LastFailure: each a *[Result], or nil.
 //   - Recent: the last 8 results, the newest first.
-//   - Counts: the totals Succeeded, Failed, Interrupted, Crashed and Skipped.
+//   - Counts: the totals Succeeded, Failed, Interrupted, Crashed, Skipped and Canceled.
 type Status = jobrecord.Status
 
 // Result describes one call of a job's function, or a series of skipped times. Its main fields are:
 //
-//   - Outcome: "succeeded", "failed", "interrupted", "crashed" or "skipped"; empty while it runs.
+//   - Outcome: "succeeded", "failed", "interrupted", "crashed", "skipped" or "canceled"; empty while it runs.
 //   - Error: why the outcome is not success, cut at 512 bytes. It may contain control characters.
 //   - ScheduledAt, Manual, Attempt and Shard: as in [Run].
 //   - Through and Times: the last of the skipped times, and their number.
@@ -50,7 +53,7 @@ func List(ctx context.Context, store Store, prefix string) ([]Status, error) {
 func Get(ctx context.Context, store Store, name string) (Status, error) {
 	// Read the record first, because List silently omits leases that the caller may not read, whereas Get reports the
 	// denial.
-	_, err := existingRecord(ctx, store, name)
+	record, err := existingRecord(ctx, store, name)
 	if err != nil && !errors.Is(err, jobrecord.ErrUnreadable) {
 		return Status{}, fmt.Errorf("get job %q: %w", name, err)
 	}
@@ -61,7 +64,14 @@ func Get(ctx context.Context, store Store, name string) (Status, error) {
 	if err != nil {
 		return Status{}, fmt.Errorf("get job %q: %w", name, err)
 	}
-	return statuses[0], nil
+	status := statuses[0]
+	if record != nil && !status.Next.IsZero() {
+		schedule, offset := recordedSchedule(record), record.Offset()
+		for t := status.Next.Add(-offset); !t.IsZero() && len(status.Upcoming) < 3; t = schedule(t) {
+			status.Upcoming = append(status.Upcoming, t.Add(offset).UTC())
+		}
+	}
+	return status, nil
 }
 
 func listStatuses(ctx context.Context, store Store, prefix string, wanted func(name string) bool) ([]Status, error) {
@@ -101,7 +111,7 @@ func holderURL(ctx context.Context, store Store, name string, shard []int) (stri
 	case record.Kind != jobrecord.KindShards && len(shard) > 0:
 		f.Add("shard", shard, "none, because the job has no shards")
 	case record.Kind != jobrecord.KindShards:
-	case len(shard) != 1 || shard[0] < 0 || shard[0] >= record.Shards:
+	case len(shard) != 1 || shard[0] < 0 || shard[0] >= record.Shards && !isHeld(ctx, store, name, shard[0]):
 		f.Add("shard", shard, fmt.Sprintf("one number from 0 to %d", record.Shards-1))
 	default:
 		name = jobrecord.ShardPrefix(name) + strconv.Itoa(shard[0])
@@ -118,6 +128,12 @@ func holderURL(ctx context.Context, store Store, name string, shard []int) (stri
 		return "", ErrNoHolder
 	}
 	return url, nil
+}
+
+// isHeld reports whether a shard has a holder. During a rollout, replicas can have more shards than the record.
+func isHeld(ctx context.Context, store Store, name string, shard int) bool {
+	l, err := getLease(ctx, store, jobrecord.ShardPrefix(name)+strconv.Itoa(shard))
+	return err == nil && l.Held()
 }
 
 // existingRecord reads the record of a job that a runner has registered.

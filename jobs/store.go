@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -39,36 +38,45 @@ func readRecord(ctx context.Context, store Store, name string) (*jobrecord.Recor
 	return jobrecord.Decode(companion.Data)
 }
 
-// updateRecord applies change to the record of a job atomically. It reads and writes the record under one grant of the
-// companion lease, and the store rejects the write if that grant has ended. It calls change at most once, and writes
-// nothing if change returns an error or changes nothing.
-func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, change func(*jobrecord.Record) error) error {
+// updateRecord applies change to the record of a job atomically, and returns the data that the record has then. It reads
+// and writes the record under one grant of the companion lease, and the store rejects the write if that grant has ended.
+// It calls change at most once, and writes nothing if change returns an error or changes nothing. The error is
+// errOtherWriter if the companion lease is held.
+func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, change func(*jobrecord.Record) error) (data []byte, err error) {
+	locked := false
+	err = withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, g lease.Grant) error {
+		locked = true
+		companion, err := store.Get(ctx, g.Name)
+		if err != nil {
+			return err
+		}
+		record, err := jobrecord.Decode(companion.Data)
+		if err != nil {
+			return err
+		}
+		if err := change(record); err != nil {
+			return err
+		}
+		data, err = putRecord(ctx, store, g, record, companion.Data)
+		return err
+	})
+	if !locked && errors.Is(err, lease.ErrHeld) {
+		err = errOtherWriter
+	}
+	return data, err
+}
+
+var errOtherWriter = fmt.Errorf("wait for another writer of the record: %w", lease.ErrUnavailable)
+
+// awaitOtherWriters calls update until it returns something other than errOtherWriter, or ctx ends.
+func awaitOtherWriters(ctx context.Context, update func() error) error {
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		locked := false
-		err := withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, g lease.Grant) error {
-			locked = true
-			companion, err := store.Get(ctx, g.Name)
-			if err != nil {
-				return err
-			}
-			record, err := jobrecord.Decode(companion.Data)
-			if err != nil {
-				return err
-			}
-			if err := change(record); err != nil {
-				return err
-			}
-			data, err := record.Encode(companion.Data)
-			if err != nil || bytes.Equal(data, companion.Data) {
-				return err
-			}
-			return store.Put(ctx, g, data)
-		})
-		if locked || !errors.Is(err, lease.ErrHeld) {
+		err := update()
+		if !errors.Is(err, errOtherWriter) {
 			return err
 		}
 		if !sleep(ctx, pause+rand.N(pause), nil) {
-			return fmt.Errorf("wait for another writer of the record: %w: %w", lease.ErrUnavailable, context.Cause(ctx))
+			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
 }
@@ -90,16 +98,4 @@ func withLease(ctx context.Context, store Store, name string, ttl time.Duration,
 		return result
 	}
 	return err
-}
-
-// sleep waits for d or for a value from wake. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

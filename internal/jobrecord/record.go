@@ -6,17 +6,10 @@
 package jobrecord
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/raftlease/raftlease/lease"
 )
 
 const (
@@ -54,18 +47,22 @@ const (
 	Interrupted = "interrupted" // a shutdown, handover, pause or lost lease ended the function's context
 	Crashed     = "crashed"     // the job's lease ended before the replica recorded an outcome
 	Skipped     = "skipped"     // the function was not called; Result.Error is the reason
+	Canceled    = "canceled"    // an operator ended the run
 )
 
-// ErrUnreadable means that a companion lease has data that this version cannot use.
-var ErrUnreadable = errors.New("unreadable job record")
+// ReasonLate starts the reason of a time that was skipped because of the job's CatchUp.
+const ReasonLate = "it would have started more than "
 
 // Record is the stored state of a job. Its times come from the clocks of the writers.
+//
+// Replicas of earlier releases preserve unknown fields only at the top level, and do not update them. So state that they
+// do not know stands there, and names the run or definition that it belongs to.
 type Record struct {
 	Format    int    `json:"format"`
 	Kind      string `json:"kind"`
 	TTLMillis int64  `json:"ttlMillis"` // a TTL that the store accepts, for operators who lock the record
 
-	Schedule string    `json:"schedule,omitempty"` // the cron expression of the replica that started last
+	Schedule string    `json:"schedule,omitempty"` // the cron expression
 	Zone     string    `json:"zone,omitempty"`
 	Next     time.Time `json:"next,omitzero"`   // the first time of Schedule that has no outcome
 	Times    string    `json:"times,omitempty"` // the scheduled times that have an outcome or a run, as an encoded slotmark.Mark
@@ -83,6 +80,67 @@ type Record struct {
 	Recent      []Result `json:"recent,omitempty"` // the newest first
 	Counts      Counts   `json:"counts"`
 	Checkpoint  []byte   `json:"checkpoint,omitempty"` // only for a cron job or a start-up task
+
+	// The first release of package jobs does not know the following fields.
+
+	OffsetMillis int64     `json:"offsetMillis,omitempty"` // how long after its scheduled time a run is due
+	DefinedAs    string    `json:"definedAs,omitempty"`    // the Definition that a replica which knows this field wrote last
+	Conflict     *Conflict `json:"conflict,omitempty"`
+	Removed      time.Time `json:"removed,omitzero"` // when a replica removed the job
+	Control      *Control  `json:"control,omitempty"`
+	Waiting      []Request `json:"waiting,omitempty"`   // reruns, and attempts that another run has overtaken
+	Restart      uint64    `json:"restart,omitempty"`   // the token of LastFailure, if that run starts again as the same attempt
+	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if no replica has its version any more
+}
+
+// Definition describes the job as the record has it, such as "8 shards".
+func (r *Record) Definition() string {
+	switch r.Kind {
+	case KindShards:
+		return fmt.Sprintf("%d shards", r.Shards)
+	case KindCron:
+		text := strings.TrimSpace("cron " + r.Schedule + " " + r.Zone)
+		if r.OffsetMillis != 0 {
+			text += " +" + r.Offset().String()
+		}
+		return text
+	}
+	return r.Kind
+}
+
+// Offset returns the delay that the job's jitter adds to each scheduled time.
+func (r *Record) Offset() time.Duration { return time.Duration(r.OffsetMillis) * time.Millisecond }
+
+// Conflict records that replicas keep replacing each other's definition of the job.
+type Conflict struct {
+	Since time.Time `json:"since"` // the first replacement
+	Last  time.Time `json:"last"`  // the latest one
+	Other string    `json:"other"` // the definition that was replaced last
+}
+
+// Ongoing reports whether the latest replacement is recent enough that both sides may still be running. c may be nil.
+func (c *Conflict) Ongoing(now time.Time) bool {
+	return c != nil && now.Sub(c.Last).Abs() < 3*time.Minute
+}
+
+// Lasting reports whether the conflict is ongoing, and older than an ordinary rollout.
+func (c *Conflict) Lasting(now time.Time) bool {
+	return c.Ongoing(now) && c.Last.Sub(c.Since) >= 10*time.Minute
+}
+
+// Control accompanies the current run if its replica can cancel it.
+type Control struct {
+	Token    uint64    `json:"token"`
+	Deadline time.Time `json:"deadline,omitzero"`  // when the run should have ended, by its timeout or a cancellation
+	Canceled bool      `json:"canceled,omitempty"` // an operator has canceled the run
+}
+
+// CurrentControl returns the Control of the current run, or nil if there is no run or its replica cannot cancel it.
+func (r *Record) CurrentControl() *Control {
+	if r.Current == nil || r.Control == nil || r.Control.Token != r.Current.Token {
+		return nil
+	}
+	return r.Control
 }
 
 // Result describes one call of a job's function, or a series of skipped times.
@@ -90,7 +148,7 @@ type Result struct {
 	Outcome string `json:"outcome,omitempty"` // empty while the function runs
 	Error   string `json:"error,omitempty"`   // why the outcome is not success; may contain control characters
 
-	// ScheduledAt is the scheduled time of a cron job, or the time of the request if Manual is set.
+	// ScheduledAt is the scheduled time of a cron job, or the time of the request for a triggered run.
 	ScheduledAt time.Time `json:"scheduledAt,omitzero"`
 	Manual      bool      `json:"manual,omitempty"`
 
@@ -107,6 +165,19 @@ type Result struct {
 	Ended   time.Time `json:"ended,omitzero"` // for a crash or a skip, when it was recorded
 }
 
+// kind returns the kind of job that produced the result. A record can have results of an earlier definition.
+func (r Result) kind() string {
+	switch {
+	case !r.ScheduledAt.IsZero():
+		return KindCron
+	case r.Version != "":
+		return KindStartup
+	case r.Shard != "":
+		return KindShards
+	}
+	return KindLoop
+}
+
 // Counts holds the number of outcomes since the record was created. Each attempt and each skipped
 // time counts once.
 type Counts struct {
@@ -115,6 +186,7 @@ type Counts struct {
 	Interrupted uint64 `json:"interrupted"`
 	Crashed     uint64 `json:"crashed"`
 	Skipped     uint64 `json:"skipped"`
+	Canceled    uint64 `json:"canceled,omitempty"`
 }
 
 // Retry records that the run in Record.LastFailure gets another attempt.
@@ -151,9 +223,7 @@ func ShardPrefix(name string) string { return name + "/shard/" }
 // Add records an outcome. If both the outcome and the newest result are skips for the same reason, Add merges them, so
 // that a long pause does not evict the recent runs.
 func (r *Record) Add(result Result) {
-	if len(result.Error) > MaxError {
-		result.Error = strings.ToValidUTF8(result.Error[:MaxError], "") + "…"
-	}
+	result.Error = cut(result.Error, MaxError)
 	switch result.Outcome {
 	case Succeeded:
 		r.Counts.Succeeded++
@@ -164,9 +234,12 @@ func (r *Record) Add(result Result) {
 	case Crashed:
 		r.Counts.Crashed++
 		r.LastFailure = &result
+	case Canceled:
+		r.Counts.Canceled++
+		r.LastFailure = &result
 	case Interrupted:
 		r.Counts.Interrupted++
-		if r.Kind != KindLoop { // every deployment interrupts a loop
+		if result.kind() != KindLoop { // every deployment interrupts a loop
 			r.LastFailure = &result
 		}
 	case Skipped:
@@ -183,63 +256,21 @@ func (r *Record) Add(result Result) {
 	r.Recent = r.Recent[:min(len(r.Recent), MaxRecent)]
 }
 
+// Has reports whether result is among the outcomes that the record still keeps.
+func (r *Record) Has(result Result) bool {
+	same := func(o Result) bool {
+		if o.Outcome == Skipped {
+			return result.Outcome == Skipped && !result.ScheduledAt.Before(o.ScheduledAt) && !result.Through.After(o.Through) && o.Ended.Equal(result.Ended)
+		}
+		return o.Outcome == result.Outcome && o.Token == result.Token && o.Shard == result.Shard && o.Ended.Equal(result.Ended)
+	}
+	return slices.ContainsFunc(r.Recent, same) || r.LastSuccess != nil && same(*r.LastSuccess) || r.LastFailure != nil && same(*r.LastFailure)
+}
+
 // Crash returns the result of the current run, given that its grant has ended.
 func (r *Record) Crash() Result {
 	result := *r.Current
 	result.Outcome = Crashed
 	result.Error = fmt.Sprintf("replica %s died or lost the lease before it recorded an outcome", result.Replica)
 	return result
-}
-
-// Decode parses the data of a companion lease. Empty data yields the zero Record, whose Kind is
-// empty. The error matches [ErrUnreadable].
-func Decode(data []byte) (*Record, error) {
-	r := new(Record)
-	if len(data) == 0 {
-		return r, nil
-	}
-	err := json.Unmarshal(data, r)
-	switch {
-	case r.Format > Format:
-		return nil, fmt.Errorf("%w: format is %d, want %d; upgrade raftlease", ErrUnreadable, r.Format, Format)
-	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
-	case r.Format != Format || r.Kind == "":
-		return nil, fmt.Errorf("%w: the data has no format or no kind", ErrUnreadable)
-	}
-	return r, nil
-}
-
-// Encode returns the stored form of r. It copies the top-level fields that this version does not know
-// from previous, the data that r was decoded from. It drops the oldest results if the record would
-// exceed [lease.MaxDataLen]. A record without a Kind has no data.
-func (r Record) Encode(previous []byte) ([]byte, error) {
-	if r.Kind == "" {
-		return nil, nil
-	}
-	r.Format = Format
-	var unknown map[string]json.RawMessage
-	if len(previous) > 0 {
-		if err := json.Unmarshal(previous, &unknown); err != nil {
-			return nil, err
-		}
-	}
-	for field := range reflect.TypeFor[Record]().Fields() {
-		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		delete(unknown, key)
-	}
-	for {
-		data, err := json.Marshal(r)
-		if err != nil {
-			return nil, err
-		}
-		for _, key := range slices.Sorted(maps.Keys(unknown)) {
-			quoted, _ := json.Marshal(key)
-			data = fmt.Appendf(bytes.TrimSuffix(data, []byte("}")), ",%s:%s}", quoted, unknown[key])
-		}
-		if len(data) <= lease.MaxDataLen || len(r.Recent) == 0 {
-			return data, nil
-		}
-		r.Recent = r.Recent[:len(r.Recent)-1]
-	}
 }

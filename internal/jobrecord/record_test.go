@@ -25,7 +25,10 @@ func TestGolden_Record(t *testing.T) {
 		Pause: &Pause{Since: timeAtHour(8), Until: timeAtHour(9), Resumed: true}, Shards: 16,
 		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true}}, URLs: map[string]string{"a": "http://a:8080"},
 		Current: &result, LastSuccess: &result, LastFailure: &result, Recent: []Result{result},
-		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5}, Checkpoint: []byte("row 17"),
+		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5, Canceled: 6}, Checkpoint: []byte("row 17"),
+		OffsetMillis: 1500, DefinedAs: "16 shards", Conflict: &Conflict{Since: timeAtHour(10), Last: timeAtHour(11), Other: "loop"},
+		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true},
+		Waiting: []Request{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}}, Restart: 7, Abandoned: 8,
 	})
 }
 
@@ -70,6 +73,7 @@ func TestRecord_StaysWithinTheDataLimit(t *testing.T) {
 func leasesOfManyJobs(t testing.TB) (leases []lease.Record) {
 	mark := strings.Repeat("0", 300)
 	r := Record{Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5), Times: mark}
+	r.DefinedAs = r.Definition()
 	for range MaxRecent {
 		r.Add(Result{
 			Outcome: Succeeded, ScheduledAt: timeAtHour(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: timeAtHour(1), Ended: timeAtHour(2),

@@ -11,16 +11,38 @@ import (
 // The states of a job. If several apply, Status.State is the first.
 const (
 	StateUnreadable = "unreadable" // the record is damaged or from a newer version; LastFailure has the reason
+	StateHung       = "hung"       // a run has not ended within OverdueAfter of its timeout or cancellation
 	StatePaused     = "paused"
 	StateCrashed    = "crashed" // a run lost its lease, and no replica has taken over yet
 	StateRunning    = "running"
 	StateUnheld     = "unheld"   // a loop, or at least one shard, has no holder
-	StateOverdue    = "overdue"  // a scheduled time or a trigger has waited for longer than OverdueAfter
+	StateOverdue    = "overdue"  // a run that is due has waited for longer than OverdueAfter
 	StateRetrying   = "retrying" // the last attempt did not succeed, and another will follow
 	StateDone       = "done"     // the latest version of a start-up task has succeeded
+	StateSkipped    = "skipped"  // the latest scheduled time was too late to run
+	StateCanceled   = "canceled" // an operator ended the last run
 	StateFailed     = "failed"   // the last run did not succeed
 	StateIdle       = "idle"
 )
+
+// ProblemConflict is the entry of Status.Problems for a job whose replicas disagree about its definition.
+const ProblemConflict = "conflict"
+
+// ProblemStates lists the states that need attention, the most urgent first.
+var ProblemStates = []string{StateUnreadable, StateHung, StateCrashed, StateOverdue, StateUnheld, StateFailed, StateSkipped, StateRetrying}
+
+// Problems returns the value of s.Problems. A run that starts again after an interruption is no problem, because
+// every rollout causes that.
+func Problems(s Status) (problems []string) {
+	restarting := s.State == StateRetrying && s.LastFailure != nil && s.LastFailure.Outcome == Interrupted
+	if slices.Contains(ProblemStates, s.State) && !restarting {
+		problems = append(problems, s.State)
+	}
+	if s.Conflict != "" {
+		problems = append(problems, ProblemConflict)
+	}
+	return problems
+}
 
 // OverdueAfter is how late a run may start before its job is overdue.
 const OverdueAfter = time.Minute
@@ -31,13 +53,20 @@ type Status struct {
 	Kind  string `json:"kind"`
 	State string `json:"state"`
 
+	// Problems lists why the job needs an operator's attention: its State, ProblemConflict, both or neither. The command,
+	// the status page and the metrics all use this field, so that they agree.
+	Problems []string `json:"problems,omitempty"`
+
 	Holder string `json:"holder,omitempty"` // the owner of the job's lease; empty for shards
 	URL    string `json:"url,omitempty"`    // the URL that the holder advertises
 
 	Schedule string    `json:"schedule,omitempty"`
 	Zone     string    `json:"zone,omitempty"`
-	Next     time.Time `json:"next,omitzero"`    // the next scheduled time; in the past if it is late
+	Next     time.Time `json:"next,omitzero"`    // the next scheduled time, plus the jitter; in the past if it is late
 	RetryAt  time.Time `json:"retryAt,omitzero"` // when the next attempt is due
+
+	Upcoming []time.Time `json:"upcoming,omitempty"` // Next and the two times after it; only in a result of jobs.Get
+	Conflict string      `json:"conflict,omitempty"` // another definition of the job, which running replicas have had for 10 minutes or more
 
 	Triggered   bool      `json:"triggered,omitempty"`  // a requested run has not started yet
 	PausedSince time.Time `json:"pausedSince,omitzero"` // zero unless the job is paused
@@ -48,13 +77,14 @@ type Status struct {
 
 	Current     *Result  `json:"current,omitempty"` // the run in progress; nil for shards
 	LastSuccess *Result  `json:"lastSuccess,omitempty"`
-	LastFailure *Result  `json:"lastFailure,omitempty"` // failed, crashed or, except in a loop, interrupted
+	LastFailure *Result  `json:"lastFailure,omitempty"` // failed, crashed, canceled or, except in a loop, interrupted
 	Recent      []Result `json:"recent,omitempty"`      // the newest first
 	Counts      Counts   `json:"counts"`
 }
 
 // Statuses returns the status at now of each job whose record is in leases, sorted by name. leases
-// must be sorted by name and include the jobs' own leases and shards, as a result of List does.
+// must be sorted by name and include the jobs' own leases and shards, as a result of List does. A removed job
+// is omitted unless it is running.
 //
 // A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases is not an atomic
 // snapshot, a run that has just started can wrongly appear as crashed.
@@ -62,19 +92,26 @@ func Statuses(leases []lease.Record, now time.Time) []Status {
 	var statuses []Status
 	for _, companion := range leases {
 		name, ok := strings.CutSuffix(companion.Name, Suffix)
-		if ok && len(companion.Data) > 0 {
-			statuses = append(statuses, deriveStatus(name, companion.Data, leases, now))
+		if !ok || len(companion.Data) == 0 {
+			continue
 		}
+		r, err := Decode(companion.Data)
+		if err != nil {
+			statuses = append(statuses, Status{Name: name, State: StateUnreadable, LastFailure: &Result{Outcome: Failed, Error: err.Error()}})
+			continue
+		}
+		if s := deriveStatus(name, r, leases, now); r.Removed.IsZero() || s.Current != nil {
+			statuses = append(statuses, s)
+		}
+	}
+	for i, s := range statuses {
+		statuses[i].Problems = Problems(s)
 	}
 	slices.SortFunc(statuses, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
 	return statuses
 }
 
-func deriveStatus(name string, data []byte, leases []lease.Record, now time.Time) Status {
-	r, err := Decode(data)
-	if err != nil {
-		return Status{Name: name, State: StateUnreadable, LastFailure: &Result{Outcome: Failed, Error: err.Error()}}
-	}
+func deriveStatus(name string, r *Record, leases []lease.Record, now time.Time) Status {
 	var jobLease lease.Record
 	if rest := leasesFrom(leases, name); len(rest) > 0 && rest[0].Name == name {
 		jobLease = rest[0]
@@ -86,32 +123,53 @@ func deriveStatus(name string, data []byte, leases []lease.Record, now time.Time
 	}
 	s := Status{
 		Name: name, Kind: r.Kind, Holder: jobLease.Owner, URL: r.URLs[ReplicaKey(jobLease.Owner)],
-		Schedule: r.Schedule, Zone: r.Zone, Next: r.Next, Triggered: !r.Trigger.IsZero(), Shards: r.Shards,
+		Schedule: r.Schedule, Zone: r.Zone, Triggered: !r.Trigger.IsZero(), Shards: r.Shards,
 		Current: r.Current, LastSuccess: r.LastSuccess, LastFailure: r.LastFailure, Recent: r.Recent, Counts: r.Counts,
 	}
-	if r.Retry != nil {
-		s.RetryAt = r.Retry.At
+	if !r.Next.IsZero() {
+		s.Next = r.Next.Add(r.Offset())
+	}
+	if r.Conflict.Lasting(now) {
+		s.Conflict = r.Conflict.Other
+	}
+	if r.Pause.Active(now) {
+		s.PausedSince, s.PausedUntil = r.Pause.Since, r.Pause.Until
 	}
 	if r.Kind == KindShards {
 		s.ShardsHeld = countHeld(leases, ShardPrefix(name))
 	}
 	late := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) > OverdueAfter }
-	switch {
+	overdue := late(s.Next) || late(r.Trigger)
+	for _, q := range r.Requests() {
+		overdue = overdue || late(q.At) && r.Kind == KindCron
+		if q.Reason == Rerun {
+			s.Triggered = true
+		} else if s.RetryAt.IsZero() || q.At.Before(s.RetryAt) {
+			s.RetryAt = q.At
+		}
+	}
+	switch control := r.CurrentControl(); {
+	case control != nil && late(control.Deadline):
+		s.State = StateHung
 	case r.Pause.Active(now):
-		s.State, s.PausedSince, s.PausedUntil = StatePaused, r.Pause.Since, r.Pause.Until
+		s.State = StatePaused
 	case crashed:
 		s.State = StateCrashed
 	case r.Current != nil || r.Kind == KindShards && s.ShardsHeld >= r.Shards:
 		s.State = StateRunning
 	case r.Kind == KindShards || r.Kind == KindLoop && !jobLease.Held():
 		s.State = StateUnheld
-	case late(r.Next) || late(r.Trigger):
+	case overdue:
 		s.State = StateOverdue
-	case r.Retry != nil || r.Kind == KindLoop && r.lastRunFailed():
+	case !s.RetryAt.IsZero() || r.Kind == KindLoop && r.LastRunFailed():
 		s.State = StateRetrying
-	case len(r.Versions) > 0 && r.Versions[len(r.Versions)-1].Succeeded:
+	case len(r.Versions) > 0 && (r.Versions[len(r.Versions)-1].Succeeded || r.LastFailure != nil && r.LastFailure.Token == r.Abandoned):
 		s.State = StateDone
-	case r.lastRunFailed():
+	case r.skippedLate():
+		s.State = StateSkipped
+	case r.LastRunFailed() && r.LastFailure.Outcome == Canceled:
+		s.State = StateCanceled
+	case r.LastRunFailed():
 		s.State = StateFailed
 	default:
 		s.State = StateIdle
@@ -119,14 +177,19 @@ func deriveStatus(name string, data []byte, leases []lease.Record, now time.Time
 	return s
 }
 
-// lastRunFailed reports whether the last run is the one in LastFailure. It orders runs by token, because clocks may
-// be wrong.
-func (r *Record) lastRunFailed() bool {
+// skippedLate reports whether the newest outcome is a time that was skipped because of CatchUp.
+func (r *Record) skippedLate() bool {
+	return r.Kind == KindCron && len(r.Recent) > 0 && r.Recent[0].Outcome == Skipped && strings.HasPrefix(r.Recent[0].Error, ReasonLate)
+}
+
+// LastRunFailed reports whether the last run is the one in LastFailure, and is not a run of another kind of job or of an
+// abandoned version. It orders runs by token, because clocks may be wrong.
+func (r *Record) LastRunFailed() bool {
 	failure, success := r.LastFailure, r.LastSuccess
-	if failure == nil || success == nil {
-		return failure != nil
+	if failure == nil || failure.kind() != r.Kind || r.Abandoned != 0 && failure.Token == r.Abandoned {
+		return false
 	}
-	return failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)
+	return success == nil || failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)
 }
 
 // leasesFrom returns the leases whose names are not less than name.

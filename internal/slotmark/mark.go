@@ -96,6 +96,14 @@ func (m Mark) Before(t time.Time) time.Time {
 	return m.Latest
 }
 
+// First returns the earliest marked slot, or the zero time if it is no longer known.
+func (m Mark) First() time.Time {
+	if i := slices.IndexFunc(m.gaps, func(g gap) bool { return g.from.IsZero() }); i >= 0 {
+		return m.gaps[i].to
+	}
+	return time.Time{}
+}
+
 // With returns a copy of m in which slot is marked. slot must be open.
 func (m Mark) With(slot time.Time) Mark {
 	below := gap{m.Before(slot), slot}

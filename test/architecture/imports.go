@@ -31,7 +31,7 @@ const (
 	bbolt    = "go.etcd.io/bbolt"
 	btree    = "github.com/google/btree"
 	connect  = "connectrpc.com/connect"
-	cron     = "github.com/robfig/cron/v3"
+	cron     = "github.com/netresearch/go-cron"
 	hclog    = "github.com/hashicorp/go-hclog"
 	msgpack  = "github.com/hashicorp/go-msgpack/v2"
 	protobuf = "google.golang.org/protobuf"
@@ -134,7 +134,7 @@ var ImportRules = []ImportRule{
 	}},
 	{Path: "internal/raftshim", Forbidden: heavyDeps, Allowed: []string{"internal/clock", "internal/failover", "internal/lag", "internal/raftstore", raft, hclog}},
 	{Path: "internal/failover", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/clock", "internal/lag", hclog}},
-	{Path: "jobs", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobrecord", "internal/slotmark", "lease", cron}},
+	{Path: "jobs", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/input", "internal/jobrecord", "internal/slotmark", "lease", cron}},
 	{Path: "internal/jobrecord", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease"}},
 	{Path: "client", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{
 		"internal/async", "internal/deprecated", "internal/dnscache", "internal/input", "internal/renewal", "internal/wire", "internal/clock",

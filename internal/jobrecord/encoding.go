@@ -1,0 +1,133 @@
+package jobrecord
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// ErrUnreadable means that a companion lease has data that this version cannot use.
+var ErrUnreadable = errors.New("unreadable job record")
+
+// Decode parses the data of a companion lease. Empty data yields the zero Record, whose Kind is
+// empty. The error matches [ErrUnreadable].
+func Decode(data []byte) (*Record, error) {
+	r := new(Record)
+	if len(data) == 0 {
+		return r, nil
+	}
+	err := json.Unmarshal(data, r)
+	switch {
+	case r.Format > Format:
+		return nil, fmt.Errorf("%w: format is %d, want %d; upgrade raftlease", ErrUnreadable, r.Format, Format)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	case r.Format != Format || r.Kind == "":
+		return nil, fmt.Errorf("%w: the data has no format or no kind", ErrUnreadable)
+	}
+	return r, nil
+}
+
+// Encode returns the stored form of r. It copies the top-level fields that this version does not know
+// from previous, the data that r was decoded from. It drops the oldest results if the record would
+// exceed [lease.MaxDataLen]. A record without a Kind has no data.
+func (r Record) Encode(previous []byte) ([]byte, error) {
+	if r.Kind == "" {
+		return nil, nil
+	}
+	r.Format = Format
+	var unknown map[string]json.RawMessage
+	if len(previous) > 0 {
+		if err := json.Unmarshal(previous, &unknown); err != nil {
+			return nil, err
+		}
+	}
+	for field := range reflect.TypeFor[Record]().Fields() {
+		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		delete(unknown, key)
+	}
+	for {
+		data, err := json.Marshal(r)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range slices.Sorted(maps.Keys(unknown)) {
+			quoted, _ := json.Marshal(key)
+			data = fmt.Appendf(bytes.TrimSuffix(data, []byte("}")), ",%s:%s}", quoted, unknown[key])
+		}
+		if len(data) <= lease.MaxDataLen || len(r.Recent) == 0 {
+			return data, nil
+		}
+		r.Recent = r.Recent[:len(r.Recent)-1]
+	}
+}
+
+// Reserved returns the least number of bytes that r should take in the store. A store always accepts a put that does not
+// grow the data. A record of this size therefore has room for a run, its outcome and an operator's requests when the
+// quota is full, provided that it gives up its history.
+func (r Record) Reserved() int {
+	size := 1 << 10
+	if r.Kind == KindCron {
+		size = 2 << 10
+	}
+	size += base64.StdEncoding.EncodedLen(len(r.Checkpoint))
+	for _, v := range r.Versions {
+		size += len(v.Version) + 48
+	}
+	return size
+}
+
+// Pad appends spaces to an encoded record until it has the given size. Every release ignores them.
+func Pad(data []byte, size int) []byte {
+	if len(data) == 0 || len(data) >= size {
+		return data
+	}
+	return slices.Concat(data, bytes.Repeat([]byte(" "), size-len(data)))
+}
+
+// EncodeWithin is Encode for a store whose quota is full. It gives up history and error texts until the record has at
+// most size bytes, or until only the state that decides about runs is left.
+func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
+	shorten := func(result *Result, length int) *Result {
+		if result == nil {
+			return nil
+		}
+		short := *result
+		short.Error = cut(short.Error, length)
+		if length == 0 {
+			short.Replica = ""
+		}
+		return &short
+	}
+	lengths := []int{80, 0}
+	for {
+		data, err := r.Encode(previous)
+		switch {
+		case err != nil || len(data) <= size:
+			return data, err
+		case len(r.Recent) > 1 || len(r.Recent) == 1 && !r.skippedLate():
+			r.Recent = r.Recent[:len(r.Recent)-1]
+		case len(lengths) > 0:
+			r.LastSuccess, r.LastFailure = shorten(r.LastSuccess, lengths[0]), shorten(r.LastFailure, lengths[0])
+			lengths = lengths[1:]
+		default:
+			return data, nil
+		}
+	}
+}
+
+// cut shortens text to length bytes, and marks the cut.
+func cut(text string, length int) string {
+	if len(text) <= length {
+		return text
+	}
+	return strings.ToValidUTF8(text[:length], "") + "…"
+}

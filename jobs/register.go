@@ -1,0 +1,180 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	maxNameLen    = 200 // leaves space for the suffixes of the job's other leases
+	maxShards     = 10_000
+	maxVersionLen = 128
+)
+
+var errReplaced = errors.New("the job was replaced")
+
+// Loop registers work that always runs on one replica. f should run until its context ends. If it
+// returns earlier, it is called again after [Options.Backoff], and nil counts as a success.
+func (r *Runner) Loop(name string, f func(context.Context, *Run) error, options ...Options) {
+	r.add(r.newJob(name, jobrecord.KindLoop, f, options))
+}
+
+// Shards registers n units of work, numbered from 0, that are spread evenly over the replicas as by
+// [lease.Spread]. f is called concurrently for each shard of this replica, as for a [Runner.Loop].
+// The record has the calls that fail or return early, but not the moves or crashes of shards.
+func (r *Runner) Shards(name string, n int, f func(context.Context, *Run) error, options ...Options) {
+	r.add(r.newShards(name, n, f, options))
+}
+
+// Cron registers work that runs on one replica at each time of a schedule. expression has five fields
+// ("30 2 * * MON-FRI"), or six with the seconds first, or is a descriptor such as "@daily" or
+// "@every 90s". The times of @every are multiples of the interval in UTC, and the same on all replicas.
+// A time that daylight saving skips or repeats runs once, as [lease.InZone] describes.
+//
+// Runs of one job never overlap. They are spread over the replicas, and start within a second of their
+// time. After an outage or an overrun, only the latest missed time runs. A new or changed schedule
+// starts with its next time. While replicas with different schedules are running, each runs its own times.
+func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) error, options ...Options) {
+	r.add(r.newCron(name, expression, f, options))
+}
+
+// Startup registers a task, such as a migration, that must succeed once per version before this runner
+// starts its other jobs. One replica runs it while the others wait. Several tasks run in the order of
+// registration. The store remembers the last 64 versions, so an old replica that restarts runs nothing.
+//
+// f must be idempotent, because it is repeated if its replica dies before the success is recorded.
+func (r *Runner) Startup(name, version string, f func(context.Context, *Run) error, options ...Options) {
+	j, faults := r.newJob(name, jobrecord.KindStartup, f, options)
+	j.version, j.succeeded = version, make(chan struct{})
+	if lease.CheckName(version) != nil || len(version) > maxVersionLen {
+		faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersionLen))
+	}
+	r.add(j, faults)
+}
+
+// SetCron is like [Runner.Cron], but can be called at any time and from any goroutine, and replaces a job with
+// the same name. A run in progress finishes first. Replicas may make the change at different moments: no
+// scheduled time runs twice.
+//
+// SetCron does not call the store. If it returns an error, it has changed nothing. The error matches
+// [lease.ErrInvalid], or [lease.ErrClosed] once the runner shuts down.
+func (r *Runner) SetCron(name, expression string, f func(context.Context, *Run) error, options ...Options) error {
+	return r.set(r.newCron(name, expression, f, options))
+}
+
+// SetLoop adds or replaces a [Runner.Loop] as [Runner.SetCron] describes. A loop that it replaces is canceled.
+func (r *Runner) SetLoop(name string, f func(context.Context, *Run) error, options ...Options) error {
+	return r.set(r.newJob(name, jobrecord.KindLoop, f, options))
+}
+
+// SetShards adds or replaces [Runner.Shards] as [Runner.SetCron] describes. Shards that it replaces are canceled.
+func (r *Runner) SetShards(name string, n int, f func(context.Context, *Run) error, options ...Options) error {
+	return r.set(r.newShards(name, n, f, options))
+}
+
+func (r *Runner) newShards(name string, n int, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
+	j, faults := r.newJob(name, jobrecord.KindShards, f, options)
+	j.shardCount = n
+	if n < 1 || n > maxShards {
+		faults.Add("shards", n, fmt.Sprintf("1 to %d", maxShards))
+	}
+	return j, faults
+}
+
+func (r *Runner) newCron(name, expression string, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
+	j, faults := r.newJob(name, jobrecord.KindCron, f, options)
+	j.schedule, j.offset = parseSchedule(expression, j.options.Zone, faults), j.options.offset(name)
+	return j, faults
+}
+
+// newJob returns a job and its validation errors.
+func (r *Runner) newJob(name, kind string, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
+	j := &job{runner: r, store: r.store, config: r.config, name: name, kind: kind, userFunc: f, feed: newFeed(), done: make(chan struct{})}
+	faults := new(lease.Faults)
+	if len(name) > maxNameLen || strings.HasSuffix(name, jobrecord.Suffix) {
+		faults.Add("name", name, fmt.Sprintf("at most %d bytes that do not end in %s", maxNameLen, jobrecord.Suffix))
+	} else {
+		faults.Name(name)
+	}
+	if f == nil {
+		faults.Add("function", nil, "a function")
+	}
+	if len(options) > 1 {
+		faults.Add("options", len(options), "at most one Options")
+	}
+	if len(options) > 0 {
+		j.options = options[0]
+	}
+	j.options.validate(faults, kind == jobrecord.KindCron)
+	return j, faults
+}
+
+// add registers a job before Run, and keeps its errors for Validate.
+func (r *Runner) add(j *job, faults *lease.Faults) {
+	r.beforeRun(fmt.Sprintf("job %q is registered", j.name), func() {
+		if r.jobs[j.name] != nil {
+			faults.Add("name", j.name, "a name that no other job has")
+		}
+		if err := faults.Err(); err != nil {
+			r.registrationErrs = append(r.registrationErrs, fmt.Errorf("job %q: %w", j.name, err))
+		}
+		if j.kind == jobrecord.KindStartup {
+			r.startupTasks = append(r.startupTasks, j)
+		}
+		r.insert(j)
+	})
+}
+
+// set adds or replaces a job at any time.
+func (r *Runner) set(j *job, faults *lease.Faults) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.refuseStartupTask(j.name, faults)
+	err := faults.Err()
+	if err == nil && r.active != nil && r.active.Err() != nil {
+		err = fmt.Errorf("the runner has shut down: %w", lease.ErrClosed)
+	}
+	if err != nil {
+		return fmt.Errorf("set job %q: %w", j.name, err)
+	}
+	if old := r.jobs[j.name]; old != nil && old.stop != nil {
+		old.stop(errReplaced)
+		j.feed, j.predecessorDone = old.feed, old.done
+	}
+	r.changesJobs.Store(true)
+	r.insert(j)
+	if r.launching {
+		r.launch(j)
+	}
+	return nil
+}
+
+// refuseStartupTask adds a fault if name belongs to a start-up task. The caller holds r.mu.
+func (r *Runner) refuseStartupTask(name string, faults *lease.Faults) {
+	if slices.ContainsFunc(r.startupTasks, func(j *job) bool { return j.name == name }) {
+		faults.Add("name", name, "a name that no start-up task has")
+	}
+}
+
+// insert adds j to r.jobs, and widens the watch to cover it. The caller holds r.mu.
+func (r *Runner) insert(j *job) {
+	r.jobs[j.name] = j
+	name := j.name + jobrecord.Suffix
+	if r.hasPrefix && strings.HasPrefix(name, r.prefix) {
+		return
+	}
+	if !r.hasPrefix {
+		r.prefix, r.hasPrefix = name, true
+	}
+	for r.prefix != "" && (!strings.HasPrefix(name, r.prefix) || !utf8.ValidString(r.prefix)) {
+		r.prefix = r.prefix[:len(r.prefix)-1]
+	}
+	signal(r.prefixGrew)
+}

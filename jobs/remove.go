@@ -1,0 +1,149 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// keepRemoved is how long the record of a removed job is kept. Replicas that learn of the removal later still share its
+// scheduled times.
+const keepRemoved = time.Hour
+
+var errRemoved = errors.New("the job was removed")
+
+// Remove removes a job from this runner, and marks it as removed in the store. It can be called at any time and from any
+// goroutine, also for a job that this runner does not have. A loop or its shards are canceled, and a run of a cron job may
+// finish. Remove waits for neither.
+//
+// A removed job disappears from [List] and the metrics, and its record and checkpoints are deleted after about an hour.
+// Call Remove on every replica: one that still has the job keeps running it, and undoes the mark after ten minutes.
+//
+// If the store returns an error, the job has left this runner all the same; call Remove again. A start-up task cannot be
+// removed ([lease.ErrInvalid]).
+func (r *Runner) Remove(ctx context.Context, name string) error {
+	if err := r.remove(ctx, name); err != nil {
+		return fmt.Errorf("remove job %q: %w", name, err)
+	}
+	return nil
+}
+
+func (r *Runner) remove(ctx context.Context, name string) error {
+	writer, faults := r.newJob(name, "", func(context.Context, *Run) error { return nil }, nil)
+	if r.store == nil {
+		faults.Add("store", nil, "a store")
+	}
+	r.mu.Lock()
+	r.refuseStartupTask(name, faults)
+	switch j := r.jobs[name]; {
+	case faults.Err() != nil || j == nil:
+	case j.stop == nil:
+		delete(r.jobs, name)
+	default:
+		j.stop(errRemoved) // j does not write its definition from now on, so it cannot undo the mark
+	}
+	r.mu.Unlock()
+	if err := faults.Err(); err != nil {
+		return err
+	}
+	r.changesJobs.Store(true)
+	return writer.update(ctx, time.Now(), func(record *jobrecord.Record) error {
+		if record.Removed.IsZero() {
+			record.Removed = jobrecord.Now(ctx)
+		}
+		return nil
+	})
+}
+
+// deleteRemovedJobs periodically deletes the jobs that were removed keepRemoved ago, until ctx ends. It includes those of
+// other runners, which may have stopped since. What it cannot delete stays for the next round.
+func (r *Runner) deleteRemovedJobs(ctx context.Context) {
+	expired := func(record *jobrecord.Record) bool {
+		return !record.Removed.IsZero() && jobrecord.Now(ctx).Sub(record.Removed) >= keepRemoved
+	}
+	for sleep(ctx, keepRemoved/2, nil) {
+		if !r.changesJobs.Load() {
+			continue
+		}
+		var leases []lease.Record
+		_ = r.call(ctx, time.Now(), func(ctx context.Context) (err error) {
+			leases, err = r.store.List(ctx, "")
+			return err
+		})
+		for _, l := range leases {
+			name, isRecord := strings.CutSuffix(l.Name, jobrecord.Suffix)
+			if !isRecord {
+				continue
+			}
+			if record, err := jobrecord.Decode(l.Data); err == nil && expired(record) {
+				_ = r.call(ctx, time.Now(), func(ctx context.Context) error { return forget(ctx, r.store, name, expired) })
+			}
+		}
+	}
+}
+
+// Forget deletes the stored state of a job that was removed from the service: its record, checkpoints and scheduled
+// times. A runner that still has the job registers it again, as a new job, so a forgotten start-up task runs again
+// at the next start. The error is [lease.ErrHeld] while the job runs, and [lease.ErrNotFound] if there is no such
+// job.
+func Forget(ctx context.Context, store Store, name string) error {
+	if err := forget(ctx, store, name, func(*jobrecord.Record) bool { return true }); err != nil {
+		return fmt.Errorf("forget job %q: %w", name, err)
+	}
+	return nil
+}
+
+// forget deletes a job if its record meets condition while no replica can change it or start a run.
+func forget(ctx context.Context, store Store, name string, condition func(*jobrecord.Record) bool) error {
+	if err := lease.CheckName(name); err != nil {
+		return err
+	}
+	record, err := readRecord(ctx, store, name)
+	switch {
+	case errors.Is(err, jobrecord.ErrUnreadable):
+		record = new(jobrecord.Record)
+	case err != nil:
+		return err
+	case record.Kind == "":
+		return notFoundError{}
+	}
+	var shards []lease.Record
+	if record.Kind == jobrecord.KindShards {
+		shards, err = store.List(ctx, jobrecord.ShardPrefix(name))
+		if err != nil {
+			return err
+		}
+	}
+	for _, shard := range shards {
+		if shard.Held() {
+			return &lease.HeldError{Name: shard.Name, Owner: shard.Owner, Token: shard.Token, Remaining: shard.Remaining}
+		}
+	}
+	ttl := recordTTL(record)
+	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
+	return withLease(ctx, store, name, ttl, func(ctx context.Context, own lease.Grant) error {
+		return withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, companion lease.Grant) error {
+			record, err := readRecord(ctx, store, name)
+			if errors.Is(err, jobrecord.ErrUnreadable) {
+				record, err = new(jobrecord.Record), nil
+			}
+			if err != nil || !condition(record) {
+				return err
+			}
+			for _, shard := range shards {
+				if err := withLease(ctx, store, shard.Name, ttl, deleteData); err != nil {
+					return err
+				}
+			}
+			if err := deleteData(ctx, own); err != nil {
+				return err
+			}
+			return deleteData(ctx, companion) // last, so that a call that fails midway can be repeated
+		})
+	})
+}
