@@ -97,3 +97,23 @@ func TestRun_KeeperFrozenAsTheProgramStarts(t *testing.T) {
 		r.wantExit(exitLost)
 	}
 }
+
+// The command names the background processes that it kills when the program exits, and is silent if there are none.
+func TestRun_ReportsKilledBackgroundProcesses(t *testing.T) {
+	t.Parallel()
+	addr := openSingleNode(t)
+	const script = `sleep 1000 & until [ "$(cat /proc/$!/comm)" = sleep ]; do :; done; echo $!`
+	const message = `killed the background processes that the program left behind (to let them finish, end the script with "wait"): ["sleep"]`
+	got := startRun(t, "plain", "--addr", addr, "--", "sh", "-c", script).wait().want(t, exitOK, message)
+	wantPIDsDead(t, got.out)
+
+	if got := startRun(t, "waits", "--addr", addr, "--", "sh", "-c", "true & wait").wait().want(t, exitOK); got.err != "" {
+		t.Errorf("a program that leaves nothing behind causes %q", got.err)
+	}
+
+	guarded := startRun(t, "guarded", "--cron", "@every 1s", "--addr", addr, "--", "sh", "-c", script)
+	guarded.readPID()
+	guarded.readPID() // the first run has ended
+	guarded.signal(syscall.SIGTERM)
+	guarded.wantExit(exitOK, message)
+}

@@ -107,7 +107,8 @@ func (f *front) endedByStopSignal(code int) bool {
 func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 	ended := make(chan unix.WaitStatus, 1)
 	go func() {
-		ended <- f.tree.reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
+		status, _ := f.tree.reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
+		ended <- status
 	}()
 	messages := readMessages(f.conn)
 	for {

@@ -19,6 +19,9 @@ func signalGroup(p *os.Process, _ os.Signal) error {
 	return nil
 }
 
+// killGroup returns false: this system has no process groups.
+func killGroup(*os.Process) bool { return false }
+
 func exitCode(s *os.ProcessState) int { return s.ExitCode() }
 
 // IsReload returns false: this system has no reload signals.

@@ -20,6 +20,9 @@ func signalGroup(p *os.Process, s os.Signal) error {
 	return nil
 }
 
+// killGroup kills the process group of p, and reports whether it still had a member.
+func killGroup(p *os.Process) bool { return syscall.Kill(-p.Pid, syscall.SIGKILL) == nil }
+
 func exitCode(s *os.ProcessState) int {
 	if status, ok := s.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		return 128 + int(status.Signal())

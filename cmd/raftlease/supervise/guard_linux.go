@@ -91,5 +91,5 @@ func runGuard(conn *os.File, cmd *exec.Cmd) int {
 		}
 		_ = t.signalAll(unix.SIGKILL) // reap reports errors
 	}()
-	return exitCode(t.reap(cmd.Process.Pid, func(unix.Signal) {}, reportError))
+	return t.waitForProgram(cmd.Process.Pid, func(unix.Signal) {}, reportError)
 }

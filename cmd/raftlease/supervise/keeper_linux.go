@@ -197,14 +197,15 @@ func (j *Job) Close() {
 // Wait blocks until the program and all its descendants have exited. Descendants that outlive the
 // program are killed, unless the job was sent SIGTERM: then they may run until SIGKILL is sent.
 // Wait returns the program's exit code, or 128 plus the number of the signal that terminated it.
-// It calls reportError when a process cannot be signaled.
+// It calls reportError when a process cannot be signaled, and when it has killed processes that the
+// program left behind.
 func (j *Job) Wait(reportError func(error)) int {
 	if j.guardPipe != nil {
 		return j.waitGuard()
 	}
-	status := j.tree.reap(j.cmd.Process.Pid, j.reportStateChange, reportError)
+	code := j.tree.waitForProgram(j.cmd.Process.Pid, j.reportStateChange, reportError)
 	_ = j.cmd.Process.Release()
-	return exitCode(status)
+	return code
 }
 
 func exitCode(status unix.WaitStatus) int {

@@ -86,10 +86,13 @@ func (j *Job) KillIn(time.Duration) {}
 func (j *Job) Close() {}
 
 // Wait blocks until the program exits, and then kills the rest of its process group. It returns the
-// program's exit code, or 128 plus the number of the signal that terminated it.
+// program's exit code, or 128 plus the number of the signal that terminated it. It calls
+// reportError if the program exited by itself and left processes behind.
 func (j *Job) Wait(reportError func(error)) int {
 	_ = j.cmd.Wait() // ProcessState has the result
-	_ = j.Signal(os.Kill)
+	if killGroup(j.cmd.Process) && j.cmd.ProcessState.Exited() {
+		reportError(errLeftoversKilled)
+	}
 	j.ended.Store(true)
 	return exitCode(j.cmd.ProcessState)
 }

@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processStat holds the state and the IDs from /proc/PID/stat.
+// processStat holds the name, the state and the IDs from /proc/PID/stat.
 type processStat struct {
-	state                       string // "T" if the process is suspended
+	name                        string
+	state                       string // "T" if the process is suspended, and "Z" if it has exited
 	pid, parent, group, session int
 }
 
@@ -26,8 +27,10 @@ func readProcessStat(pid string) (processStat, error) {
 	}
 	// The name in parentheses may contain any character.
 	var p processStat
-	_, err = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &p.state, &p.parent, &p.group, &p.session)
+	nameEnd := bytes.LastIndexByte(text, ')')
+	_, err = fmt.Sscan(string(text[nameEnd+1:]), &p.state, &p.parent, &p.group, &p.session)
 	if err == nil {
+		p.name = string(text[bytes.IndexByte(text, '(')+1 : nameEnd])
 		p.pid, err = strconv.Atoi(pid)
 	}
 	return p, err
@@ -49,15 +52,15 @@ type processTree struct {
 // markChildrenInherited adds the current children of this process to t.inheritedChildren.
 func (t *processTree) markChildrenInherited() {
 	all, _ := t.descendants() // after an error, no child is marked
-	for _, pid := range all {
-		if p, err := readProcessStat(strconv.Itoa(pid)); err == nil && p.parent == os.Getpid() {
-			t.inheritedChildren = append(t.inheritedChildren, pid)
+	for _, p := range all {
+		if p.parent == os.Getpid() {
+			t.inheritedChildren = append(t.inheritedChildren, p.pid)
 		}
 	}
 }
 
 // descendants returns the processes of t, parents first.
-func (t *processTree) descendants() ([]int, error) {
+func (t *processTree) descendants() ([]processStat, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, err
@@ -67,19 +70,19 @@ func (t *processTree) descendants() ([]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	children := map[int][]int{}
+	children := map[int][]processStat{}
 	for _, name := range names {
 		if name[0] < '0' || name[0] > '9' {
 			continue
 		}
 		// An error means that the process has just exited.
 		if p, err := readProcessStat(name); err == nil && !slices.Contains(t.inheritedChildren, p.pid) {
-			children[p.parent] = append(children[p.parent], p.pid)
+			children[p.parent] = append(children[p.parent], p)
 		}
 	}
-	all := []int{os.Getpid()}
+	all := []processStat{{pid: os.Getpid()}}
 	for i := 0; i < len(all); i++ {
-		all = append(all, children[all[i]]...)
+		all = append(all, children[all[i].pid]...)
 	}
 	return all[1:], nil
 }
@@ -88,10 +91,7 @@ func (t *processTree) descendants() ([]int, error) {
 // returns true.
 func hasSuspendedDescendant() bool {
 	all, err := new(processTree).descendants()
-	return err != nil || slices.ContainsFunc(all, func(pid int) bool {
-		p, err := readProcessStat(strconv.Itoa(pid))
-		return err == nil && p.state == "T"
-	})
+	return err != nil || slices.ContainsFunc(all, func(p processStat) bool { return p.state == "T" })
 }
 
 // becomeSubreaper makes this process the parent of all orphaned descendants, so that none escapes.
@@ -107,6 +107,12 @@ func becomeSubreaper() error {
 
 // signalAll sends s to all descendants. It returns an error if one of them could not be signaled.
 func (t *processTree) signalAll(s unix.Signal) error {
+	_, err := t.signalLiving(s)
+	return err
+}
+
+// signalLiving is like signalAll, and also returns the names of the processes that had not exited and got the signal.
+func (t *processTree) signalLiving(s unix.Signal) (names []string, err error) {
 	switch s {
 	case unix.SIGTERM:
 		t.termSent.Store(true)
@@ -114,12 +120,15 @@ func (t *processTree) signalAll(s unix.Signal) error {
 		t.killSent.Store(true)
 	}
 	all, err := t.descendants()
-	for _, pid := range all {
-		if e := unix.Kill(pid, s); e != nil && e != unix.ESRCH {
-			err = fmt.Errorf("send %v to process %d, which belongs to another user: %w", s, pid, e)
+	for _, p := range all {
+		switch e := unix.Kill(p.pid, s); {
+		case e == nil && p.state != "Z":
+			names = append(names, p.name)
+		case e != nil && e != unix.ESRCH:
+			err = fmt.Errorf("send %v to process %d, which belongs to another user: %w", s, p.pid, e)
 		}
 	}
-	return err
+	return names, err
 }
 
 // killAfter kills all descendants after d. Nothing is killed after cancel has returned, so a program that starts later
@@ -144,10 +153,11 @@ func (t *processTree) killAfter(d time.Duration, reportError func(error)) (cance
 // script exits at once while its worker is still cleaning up. When the child is suspended, reap calls changed with the
 // signal that suspended it. When the child resumes, reap calls changed with SIGCONT.
 //
+// leftovers has the names of the descendants that were killed only because the child had exited.
+//
 // A process that is forked during the killing cannot escape. When its parent dies, it becomes a child of this process
 // before the parent is reaped, and reap scans for descendants again after each reaped process.
-func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(error)) unix.WaitStatus {
-	var result unix.WaitStatus
+func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(error)) (result unix.WaitStatus, leftovers []string) {
 	for exited := false; ; {
 		var status unix.WaitStatus
 		child, err := unix.Wait4(-1, &status, unix.WUNTRACED|unix.WCONTINUED, nil)
@@ -155,7 +165,7 @@ func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(
 		case err == unix.EINTR:
 			continue
 		case err != nil: // ECHILD
-			return result
+			return result, leftovers
 		case child == pid && status.Stopped():
 			changed(status.StopSignal())
 		case child == pid && status.Continued():
@@ -177,15 +187,30 @@ func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(
 		if !exited || t.termSent.Load() && !t.killSent.Load() {
 			continue
 		}
-		if err := t.signalAll(unix.SIGKILL); err != nil {
+		alreadyKilled := t.killSent.Load()
+		killed, err := t.signalLiving(unix.SIGKILL)
+		if err != nil {
 			reportError(err)
+		}
+		if !alreadyKilled {
+			leftovers = killed
 		}
 		if len(t.inheritedChildren) > 0 { // Wait4 does not return ECHILD while an inherited child lives
 			if left, err := t.descendants(); err == nil && len(left) == 0 {
-				return result
+				return result, leftovers
 			}
 		}
 	}
+}
+
+// waitForProgram is like reap for a program. It reports the leftovers, and returns the program's exit code.
+func (t *processTree) waitForProgram(pid int, changed func(unix.Signal), reportError func(error)) int {
+	status, leftovers := t.reap(pid, changed, reportError)
+	if len(leftovers) > 0 && status.Signal() != unix.SIGINT { // after Ctrl-C they were exiting anyway
+		slices.Sort(leftovers)
+		reportError(fmt.Errorf("%w: %q", errLeftoversKilled, slices.Compact(leftovers)))
+	}
+	return exitCode(status)
 }
 
 // Attributes returns process attributes that start a child in its own process group. The kernel
