@@ -30,7 +30,7 @@ from ._once import NOTHING_RAN, Once
 from .errors import LeaseError, NotDoneError, PerhapsDoneError, RefusedError
 
 __all__ = ["Client", "Grant", "LeaseError", "NotDoneError", "PerhapsDoneError", "RefusedError", "Signal"]
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 T = TypeVar("T")
 

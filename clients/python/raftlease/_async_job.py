@@ -4,15 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import threading
-from collections.abc import Awaitable, Callable, Generator
-from typing import Any, Generic, TypeVar, cast
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any, Generic, TypeVar
 
 from . import Grant, Signal
+from ._cancellation import CheckedJob, group_tasks
 from .errors import RefusedError
 
 T = TypeVar("T")
 R = TypeVar("R")
+
+_log = logging.getLogger("raftlease")
+
+_MIN_CLEANUP = 0.5  # seconds for which a job may clean up after a loss, unless its margin is longer
+_CANCEL_INTERVAL = 0.1  # seconds between the cancellations that follow
+_REPORT_AFTER = 2.0  # seconds of such cancellations after which the job is logged
 
 
 def call_in_thread(name: str, call: Callable[[], R]) -> asyncio.Future[R]:
@@ -44,7 +53,7 @@ class _JobFailed(Exception):
 
 
 class AsyncJob(Generic[T]):
-    """One run of an async job. hold runs in the holding thread, and all other methods in the event loop."""
+    """One run of an async job. hold and _wait_for_job run in the holding thread, and all other methods in the event loop."""
 
     result: T
 
@@ -56,18 +65,43 @@ class AsyncJob(Generic[T]):
         self._job, self._task, self._loop = job, task, task.get_loop()
         self._granted: asyncio.Future[tuple[Signal, Grant]] = self._loop.create_future()
         self._ended = threading.Event()
-        self._running = False
+        self._running: Awaitable[T] | None = None  # the job, until it ends
+        self._cancel_pending = False  # keeps cancellations from piling up while the event loop is blocked
         self._succeeded = False
-        self._interrupted = False  # this object has cancelled the task
+        self._cancellations = 0  # how often this object has cancelled the task
 
     def hold(self, signal: Signal, grant: Grant) -> None:
         """Is the job of the blocking client. It returns only after the coroutine has ended, so the release cannot come earlier."""
         signal._on_set = lambda: _call_soon(self._loop, self._interrupt)
         _call_soon(self._loop, self._granted.set_result, (signal, grant))
-        while not self._ended.wait(1) and not self._loop.is_closed():
-            pass
+        self._wait_for_job(grant)
         if not self._succeeded:
             raise _JobFailed
+
+    def _wait_for_job(self, grant: Grant) -> None:
+        """Returns when the job has ended. After a loss it cancels the job until then, because a job can swallow a cancellation.
+
+        It reads the grant and not the signal, because a handover may have set that earlier.
+        """
+        cleanup = max(_MIN_CLEANUP, grant._margin_ms / 1000)
+        lost_at, reported = 0.0, False
+        while not self._ended.wait(_CANCEL_INTERVAL) and not self._loop.is_closed():
+            if grant.remaining() > 0:
+                continue
+            lost_at = lost_at or time.monotonic()
+            lost_for = time.monotonic() - lost_at
+            if lost_for > cleanup and not self._cancel_pending:
+                self._cancel_pending = True
+                _call_soon(self._loop, self._cancel_again)
+            if lost_for > cleanup + _REPORT_AFTER and not reported:
+                reported = True
+                _log.error(
+                    'the job of lease "%s" still runs %.0f s after the loss (token %d), perhaps beside its successor: '
+                    "it ignores cancellation, waits for a thread or blocks the event loop",
+                    grant.name,
+                    lost_for,
+                    grant.token,
+                )
 
     async def run(self, name: str, call: Callable[[], R]) -> R:
         """Runs call, which passes hold to the blocking client, and awaits the job when hold is called."""
@@ -98,20 +132,22 @@ class AsyncJob(Generic[T]):
 
     async def _await_job(self, signal: Signal, grant: Grant) -> None:
         earlier_requests = self._task.cancelling()
-        self._running = True
+        self._running = self._call_job(grant)
         try:
             # After a freeze, the job would take a step before any thread has noticed the loss. Reading the signal
             # checks the clock, and lets a due renewal finish if the previous step has held the interpreter lock.
-            self.result = await _Checked(self._call_job(grant), lambda: signal.is_set() and self._interrupt())
+            self.result = await CheckedJob(
+                self._running, lambda: signal.is_set() and self._interrupt(), lambda: self._task.cancelling() > earlier_requests
+            )
             self._succeeded = True
         except asyncio.CancelledError:
             # As in asyncio.timeout, a cancellation from outside takes precedence.
-            if self._interrupted and self._task.cancelling() - 1 <= earlier_requests:
+            if self._cancellations and self._task.cancelling() - self._cancellations <= earlier_requests:
                 raise signal.reason or _JobFailed() from None
             raise
         finally:
-            self._running = False
-            if self._interrupted:
+            self._running = None
+            for _ in range(self._cancellations):
                 self._task.uncancel()
 
     async def _call_job(self, grant: Grant) -> T:
@@ -122,35 +158,14 @@ class AsyncJob(Generic[T]):
 
     def _interrupt(self) -> bool:
         """Cancels the job once, and reports whether it has just done so."""
-        if not self._running or self._interrupted:
+        if self._running is None or self._cancellations:
             return False
-        self._interrupted = True
+        self._cancellations = 1
         return self._task.cancel()
 
-
-class _Checked(Generic[T]):
-    """Awaits a job, and calls cancel_now before each of its steps. That reports whether it has cancelled the task."""
-
-    def __init__(self, job: Awaitable[T], cancel_now: Callable[[], bool]) -> None:
-        self._job, self._cancel_now = job, cancel_now
-
-    def __await__(self) -> Generator[Any, None, T]:
-        steps = self._job.__await__()
-        error: BaseException | None = None
-        while True:
-            if self._cancel_now():
-                error = yield from _suspend(None)  # the task delivers the cancellation
-            try:
-                waiting_for = steps.send(None) if error is None else steps.throw(error)
-            except StopIteration as end:
-                return cast(T, end.value)
-            error = yield from _suspend(waiting_for)
-
-
-def _suspend(waiting_for: object) -> Generator[Any, None, BaseException | None]:
-    """Yields to the task, and returns the exception with which the task resumes, if any."""
-    try:
-        yield waiting_for
-    except BaseException as error:
-        return error
-    return None
+    def _cancel_again(self) -> None:
+        self._cancel_pending = False
+        if self._running is not None:
+            self._cancellations += 1
+            for task in [self._task, *group_tasks(self._running)]:
+                task.cancel()

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import logging
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -28,10 +29,32 @@ NOTHING_RAN = object()
 
 _FIRST_PAUSE, _MAX_PAUSE = 0.02, 1.0  # seconds between two attempts
 _MARK_WAIT = 1.0  # seconds for which a call without wait lets the holder mark the slot
+_EXIT_WAIT = 1.0  # seconds for which a call waits even if it delays the exit of the process
 _FAR_AHEAD = 24 * 3600 * SECOND  # a slot so far in the future that blocks earlier ones is an error
 _END_OF_TIME = from_datetime(datetime.max.replace(tzinfo=UTC))
 
 _calls: set[Once] = set()  # in flight in this process
+
+
+class _StopOrExit(threading.Event):
+    """Reads as set if stop is, or if the process cannot exit because the calling thread still waits for its slot.
+
+    At exit, Python joins the threads of every ThreadPoolExecutor, as APScheduler uses, before it calls any atexit
+    handler, so the application has no place to set stop. Other threads are left alone: a program may do all its work in
+    them after the main thread has ended.
+    """
+
+    def __init__(self, stop: threading.Event) -> None:
+        super().__init__()
+        self._stop, self._began = stop, time.monotonic()
+
+    def delays_exit(self) -> bool:
+        pools = sys.modules.get("concurrent.futures.thread")  # it has no public way to ask either question
+        joined = getattr(pools, "_shutdown", False) and threading.current_thread() in getattr(pools, "_threads_queues", ())
+        return joined and time.monotonic() - self._began > _EXIT_WAIT
+
+    def is_set(self) -> bool:
+        return self._stop.is_set() or self.delays_exit()
 
 
 class Once:
@@ -66,21 +89,25 @@ class Once:
         pause, held_since = _FIRST_PAUSE, 0.0
         reported: str | None = ""
         stop = stop or threading.Event()
+        ending = _StopOrExit(stop)  # only for the wait, because an exit must not interrupt a job that has started
         while not stop.is_set():
             try:
-                if self._is_open(self._read_mark(stop)):
+                if self._is_open(self._read_mark(ending)):
                     self._client.run(self._name, self._work, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=False, stop=stop)
                 return self._ran
             except LeaseError as error:
                 if self._marking or error.code == "invalid":
                     raise
                 if self._superseded:
-                    self._log_superseded()
+                    self._log_skipped("a later slot was due")
                     return False
                 held = error.code == "held"
                 held_since = held_since or time.monotonic()
                 if not wait and (not held or time.monotonic() - held_since > _MARK_WAIT):
                     raise
+                if ending.delays_exit():
+                    self._log_skipped("the process exited")
+                    return False
                 if reported != error.code and not stop.is_set():
                     reported = error.code
                     _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', self._name, error)
@@ -117,7 +144,7 @@ class Once:
         now = _now()
         if mark.is_open(self._slot, now):
             if self._superseded:
-                self._log_superseded()
+                self._log_skipped("a later slot was due")
             return not self._superseded
         reason = mark.why_skipped(self._slot, now)
         if reason is not None:
@@ -126,8 +153,8 @@ class Once:
             _log.warning('lease "%s" skipped a run: %s', self._name, reason)
         return False
 
-    def _log_superseded(self) -> None:
-        _log.warning('lease "%s" skipped a run: slot %s was still waiting when a later slot was due', self._name, format_time(self._slot))
+    def _log_skipped(self, event: str) -> None:
+        _log.warning('lease "%s" skipped a run: slot %s was still waiting when %s', self._name, format_time(self._slot), event)
 
 
 def _now() -> int:

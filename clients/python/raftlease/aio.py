@@ -6,18 +6,49 @@ do not occupy the loop's default executor, which it needs for getaddrinfo.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import contextvars
 import os
 import ssl
 from collections.abc import Awaitable, Callable
 from datetime import datetime
-from typing import TypeVar
+from typing import ParamSpec, TypeVar
 
 from . import Client, Grant
 from ._async_job import AsyncJob, call_in_thread
 
-__all__ = ["AsyncClient"]
+__all__ = ["AsyncClient", "to_thread"]
 
+P = ParamSpec("P")
 T = TypeVar("T")
+
+
+async def to_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    """Is like asyncio.to_thread, but if it is cancelled, it raises CancelledError only after function has returned.
+
+    A job that awaits it therefore keeps its lease for as long as the thread works. A function that still waits for a
+    thread of the default executor is not called.
+    """
+    context, cancelled = contextvars.copy_context(), False
+
+    def call() -> T:
+        if cancelled:
+            raise asyncio.CancelledError
+        return context.run(function, *args, **kwargs)
+
+    work = asyncio.get_running_loop().run_in_executor(None, call)  # not a task, which asyncio.run would cancel at shutdown
+    try:
+        await asyncio.wait([work])
+    except asyncio.CancelledError:
+        cancelled = True
+        while not work.done():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait([work])
+        if not work.cancelled():
+            work.exception()  # marks it as read, because the cancellation takes precedence
+        raise
+    return work.result()
 
 
 class AsyncClient:
@@ -54,8 +85,10 @@ class AsyncClient:
         """Awaits job(grant) in the calling task while this process holds the lease, and returns its result.
 
         If the lease is lost, job is cancelled, and run raises a RefusedError with the code "lost" whatever job
-        does. A handover also cancels job, and run raises a NotDoneError unless job returns. If the task is
-        cancelled, run releases the lease after job has ended, and then raises CancelledError.
+        does. job has margin_ms, and at least 0.5 s, to clean up, and is then cancelled until it ends. A handover
+        cancels job once, and run raises a NotDoneError unless job returns. If the task is cancelled, run releases
+        the lease after job has ended, and then raises CancelledError. It does not wait for a thread that job has
+        started with asyncio.to_thread; use this module's to_thread instead.
         """
         bridge = AsyncJob(job)
         await bridge.run(name, lambda: self._client.run(name, bridge.hold, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=wait, stop=bridge.stop))

@@ -1,7 +1,10 @@
 package clients
 
 import (
+	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -42,8 +45,37 @@ func TestPython_Installed(t *testing.T) {
 	})
 
 	runProgram(t, clone, system, "-m", "pip", "wheel", "--no-index", "--no-build-isolation", ".")
-	python := install(t, onlyMatch(t, clone, "raftlease-*.whl"))
-	t.Run("threads, asyncio and servers", func(t *testing.T) { runProgram(t, tests, python, "-m", "unittest") })
+	wheel := documentedPackage(t, clone, `raftlease-\S+\.whl`)
+	python := install(t, wheel)
+	t.Run("over an earlier release", func(t *testing.T) {
+		python := install(t, extractRelease(t, "16d2c6d", "clients/python"))
+		runProgram(t, tests, python, "-m", "pip", "install", "--no-index", wheel)
+		runProgram(t, tests, python, "-c",
+			"import importlib.metadata, raftlease.aio; assert raftlease.__version__ == importlib.metadata.version('raftlease')")
+	})
+	// remaining has the test modules that have not run yet.
+	remaining, err := fs.Glob(os.DirFS(tests), "test_*.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Run("oldest and newest Python", func(t *testing.T) {
+		t.Setenv("PYTHONPATH", wheel)
+		all := map[string]func(t *testing.T){}
+		for _, version := range supportedPythons {
+			python := requirePythonVersion(t, version)
+			for _, module := range []string{"test_aio.py", "test_cancellation.py", "test_once.py"} {
+				all[version+" "+module] = func(t *testing.T) { runProgram(t, tests, python, "-m", "unittest", module) }
+			}
+			for name, r := range pythonRecipes(t, python, tests) {
+				all[version+" "+name] = func(t *testing.T) { r.check(t, c) }
+			}
+		}
+		runConcurrently(t, all)
+		remaining = slices.DeleteFunc(remaining, func(module string) bool { return all[supportedPythons[0]+" "+module] != nil })
+	})
+	t.Run("threads, asyncio and servers", func(t *testing.T) {
+		runProgram(t, tests, append([]string{python, "-m", "unittest"}, remaining...)...)
+	})
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
@@ -66,7 +98,14 @@ func TestTypeScript_Installed(t *testing.T) {
 	})
 
 	runProgram(t, clone, "npm", "pack")
-	runProgram(t, project, "npm", "install", "--ignore-scripts", onlyMatch(t, clone, "raftlease-*.tgz"))
+	runProgram(t, project, "npm", "install", "--ignore-scripts", documentedPackage(t, clone, `raftlease-\S+\.tgz`))
 	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
+	t.Run("recipes", func(t *testing.T) {
+		all := map[string]func(t *testing.T){}
+		for name, r := range nodeRecipes(t, project) {
+			all[name] = func(t *testing.T) { r.check(t, c) }
+		}
+		runConcurrently(t, all)
+	})
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })
 }

@@ -5,7 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -32,6 +34,32 @@ func requirePython(t *testing.T, modules string) string {
 	}
 	skipMissing(t, "Python 3.11 or later with the modules "+modules)
 	return ""
+}
+
+// supportedPythons lists the oldest and the newest Python that the client supports. .ci/setup installs them.
+var supportedPythons = []string{"3.11", "3.15"}
+
+// requirePythonVersion returns the path of an interpreter of that version that has APScheduler.
+func requirePythonVersion(t *testing.T, version string) string {
+	t.Helper()
+	name := "python" + version
+	for _, python := range []string{filepath.Join("/opt/raftlease", name, "bin", name), name} {
+		if exec.Command(python, "-c", "import apscheduler").Run() == nil {
+			return python
+		}
+	}
+	skipMissing(t, name+" with APScheduler; .ci/setup installs it")
+	return ""
+}
+
+// runConcurrently runs subtests at the same time and waits for them. Unlike with t.Parallel, their number is not limited
+// to that of the processors, which suits tests that mostly wait.
+func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range tests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
 }
 
 func requireNode(t *testing.T) {
@@ -80,12 +108,34 @@ func copyOutsideCheckout(t *testing.T, dir string) string {
 	return clone
 }
 
-// onlyMatch returns the one file that matches pattern in dir.
-func onlyMatch(t *testing.T, dir, pattern string) string {
+// extractRelease returns a copy of the directory dir of a released commit.
+func extractRelease(t *testing.T, commit, dir string) string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, pattern))
-	if len(files) != 1 {
-		t.Fatalf("%s matches %q (%v), want one file", pattern, files, err)
+	to := t.TempDir()
+	archive := filepath.Join(to, "release.tar")
+	if exec.Command("git", "-C", "../../..", "archive", "-o", archive, commit, dir).Run() != nil {
+		skipMissing(t, "git checkout with commit "+commit)
 	}
-	return files[0]
+	runProgram(t, to, "tar", "-xf", archive)
+	return filepath.Join(to, dir)
+}
+
+// documentedPackage returns the path of the package file that the README in dir tells the user to install.
+func documentedPackage(t *testing.T, dir, pattern string) string {
+	t.Helper()
+	file := regexp.MustCompile(pattern).FindString(readFile(t, filepath.Join(dir, "README.md")))
+	path := filepath.Join(dir, file)
+	if _, err := os.Stat(path); file == "" || err != nil {
+		t.Fatalf("the README installs %q, which was not built: %v", file, err)
+	}
+	return path
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }

@@ -4,6 +4,8 @@ import base64
 import json
 import os
 import pathlib
+import subprocess
+import sys
 import threading
 import time
 import unittest
@@ -106,6 +108,23 @@ class Once(unittest.TestCase):
         waiting = self.pool.submit(self.once, SLOT, stop=stop)
         stop.set()
         self.assertIsInstance(waiting.exception(PATIENCE), NotDoneError)
+
+    def test_only_a_thread_of_a_pool_stops_waiting_at_exit(self):
+        grant = self.client.acquire(self.name, "another", 600_000)
+        program = f"""
+import concurrent.futures, datetime, threading, raftlease
+def once(who):
+    print(who, raftlease.Client({ADDRESSES}).once({self.name!r}, {SLOT!r}, lambda *_: None), flush=True)
+threading.Thread(target=once, args=["thread"]).start()
+threading.Event().wait(0.5)  # a thread that stopped waiting too would do so first
+pool = concurrent.futures.ThreadPoolExecutor()
+pool.submit(once, "pool")
+"""
+        process = self.enterContext(subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True))
+        self.addCleanup(process.kill)
+        self.assertEqual(self.pool.submit(process.stdout.readline).result(PATIENCE), "pool False\n")
+        self.client.release(self.name, grant.owner, grant.token)
+        self.assertEqual(process.communicate(timeout=PATIENCE)[0], "thread True\n")
 
     def test_other_data_and_a_mark_far_ahead_are_errors(self):
         grant = self.client.acquire(self.name, "another", 60_000)

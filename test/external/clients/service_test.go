@@ -1,0 +1,232 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// service is the processes that run one recipe.
+type service struct {
+	*testing.T
+	cluster   *cluster
+	recipe    recipe
+	dir       string // has the processes' output, and the file that makes their jobs slow
+	processes []*process
+}
+
+func newService(t *testing.T, c *cluster, r recipe) *service {
+	return &service{T: t, cluster: c, recipe: r, dir: t.TempDir()}
+}
+
+// await ends the test unless done returns true within a minute.
+func (s *service) await(what string, done func() bool) {
+	s.Helper()
+	for end := time.Now().Add(time.Minute); !done(); <-time.After(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			s.Fatalf("%s: not within a minute", what)
+		}
+	}
+}
+
+// setSlow makes each step that starts from now on last until setSlow(false).
+func (s *service) setSlow(slow bool) {
+	s.Helper()
+	file := filepath.Join(s.dir, "slow")
+	var err error
+	if slow {
+		err = os.WriteFile(file, nil, 0o600)
+	} else {
+		err = os.Remove(file)
+	}
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+// work is a step of a job.
+type work struct {
+	number int64 // its token, or its slot in Unix seconds
+	slow   bool
+}
+
+// work returns the steps of all processes, by number.
+func (s *service) work() (all []work) {
+	for _, p := range s.processes {
+		all = append(all, p.work()...)
+	}
+	slices.SortStableFunc(all, func(a, b work) int { return cmp.Compare(a.number, b.number) })
+	return all
+}
+
+func (s *service) lastWork() work {
+	all := s.work()
+	return all[len(all)-1]
+}
+
+// awaitWork returns the first number above after for which p has worked, or any process if p is nil.
+func (s *service) awaitWork(p *process, after int64) int64 {
+	s.Helper()
+	steps := s.work
+	if p != nil {
+		steps = p.work
+	}
+	return s.awaitStep(fmt.Sprint("work after ", after), steps, func(w work) bool { return w.number > after })
+}
+
+// awaitStep returns the number of the first of steps that matches.
+func (s *service) awaitStep(what string, steps func() []work, matches func(work) bool) (number int64) {
+	s.Helper()
+	s.await(what, func() bool {
+		all := steps()
+		i := slices.IndexFunc(all, matches)
+		if i >= 0 {
+			number = all[i].number
+		}
+		return i >= 0
+	})
+	return number
+}
+
+// awaitSlowWork returns the number of the first slow one of steps.
+func (s *service) awaitSlowWork(steps func() []work) int64 {
+	s.Helper()
+	return s.awaitStep("a slow step", steps, func(w work) bool { return w.slow })
+}
+
+func (s *service) checkNoWorkAfter(number int64, during string) {
+	s.Helper()
+	if last := s.lastWork().number; last > number {
+		s.Errorf("work for %d started during %s, after that for %d", last, during, number)
+	}
+}
+
+// proxy forwards the calls of processes to the cluster.
+type proxy struct {
+	service       *service
+	address       string
+	down          atomic.Bool // it drops every new call
+	downAtRelease atomic.Bool // it goes down at the next release, when no slot is about to start
+	renewals      atomic.Int64
+}
+
+func (s *service) newProxy() *proxy {
+	p := &proxy{service: s}
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.cluster.addresses[0]})
+	forward.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch verb := path.Base(r.URL.Path); {
+		case p.down.Load():
+			panic(http.ErrAbortHandler)
+		case verb == "Renew":
+			p.renewals.Add(1)
+		case verb == "Release" && p.downAtRelease.Swap(false):
+			p.down.Store(true)
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	s.Cleanup(server.Close)
+	p.address = server.Listener.Addr().String()
+	return p
+}
+
+// awaitRenewals waits for n more renewals.
+func (p *proxy) awaitRenewals(n int64) {
+	p.service.Helper()
+	n += p.renewals.Load()
+	p.service.await("renewals", func() bool { return p.renewals.Load() >= n })
+}
+
+// process runs a recipe.
+type process struct {
+	service *service
+	proxy   *proxy
+	cmd     *exec.Cmd
+	output  string // path of the file with its stdout and stderr
+	exited  atomic.Bool
+}
+
+func (s *service) start(via *proxy) *process {
+	s.Helper()
+	output, err := os.CreateTemp(s.dir, "output")
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer output.Close()
+	cmd := exec.Command(s.recipe.command[0], s.recipe.command[1:]...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = s.recipe.dir, output, output
+	cmd.Env = append(os.Environ(), "RECIPE="+s.recipe.code, "PROXY="+via.address, "SLOW="+filepath.Join(s.dir, "slow"))
+	if err := cmd.Start(); err != nil {
+		s.Fatal(err)
+	}
+	p := &process{service: s, proxy: via, cmd: cmd, output: output.Name()}
+	s.processes = append(s.processes, p)
+	go func() {
+		_ = cmd.Wait() // some recipes end by the signal
+		p.exited.Store(true)
+	}()
+	s.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		p.awaitExit()
+		if s.Failed() {
+			s.Logf("output of process %d:\n%s", cmd.Process.Pid, readFile(s.T, p.output))
+		}
+	})
+	return p
+}
+
+var (
+	workLine    = regexp.MustCompile(`(work|slow) (\d+)\n`)
+	skippedSlot = regexp.MustCompile(`skipped a run: slot (\S+) was still waiting`)
+)
+
+func (p *process) work() (steps []work) {
+	for _, match := range workLine.FindAllStringSubmatch(readFile(p.service.T, p.output), -1) {
+		number, _ := strconv.ParseInt(match[2], 10, 64)
+		steps = append(steps, work{number, match[1] == "slow"})
+	}
+	return steps
+}
+
+func (p *process) awaitLog(pattern string) {
+	p.service.Helper()
+	line := regexp.MustCompile(pattern)
+	p.service.await("the log line "+pattern, func() bool { return line.MatchString(readFile(p.service.T, p.output)) })
+}
+
+// awaitSkippedSlot waits until p has given up a slot later than after, because a still later one was due.
+func (p *process) awaitSkippedSlot(after int64) {
+	p.service.Helper()
+	p.service.await("a skipped slot", func() bool {
+		return slices.ContainsFunc(skippedSlot.FindAllStringSubmatch(readFile(p.service.T, p.output), -1), func(match []string) bool {
+			slot, err := time.Parse(time.RFC3339, match[1])
+			return err == nil && slot.Unix() > after
+		})
+	})
+}
+
+func (p *process) terminate() {
+	p.service.Helper()
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		p.service.Fatalf("the process has ended early: %v", err)
+	}
+}
+
+func (p *process) awaitExit() {
+	p.service.Helper()
+	p.service.await("the exit", p.exited.Load)
+}
