@@ -28,7 +28,7 @@ func (n *Node) reopenAsNewServer(damage error, o raftstore.Options) (*raftstore.
 	if err != nil {
 		return nil, fmt.Errorf("%w (the node cannot rejoin by itself: %v)", damage, err)
 	}
-	aside, err := n.host.Disk.(raftstore.Directory).SetAside()
+	aside, err := n.host.Disk.(raftstore.Directory).SetAside(n.cfg.LogStore)
 	if err != nil {
 		return nil, errors.Join(damage, err)
 	}

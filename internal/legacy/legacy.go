@@ -52,7 +52,7 @@ type migration struct {
 
 func convert(old raftstore.Legacy) (raftstore.Migrated, error) {
 	var id legacyIdentity
-	if stored := old.Stable["raftlease/identity"]; stored != nil || len(old.Log) > 0 {
+	if stored := old.Stable["raftlease/identity"]; len(old.Stable) > 0 || len(old.Log) > 0 { // the identity is the first write
 		if err := json.Unmarshal(stored, &id); err != nil || id.Node == "" {
 			return raftstore.Migrated{}, errors.New("raft.db has no valid raftlease identity")
 		}

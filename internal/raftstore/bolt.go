@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 	boltFile = "raft-boltdb.db"
 
 	// boltKey is the key of a random ID that is stored in both the table and boltFile. If the table has this record,
-	// the log and the vote are in boltFile. If not, they are in the table, and any boltFile is a leftover. One atomic
+	// the log and the vote are in boltFile. If not, they are in the table, and a node's boltFile is a leftover. One atomic
 	// write of the table therefore commits a conversion in either direction.
 	boltKey = "boltdb"
 
@@ -74,14 +75,14 @@ func (b *boltVolume) convertToJournal(records Records) error {
 			return err
 		}
 	}
-	return removeIfPresent(b.path)
+	return removeOwnBoltFile(b.path)
 }
 
 // openForWriting opens boltFile for writing. If the log and the vote are still in the table, it moves them to that
 // file.
 func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), records Records) (err error) {
 	if b.fileID == nil {
-		if err := removeIfPresent(b.path); err != nil {
+		if err := createBoltFile(open, b.path); err != nil {
 			return err
 		}
 	}
@@ -109,11 +110,37 @@ func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), r
 	return b.volume.Write(commit)
 }
 
-func removeIfPresent(path string) error {
-	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+// createBoltFile creates the file at path with an empty vote. The file gets its name only then, so that isOwnBoltFile
+// recognizes whatever a crash leaves there.
+func createBoltFile(open func(path string) (BoltStore, error), path string) error {
+	if err := removeOwnBoltFile(path); err != nil {
 		return err
 	}
-	return nil
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, foreignFileError(path))
+	}
+	next, err := createTemp(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer os.Remove(next)
+	store, err := open(next)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(store.Set([]byte(voteKey), encodeRecord(voteKey, nil)), store.Close()); err != nil {
+		return err
+	}
+	return os.Rename(next, path)
+}
+
+// removeOwnBoltFile removes the file at path if a node has written it.
+func removeOwnBoltFile(path string) error {
+	own, err := isOwnBoltFile(path)
+	if own {
+		return os.Remove(path)
+	}
+	return err
 }
 
 // replaceIdentityFormat returns the encoded identity with its Format changed to to, if that Format is from. Otherwise

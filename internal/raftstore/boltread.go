@@ -3,7 +3,6 @@ package raftstore
 import (
 	"encoding/binary"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 
@@ -38,9 +37,6 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 			return entry(&e)
 		},
 	})
-	if errors.Is(err, io.EOF) {
-		return nil, damagef("%w", err)
-	}
 	return conf, err
 }
 

@@ -44,12 +44,23 @@ type metaPage struct{ pageSize, rootPage, freelistPage, pageCount, txID uint64 }
 
 var nativeEndian = binary.NativeEndian
 
+// readAt fills b from the start of a page. A file that ends too early is damaged; one that cannot be read is not.
+func (v *boltFileVerifier) readAt(b []byte, id uint64) error {
+	switch _, err := v.file.ReadAt(b, int64(id*v.pageSize)); {
+	case err == io.EOF:
+		return damagef("page %d: %w", id, err)
+	case err != nil:
+		return fmt.Errorf("page %d: %w", id, err)
+	}
+	return nil
+}
+
 // readMeta reads one of the two meta pages, which bbolt writes alternately. Both must be valid: if one were damaged,
 // bbolt would silently use the other, and the last write could be lost.
 func (v *boltFileVerifier) readMeta(id uint64) (metaPage, error) {
 	b := make([]byte, pageHeaderSize+metaSize)
-	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
-		return metaPage{}, fmt.Errorf("page %d: %w", id, err)
+	if err := v.readAt(b, id); err != nil {
+		return metaPage{}, err
 	}
 	head, b := b[:pageHeaderSize], b[pageHeaderSize:]
 	sum := fnv.New64a()
@@ -161,8 +172,8 @@ func (v *boltFileVerifier) readPage(id uint64) ([]byte, error) {
 		return nil, damagef("page %d is out of range", id)
 	}
 	head := make([]byte, pageHeaderSize)
-	if _, err := v.file.ReadAt(head, int64(id*v.pageSize)); err != nil {
-		return nil, fmt.Errorf("page %d: %w", id, err)
+	if err := v.readAt(head, id); err != nil {
+		return nil, err
 	}
 	overflow := uint64(nativeEndian.Uint32(head[12:]))
 	if nativeEndian.Uint64(head) != id || id+overflow >= v.pageCount {
@@ -175,8 +186,8 @@ func (v *boltFileVerifier) readPage(id uint64) ([]byte, error) {
 		v.referencedPages[i] = true
 	}
 	b := make([]byte, (overflow+1)*v.pageSize)
-	if _, err := v.file.ReadAt(b, int64(id*v.pageSize)); err != nil {
-		return nil, fmt.Errorf("page %d: %w", id, err)
+	if err := v.readAt(b, id); err != nil {
+		return nil, err
 	}
 	return b, nil
 }

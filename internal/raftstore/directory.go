@@ -56,11 +56,7 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *fileOwner, choo
 		return nil, nil, withOperatorAdvice(err)
 	}
 	owner := ownerOf(dir)
-	err = makeDir(dir, owner)
-	if err == nil {
-		err = restrictPermissions(dir)
-	}
-	if err != nil {
+	if err := makeDir(dir, owner); err != nil {
 		return nil, nil, withOperatorAdvice(err)
 	}
 	t, records, err := openTable(filepath.Join(dir, dbFile), fresh)
@@ -76,7 +72,8 @@ func (d Directory) open(fresh Records, ownerOf func(dir string) *fileOwner, choo
 	}
 	b := &boltVolume{volume: &volume{table: t, snapshotPath: filepath.Join(dir, snapshotDir), lockName: lockName(t.file), fileOwner: owner}, path: filepath.Join(dir, boltFile)}
 	var v Volume = b.volume
-	err = errors.Join(owner.chown(t.path), owner.chown(t.journal.file.Name()), makeDir(b.snapshotPath, owner)) // must follow openTable; see checkTableNotLost
+	// These calls follow openTable, which refuses the directory of another program; see also checkTableNotLost.
+	err = errors.Join(restrictPermissions(dir), owner.chown(t.path), owner.chown(t.journal.file.Name()), makeDir(b.snapshotPath, owner))
 	if err != nil {
 		return nil, nil, errors.Join(withOperatorAdvice(err), b.Close())
 	}

@@ -55,8 +55,8 @@ func openJournal(path string, records Records) (*journal, error) {
 	delete(records, journalKey)
 	delete(records, watermarkKey)
 	if position == nil {
-		if hasFrames(path) {
-			return nil, damagef("the file has writes, but %s knows of no journal", dbFile)
+		if err := checkReplaceable(path); err != nil {
+			return nil, err
 		}
 		_, _ = rand.Read(j.id[:]) // never fails (crypto/rand)
 		return j, j.create(path)
@@ -94,13 +94,16 @@ func openJournal(path string, records Records) (*journal, error) {
 	return j, nil
 }
 
-// hasFrames reports whether the file at path is a journal with at least one frame. An interrupted first start leaves no
-// frame, because the first frame is written only after the table refers to the journal.
-func hasFrames(path string) bool {
-	var j journal
-	b, _ := os.ReadFile(path) // journal.create reports a file that cannot be opened
-	_, payload := j.decodeFrame(b[copy(j.id[:], b):])
-	return payload != nil
+// checkReplaceable returns an error unless the file at path is missing or is what an interrupted first start leaves. That
+// is a journal without frames, because the first frame is written only after the table refers to the journal.
+func checkReplaceable(path string) error {
+	switch b, err := readJournalFile(path); {
+	case err != nil || isUnusedJournal(b):
+		return err
+	case isJournal(b):
+		return damagef("the file has writes, but %s knows of no journal", dbFile)
+	}
+	return foreignFileError(path)
 }
 
 // create creates the file at its full size.

@@ -24,7 +24,7 @@ func restrictPermissions(dir string) error {
 	}
 	snapshots, _ := os.ReadDir(filepath.Join(dir, snapshotDir)) // an error is reported later, when the store loads the snapshots
 	for _, e := range snapshots {
-		if e.Type().IsRegular() {
+		if e.Type().IsRegular() && isSnapshotFile(e) {
 			_ = restrictMode(filepath.Join(dir, snapshotDir, e.Name()), 0o600) // the snapshot directory is private anyway
 		}
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 var (
-	errFileMissing = errors.New("the file is missing")
+	errFileMissing = damagef("the file is missing")
 	errStopping    = errors.New("the node is stopping")
 )
 
@@ -39,7 +39,7 @@ type snapshot struct {
 }
 
 // snapshotStore implements raft.SnapshotStore. A snapshot file holds only the state. One table record lists the
-// metadata of all complete snapshots. A single write therefore commits a snapshot, and a file that is not listed is a
+// metadata of all complete snapshots. A single write therefore commits a snapshot, and a snapshot that is not listed is a
 // leftover.
 type snapshotStore struct {
 	vol           Volume
@@ -54,8 +54,8 @@ type snapshotStore struct {
 	retained []snapshot // newest first
 }
 
-// load reads the list of snapshots from records and removes leftover files. If the newest snapshot is damaged, it falls
-// back to the previous snapshot, provided that the log has all entries between the two.
+// load reads the list of snapshots from records and removes leftover files. If the newest snapshot is damaged or
+// unreadable, it falls back to the previous snapshot, provided that the log has all entries between the two.
 func (s *snapshotStore) load(records Records) error {
 	if b := records[snapshotsKey]; b != nil {
 		if err := json.Unmarshal(b, &s.retained); err != nil {
@@ -66,20 +66,34 @@ func (s *snapshotStore) load(records Records) error {
 		return s.removeLeftovers()
 	}
 	err := s.verify(s.retained[0])
-	if errors.Is(err, ErrDamaged) {
-		older := s.retained[1:]
-		if len(older) == 0 || !s.log.containsLastEntryOf(older[0]) || !s.log.containsLastEntryOf(s.retained[0]) {
-			return withDamageAdvice(fmt.Errorf("%w, and the log does not reach back to an older snapshot", err))
-		}
-		s.logger.Warn("snapshot is corrupt, recovering from the previous snapshot and the log", "err", err)
-		if err = s.verify(older[0]); err == nil {
-			err = s.commitList(older, nil)
-		}
+	if s.retained[0].damaged {
+		err = s.fallBack(err)
 	}
 	if err != nil {
 		return withOperatorAdvice(err)
 	}
 	return s.removeLeftovers()
+}
+
+// fallBack discards the newest snapshot, which is unusable because of cause, if the previous one and the log hold the
+// same state. Its error matches ErrDamaged only if another attempt at reading the snapshots cannot succeed.
+func (s *snapshotStore) fallBack(cause error) error {
+	newest, older := s.retained[0], s.retained[1:]
+	if len(older) == 0 || !s.log.containsLastEntryOf(older[0]) || !s.log.containsLastEntryOf(newest) {
+		return fmt.Errorf("%w, and the log does not reach back to an older snapshot", cause)
+	}
+	s.logger.Warn("snapshot is corrupt or unreadable, recovering from the previous snapshot and the log", "err", cause)
+	if err := s.verify(older[0]); err != nil {
+		if !errors.Is(cause, ErrDamaged) {
+			return fmt.Errorf("%w, and %v", cause, err)
+		}
+		return err
+	}
+	if err := s.commitList(older, nil); err != nil {
+		return err
+	}
+	s.remove(newest.ID)
+	return nil
 }
 
 // verify reads a whole snapshot to check its size and checksum.
@@ -107,11 +121,11 @@ func (s *snapshotStore) checkNewestExists() {
 	})
 }
 
-// removeLeftovers removes the files that belong to no listed snapshot.
+// removeLeftovers removes the snapshots that are not listed. Files with other names are not the node's.
 func (s *snapshotStore) removeLeftovers() error {
 	files, err := s.vol.Files()
 	for _, file := range files {
-		if !s.isRetained(file) {
+		if !s.isRetained(file) && (snapshotName.MatchString(file) || legacySnapshotName.MatchString(file)) {
 			s.remove(file)
 		}
 	}
@@ -192,7 +206,8 @@ func (s *snapshotStore) open(snap snapshot) (io.ReadCloser, error) {
 	return &verifyingReader{ReadCloser: f, store: s, snap: snap, bytesRemaining: snap.Size}, nil
 }
 
-// markDamaged records that a snapshot is unreadable, so that the store requests a new one.
+// markDamaged records that a snapshot is unusable because of err, so that the store requests a new one. That is also
+// right after a failed read, because the snapshot stays until the new one is complete.
 func (s *snapshotStore) markDamaged(snap snapshot, err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +215,7 @@ func (s *snapshotStore) markDamaged(snap snapshot, err error) error {
 	for i := range s.retained {
 		s.retained[i].damaged = s.retained[i].damaged || s.retained[i].ID == snap.ID
 	}
-	return fmt.Errorf("snapshot %s: %w", snap.ID, damagef("%w", err))
+	return fmt.Errorf("snapshot %s: %w", snap.ID, err)
 }
 
 // verifyingReader reads a snapshot and withholds its last bytes unless the size and checksum match. A caller that needs
@@ -226,7 +241,7 @@ func (r *verifyingReader) Read(p []byte) (int, error) {
 	case err != nil && err != io.EOF:
 		return 0, r.store.markDamaged(r.snap, err)
 	case r.bytesRemaining < 0, r.bytesRemaining > 0 && err == io.EOF, r.bytesRemaining == 0 && r.sum != r.snap.Sum:
-		return 0, r.store.markDamaged(r.snap, errors.New("size or checksum mismatch"))
+		return 0, r.store.markDamaged(r.snap, damagef("size or checksum mismatch"))
 	}
 	return n, err
 }
@@ -237,7 +252,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raf
 		return nil, err
 	}
 	return &snapshotSink{store: s, snapshot: snapshot{SnapshotMeta: raft.SnapshotMeta{
-		Version: v, ID: fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli()+s.createdCount.Add(1)),
+		Version: v, ID: fmt.Sprintf("%d-%d-%012d", term, index, time.Now().UnixMilli()+s.createdCount.Add(1)),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
 	}}}, nil
 }

@@ -326,7 +326,7 @@ func TestSnapshots_OpenErrorIsNotDamage(t *testing.T) {
 func TestSnapshots_UndeletableLeftoverDoesNotBlockOpen(t *testing.T) {
 	disk := &faultyFilesDisk{memoryDisk: &memoryDisk{}, removeErr: syscall.EBUSY}
 	mustOpen(t, disk, Options{})
-	disk.files["leftover"] = []byte("x")
+	disk.files["1-1-1700000000000"] = []byte("x")
 	mustOpen(t, disk, Options{})
 }
 

@@ -29,9 +29,6 @@ const tableBucket = "raftlease"
 // but outdated. The seal detects this, because either the ID or the sum is then wrong.
 const sealKey = "seal"
 
-// tempSuffix is the name pattern of a database file that is not complete yet.
-const tempSuffix = ".new-*"
-
 // table keeps records in a bbolt file. The records are read only once, at startup.
 type table struct {
 	path    string
@@ -65,7 +62,7 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	t := &table{path: path}
 	if err := t.open(true); err != nil {
 		if !errors.Is(err, bolterrors.ErrTimeout) && !errors.As(err, new(syscall.Errno)) {
-			err = damagef("%w", err)
+			err = explainRejection(path, err)
 		}
 		return nil, nil, err
 	}
@@ -84,11 +81,33 @@ func openTable(path string, fresh Records) (*table, Records, error) {
 	if err != nil || uint64(now) != tx {
 		return nil, nil, errors.Join(Mark(ErrDirectory, errors.New("another process wrote to the file while it was being opened")), err, t.db.Close())
 	}
-	leftovers, _ := filepath.Glob(path + tempSuffix)
-	for _, l := range leftovers {
-		_ = os.Remove(l)
+	entries, _ := os.ReadDir(filepath.Dir(path))
+	for _, e := range entries {
+		if tempName.MatchString(e.Name()) {
+			_ = os.Remove(filepath.Join(filepath.Dir(path), e.Name()))
+		}
 	}
 	return t, records, nil
+}
+
+// explainRejection returns the reason why bbolt has rejected the file at path. bbolt reports a failed read as an invalid
+// file, so the file counts as damaged only if the verifier has read it and found the damage.
+func explainRejection(path string, rejection error) error {
+	if _, err := readTableFile(path); err != nil {
+		return err
+	}
+	return fmt.Errorf("a read failed (%w), but the file is intact: check the disk, and start the node again", rejection)
+}
+
+// readTableFile returns the records of the table at path, without locking it.
+func readTableFile(path string) (Records, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	records, _, err := (&table{file: f}).read()
+	return records, err
 }
 
 func (t *table) open(readOnly bool) error {
@@ -134,21 +153,28 @@ func createTableFile(path string, fresh Records) error {
 
 // writeTempTable writes records durably to a temporary file in dir, and returns its path.
 func writeTempTable(dir string, records Records) (path string, err error) {
-	f, err := os.CreateTemp(dir, dbFile+tempSuffix)
+	path, err = createTemp(dir)
 	if err != nil {
 		return "", err
 	}
-	t := &table{path: f.Name()}
-	if err = f.Close(); err == nil {
-		err = t.open(false)
-	}
-	if err == nil {
+	t := &table{path: path}
+	if err = t.open(false); err == nil {
 		err = errors.Join(t.Write(records), t.Close())
 	}
 	if err != nil {
 		_ = os.Remove(t.path)
 	}
 	return t.path, err
+}
+
+// createTemp creates an empty file in dir for a database that is not complete yet. If a crash leaves the file behind, the
+// next openTable removes it.
+func createTemp(dir string) (path string, err error) {
+	f, err := os.CreateTemp(dir, dbFile+".new-*")
+	if err != nil {
+		return "", err
+	}
+	return f.Name(), f.Close()
 }
 
 func checksum(key string, value []byte) uint32 {

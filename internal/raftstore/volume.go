@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/raftlease/raftlease/internal/fsync"
 )
@@ -21,12 +23,16 @@ type volume struct {
 // Lock implements Volume.
 func (v *volume) Lock() string { return v.lockName }
 
-// Files implements Volume.
+// Files implements Volume. It lists directories only beside the snapshot that a migration has written, because they
+// are then the snapshots of the first release.
 func (v *volume) Files() ([]string, error) {
 	entries, err := os.ReadDir(v.snapshotPath)
 	var names []string
+	migrated := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return isSnapshotFile(e) && strings.HasSuffix(e.Name(), "-migrated") })
 	for _, e := range entries {
-		names = append(names, e.Name())
+		if !e.IsDir() || migrated {
+			names = append(names, e.Name())
+		}
 	}
 	return names, err
 }
