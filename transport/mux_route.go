@@ -107,8 +107,9 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 	if refusal != accepted {
 		log := m.cfg.Logger.Debug
 		// RefusedNotFormed and RefusedNode are routine and need no warning: members dial nodes that are still starting,
-		// and former servers whose address was reused.
-		if refusal != RefusedNotFormed && refusal != RefusedNode && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
+		// and former servers whose address was reused. A member that stops may hang up in the middle of its hello.
+		routine := refusal == RefusedNotFormed || refusal == RefusedNode || refusal == RefusedHello && isHangUp(err)
+		if !routine && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 			log = m.cfg.Logger.Warn
 		}
 		log("rejected member connection", "server", h.from, "addr", conn.RemoteAddr(), "err", reason)

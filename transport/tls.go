@@ -49,11 +49,20 @@ func (m *Mux) rejectFailedHandshake(conn net.Conn, err error) {
 		}
 		err = errors.New("the caller does not use TLS")
 	}
-	// Do not warn about io.EOF, which comes from a port probe, or about a connection that this side has closed.
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
+	if !isHangUp(err) && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 		m.cfg.Logger.Warn("rejected connection: TLS handshake failed", "addr", conn.RemoteAddr(), "err", err)
 	}
 	m.replyAndClose(conn, reply)
+}
+
+// isHangUp reports whether a handshake failed only because one side closed the connection. That is routine: port probes
+// do it, and so does a client that exits or gets its response from another node first. A caller that rejects this node
+// sends a TLS alert, which is an OpError of another operation.
+func isHangUp(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "read" || op.Op == "write") {
+		return !op.Timeout() // a reset or a broken pipe, whose error numbers differ between systems
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
 }
 
 // replyAndClose writes reply and closes conn. In between it discards input until the peer closes the connection or
