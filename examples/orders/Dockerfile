@@ -3,7 +3,8 @@
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -o /orders ./examples/orders
+# The image has no time zone database. The tag timetzdata embeds one, which jobs.Options.Zone needs.
+RUN CGO_ENABLED=0 go build -trimpath -tags timetzdata -o /orders ./examples/orders
 
 FROM scratch
 COPY --from=build /orders /orders

@@ -1,28 +1,70 @@
 package main
 
 import (
-	"os"
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/cluster"
+	exporter "github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/test/nodetest"
 )
 
-func Example_writeMetrics() {
-	writeMetrics(os.Stdout, []raftlease.Metric{
-		{Name: "ended_total", Help: "Endings.", Counter: true, Label: "reason", Of: "released", Value: 2},
-		{Name: "wait_seconds", Help: "Waits.", Distribution: &cluster.Distribution{Count: 3, Sum: 4.5, UpTo: map[float64]uint64{0.5: 1, 2: 2}}},
-		{Name: "ended_total", Help: "Endings.", Counter: true, Label: "reason", Of: "expired", Value: 1},
+// runRelease runs the jobs of one release until the test ends, and returns a function that sends a GET request to it.
+func runRelease(t *testing.T, node *raftlease.Node, schema string) (get func(path string) (status int, body string)) {
+	w := &worker{
+		log: slog.New(slog.NewTextHandler(io.Discard, nil)), metrics: exporter.NewJobs(),
+		interval: time.Second, schema: schema, invoiceSchedule: *invoiceSchedule,
+	}
+	runner := w.newRunner(node)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = runner.Run(ctx) }) // the test may close the node first
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
 	})
-	// Output:
-	// # HELP ended_total Endings.
-	// # TYPE ended_total counter
-	// ended_total{reason="released"} 2
-	// ended_total{reason="expired"} 1
-	// # HELP wait_seconds Waits.
-	// # TYPE wait_seconds histogram
-	// wait_seconds_bucket{le="0.5"} 1
-	// wait_seconds_bucket{le="2"} 2
-	// wait_seconds_bucket{le="+Inf"} 3
-	// wait_seconds_sum 4.5
-	// wait_seconds_count 3
+	handler := routes(node, w, runner.Ready())
+	return func(path string) (int, string) {
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, path, nil))
+		return response.Code, response.Body.String()
+	}
+}
+
+func TestRoutes_OnlyAMigratedReleaseIsReady(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		old := runRelease(t, c.Nodes["a"], "v1")
+		time.Sleep(10 * time.Second)
+		broken := runRelease(t, c.Nodes["b"], brokenSchema)
+		time.Sleep(time.Minute)
+		checkStatus := func(what string, get func(string) (int, string), path string, want int) {
+			t.Helper()
+			if status, body := get(path); status != want {
+				t.Errorf("%s: GET %s: status %d, %q, want %d", what, path, status, body, want)
+			}
+		}
+		checkStatus("the old release", old, "/ready", http.StatusOK)
+		checkStatus("the broken release", broken, "/ready", http.StatusServiceUnavailable)
+		checkStatus("the broken release", broken, "/leases/started", http.StatusOK)
+		_, metrics := broken("/metrics")
+		for _, want := range []string{`raftlease_job_state{name="migrate",state="retrying"} 1`, `raftlease_job_failures_total{name="poller"} 0`, "raftlease_voters 3"} {
+			if !strings.Contains(metrics, want) {
+				t.Errorf("the metrics lack %s:\n%s", want, metrics)
+			}
+		}
+
+		c.Close(c.Nodes["b"])
+		c.Close(c.Nodes["c"])
+		time.Sleep(time.Minute)
+		checkStatus("without a leader", old, "/ready", http.StatusOK)
+		c.Close(c.Nodes["a"])
+		checkStatus("with a closed node", old, "/ready", http.StatusServiceUnavailable)
+	})
 }

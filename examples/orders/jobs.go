@@ -2,47 +2,93 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	exporter "github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	// shutdownTimeout is how long a migration or a night's invoices go on after SIGTERM. The manifests'
+	// terminationGracePeriodSeconds allows for it.
+	shutdownTimeout = 20 * time.Second
+
+	invoicesPerNight = 60       // each takes a second
+	brokenSchema     = "broken" // the migration to this version fails
 )
 
 // worker is the background work of the service. Every replica registers all of it, and the leases
 // decide which replica runs each job.
 type worker struct {
-	store         jobs.Store
-	log           *slog.Logger
-	ttl, interval time.Duration
+	log             *slog.Logger
+	metrics         *exporter.Jobs
+	ttl, interval   time.Duration
+	schema          string // the version of the database schema that this release needs
+	invoiceSchedule string
 
 	batches atomic.Int64 // number of batches that this replica has processed
 }
 
-// run blocks until ctx ends or the node stops, and returns when all leases are released.
-func (w *worker) run(ctx context.Context) error {
-	r := jobs.New(w.store, jobs.Config{TTL: w.ttl, Require: lease.Exclusive})
+// newRunner returns a runner with the jobs of the service.
+func (w *worker) newRunner(store jobs.Store) *jobs.Runner {
+	r := jobs.New(store, jobs.Config{TTL: w.ttl, Require: lease.Exclusive, ShutdownTimeout: shutdownTimeout})
 
-	// One replica migrates the database. No other job starts before that has succeeded.
-	r.Startup("migrate", "v1", func(_ context.Context, run *jobs.Run) error {
-		w.log.Info("migrating", "lease", run.Grant.Name, "token", run.Grant.Token)
-		return nil
-	})
+	// One replica migrates the database. This release starts no other job before that has succeeded.
+	r.Startup("migrate", w.schema, w.migrate, jobs.Options{Restartable: true, Events: w.metrics.Events("migrate")})
 
 	// One replica polls for new orders. The others wait to take over.
-	r.Loop("poller", w.poll)
+	r.Loop("poller", w.poll, jobs.Options{Events: w.metrics.Events("poller")})
 
 	// The four partitions of the shipping queue are spread evenly over the replicas.
-	r.Shards("shipping", 4, w.poll)
+	r.Shards("shipping", 4, w.poll, jobs.Options{Events: w.metrics.Events("shipping")})
 
-	// One replica writes the invoices at 03:00 UTC, or as soon as possible if the service was down then.
-	r.Cron("invoices", "0 3 * * *", func(_ context.Context, run *jobs.Run) error {
-		w.log.Info("writing invoices", "night", run.ScheduledAt, "lease", run.Grant.Name, "token", run.Grant.Token)
-		return nil
-	}, jobs.Options{Attempts: 3, Backoff: time.Minute, Timeout: time.Hour})
+	// One replica writes the invoices each night, or as soon as possible if the service was down then. If a deployment
+	// interrupts the run, another replica continues it.
+	r.Cron("invoices", w.invoiceSchedule, w.writeInvoices, jobs.Options{
+		Restartable: true, Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Events: w.metrics.Events("invoices"),
+	})
+	return r
+}
 
-	return r.Run(ctx)
+func (w *worker) migrate(_ context.Context, run *jobs.Run) error {
+	if w.schema == brokenSchema {
+		return errors.New("add column orders.total: it already exists")
+	}
+	w.log.Info("migrating", "schema", w.schema, "lease", run.Grant.Name, "token", run.Grant.Token)
+	return nil
+}
+
+// writeInvoices writes the invoices of one night that no earlier run has written. A checkpoint outlives its scheduled
+// time, so it names the night. A run that ends between an invoice and its checkpoint leaves that invoice to be repeated,
+// so a real service makes the night and the number a unique key.
+func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
+	night, written := run.ScheduledAt.Format(time.RFC3339), 0
+	if count, ok := strings.CutPrefix(string(run.LastCheckpoint()), night+" "); ok {
+		var err error
+		written, err = strconv.Atoi(count)
+		if err != nil {
+			return fmt.Errorf("read the checkpoint: %w", err)
+		}
+	}
+	for number := written + 1; number <= invoicesPerNight; number++ {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		w.log.Info("invoice written", "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
+		if err := run.Checkpoint(ctx, fmt.Append(nil, night, " ", number)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // poll processes one batch per interval until ctx ends, which happens at shutdown, on a pause,

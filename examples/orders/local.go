@@ -39,10 +39,11 @@ func runLocal(ctx context.Context) error {
 	for i := range *local {
 		name := fmt.Sprint("orders-", i+1)
 		cmd := exec.CommandContext(ctx, program, "-id", name, "-dir", filepath.Join(root, name), "-listen", peers[i], "-http", web[i],
-			"-founders", strings.Join(peers, ","), "-ttl", ttl.String(), "-interval", interval.String())
+			"-founders", strings.Join(peers, ","), "-ttl", ttl.String(), "-interval", interval.String(),
+			"-schema", *schema, "-invoices", *invoiceSchedule)
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-		cmd.WaitDelay = 30 * time.Second
+		cmd.WaitDelay = shutdownTimeout + 30*time.Second
 		if err := cmd.Start(); err != nil {
 			return err
 		}

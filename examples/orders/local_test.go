@@ -78,7 +78,7 @@ func TestLocal(t *testing.T) {
 	until("the poller and four shards", func() bool { return len(started) == 3 && len(working) == 5 })
 	first := working["poller"]
 	for path, want := range map[string]string{
-		"": first.Replica, "status": `"leaderId"`, "leases/livez": "", "metrics": "\nraftlease_voters 3\n",
+		"": first.Replica, "status": `"leaderId"`, "leases/livez": "", "ready": "ok", "metrics": "\nraftlease_voters 3\n",
 	} {
 		resp, err := http.Get(started[first.Replica].URL + path)
 		if err != nil {

@@ -26,20 +26,23 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftlease/raftlease"
+	exporter "github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/kube"
 	"github.com/raftlease/raftlease/lease"
 )
 
 var (
-	local       = flag.Int("local", 0, "run this many replicas as child processes on loopback")
-	id          = flag.String("id", "", "name of this replica (default: the host name)")
-	dir         = flag.String("dir", "/var/lib/raftlease", "data directory of the node")
-	listen      = flag.String("listen", ":7400", "address for traffic between the replicas")
-	httpAddr    = flag.String("http", ":8080", "address of the HTTP server")
-	founders    = flag.String("founders", "", "comma-separated -listen addresses of all replicas (default: discover them through Kubernetes)")
-	ttl         = flag.Duration("ttl", lease.DefaultTTL, "lease TTL: how long the jobs of a crashed replica wait before another takes over")
-	interval    = flag.Duration("interval", 5*time.Second, "time between polls")
-	keepServing = flag.Bool("keep-serving", false, "keep serving HTTP if the node stops, and leave the restart to a liveness probe")
+	local           = flag.Int("local", 0, "run this many replicas as child processes on loopback")
+	id              = flag.String("id", "", "name of this replica (default: the host name)")
+	dir             = flag.String("dir", "/var/lib/raftlease", "data directory of the node")
+	listen          = flag.String("listen", ":7400", "address for traffic between the replicas")
+	httpAddr        = flag.String("http", ":8080", "address of the HTTP server")
+	founders        = flag.String("founders", "", "comma-separated -listen addresses of all replicas (default: discover them through Kubernetes)")
+	ttl             = flag.Duration("ttl", lease.DefaultTTL, "lease TTL: how long the jobs of a crashed replica wait before another takes over")
+	interval        = flag.Duration("interval", 5*time.Second, "time between polls")
+	schema          = flag.String("schema", "v1", `version of the database schema to migrate to; the migration to "`+brokenSchema+`" fails`)
+	invoiceSchedule = flag.String("invoices", "0 3 * * *", "cron expression for the invoices, in UTC")
+	keepServing     = flag.Bool("keep-serving", false, "keep serving HTTP if the node stops, and leave the restart to a liveness probe")
 )
 
 func main() {
@@ -80,11 +83,15 @@ func runReplica(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	worker := &worker{store: node, log: slog.With("replica", node.ID()), ttl: *ttl, interval: *interval}
+	worker := &worker{
+		log: slog.With("replica", node.ID()), metrics: exporter.NewJobs(),
+		ttl: *ttl, interval: *interval, schema: *schema, invoiceSchedule: *invoiceSchedule,
+	}
+	runner := worker.newRunner(node)
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return serve(ctx, listener, routes(node, worker)) })
+	group.Go(func() error { return serve(ctx, listener, routes(node, worker, runner.Ready())) })
 	group.Go(func() error {
-		err := worker.run(ctx)
+		err := runner.Run(ctx)
 		if *keepServing && node.Err() != nil {
 			slog.Error("the jobs have stopped", "err", err)
 			return nil

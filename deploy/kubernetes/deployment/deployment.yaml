@@ -16,7 +16,7 @@ spec:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: leases
     spec:
       serviceAccountName: orders
-      terminationGracePeriodSeconds: 30    # the time that your jobs need to stop, plus up to 25 s to hand over the vote
+      terminationGracePeriodSeconds: 60    # the jobs' ShutdownTimeout (20 s), plus 40 s to hand over the vote and save the data
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -49,11 +49,12 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        # The service mounts Node.Handler at /leases. A rollout continues when the replica has joined and caught up.
+        # The service mounts Node.Handler at /leases. /started passes when the replica has joined and caught up.
         startupProbe: {httpGet: {path: /leases/started, port: http}, periodSeconds: 1, failureThreshold: 300}
         # /livez fails only when the node has stopped permanently. Never probe /readyz: it depends on the other replicas.
         livenessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 3}
-        readinessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 2}
+        # /ready also waits for jobs.Runner.Ready, so a start-up task that fails stops the rollout.
+        readinessProbe: {httpGet: {path: /ready, port: http}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 5}
         volumeMounts:
         - {name: leases, mountPath: /var/lib/raftlease}  # Config.Dir
       volumes:

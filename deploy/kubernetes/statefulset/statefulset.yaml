@@ -13,7 +13,7 @@ spec:
       labels: {app: orders, raftlease: orders}
     spec:
       serviceAccountName: orders
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -47,7 +47,7 @@ spec:
           capabilities: {drop: [ALL]}
         startupProbe: {httpGet: {path: /leases/started, port: http}, periodSeconds: 1, failureThreshold: 300}
         livenessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 3}
-        readinessProbe: {httpGet: {path: /leases/livez, port: http}, periodSeconds: 5, timeoutSeconds: 3, failureThreshold: 2}
+        readinessProbe: {httpGet: {path: /ready, port: http}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 5}
         volumeMounts:
         - {name: leases, mountPath: /var/lib/raftlease}
   volumeClaimTemplates:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,6 +30,14 @@ func TestContainer_DockerfilesParse(t *testing.T) {
 		if err != nil || len(stages) != 2 {
 			t.Errorf("%s: got %d stages, error %v", dir, len(stages), err)
 		}
+	}
+}
+
+// An image without a base has no time zone database.
+func TestContainer_ExampleEmbedsTimeZones(t *testing.T) {
+	b, err := os.ReadFile("../../../examples/orders/Dockerfile")
+	if err != nil || !regexp.MustCompile(`(?m)^RUN .*go build .*-tags timetzdata `).Match(b) {
+		t.Errorf("the Dockerfile does not build with the tag timetzdata, error %v", err)
 	}
 }
 
