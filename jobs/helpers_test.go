@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
@@ -28,7 +29,10 @@ const day = 24 * time.Hour
 type service struct {
 	t            *testing.T
 	store        *memstore.Store
-	withoutWatch bool // the replicas see a store without Watch, like the SQL store
+	withoutWatch bool        // the replicas see a store without Watch, like the SQL store
+	config       jobs.Config // for the replicas that start from now on
+	wrap         func(jobs.Store) jobs.Store
+	clockSkew    time.Duration
 	replicas     []*replica
 	writeCount   atomic.Int64
 
@@ -118,6 +122,9 @@ func (r *replica) kill() {
 func (s *service) startReplicas(n int, register func(r *jobs.Runner, replica string)) {
 	for range n {
 		r := &replica{Store: s.store, service: s, name: fmt.Sprint("r", len(s.replicas)), done: make(chan struct{})}
+		if s.wrap != nil {
+			r.Store = s.wrap(r.Store)
+		}
 		var store jobs.Store = r
 		if !s.withoutWatch {
 			store = struct {
@@ -125,10 +132,12 @@ func (s *service) startReplicas(n int, register func(r *jobs.Runner, replica str
 				lease.Watcher
 			}{r, s.store}
 		}
-		r.runner = jobs.New(store, jobs.Config{Replica: r.name, URL: "http://" + r.name, Logger: slog.New(slog.NewTextHandler(s, nil))})
+		config, skew := s.config, s.clockSkew
+		config.Replica, config.URL, config.Logger = r.name, "http://"+r.name, slog.New(slog.NewTextHandler(s, nil))
+		r.runner = jobs.New(store, config)
 		register(r.runner, r.name)
 		var ctx context.Context
-		ctx, r.cancel = context.WithCancel(context.Background())
+		ctx, r.cancel = context.WithCancel(jobrecord.WithClock(context.Background(), func() time.Time { return time.Now().Add(skew) }))
 		s.replicas = append(s.replicas, r)
 		go func() {
 			defer close(r.done)
@@ -229,4 +238,21 @@ func (s *service) wantStatus(name, want string) jobs.Status {
 func runUntilCanceled(ctx context.Context, _ *jobs.Run) error {
 	<-ctx.Done()
 	return nil
+}
+
+// workFor returns a job function that takes d, unless its context ends first.
+func workFor(d time.Duration) func(context.Context, *jobs.Run) error {
+	return func(ctx context.Context, _ *jobs.Run) error {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// sleepUntil sleeps until d after the start of virtual time.
+func sleepUntil(d time.Duration) {
+	time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(d)))
 }

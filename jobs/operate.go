@@ -98,9 +98,6 @@ func Cancel(ctx context.Context, store Store, name string) error {
 	})
 }
 
-// maxReruns limits the runs that wait in a record.
-const maxReruns = 16
-
 // Rerun requests that a past scheduled time of a cron job runs again, with that time as Run.ScheduledAt. If at is zero, it
 // chooses the latest time that did not succeed among the job's recent results. It returns the time, and does not wait for
 // the run. The run starts as one of [Trigger] does, gets its own attempts, and replaces the attempts that wait for that time.
@@ -171,8 +168,8 @@ func checkRerun(r *jobrecord.Record, at, now time.Time) error {
 		f.Add("time", text, "a time that has passed and has an outcome")
 	case r.Current != nil && r.Current.ScheduledAt.Equal(at):
 		f.Add("time", text, "a time that is not running; cancel that run first")
-	case len(r.Waiting) >= maxReruns:
-		f.Add("waiting runs", len(r.Waiting), fmt.Sprintf("fewer than %d; wait for them, or cancel them", maxReruns))
+	case len(r.Waiting) >= jobrecord.MaxReruns:
+		f.Add("waiting runs", len(r.Waiting), fmt.Sprintf("fewer than %d; wait for them, or cancel them", jobrecord.MaxReruns))
 	}
 	return f.Err()
 }

@@ -59,6 +59,9 @@ func (j *job) withRoom(ctx context.Context, f func() error) error {
 // shortenRecord gives up the history that exceeds the record's reserved size, and reports whether that freed any room.
 func (j *job) shortenRecord(ctx context.Context) bool {
 	shortened := func(data []byte) []byte {
+		if bytes.HasSuffix(data, []byte(" ")) { // padded, so there is no need to decode it
+			return data
+		}
 		record, err := jobrecord.Decode(data)
 		if err != nil || len(data) <= record.Reserved() {
 			return data

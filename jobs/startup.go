@@ -18,6 +18,12 @@ func (j *job) runStartup(ctx context.Context, initial *jobrecord.Record) {
 	if initial.LastFailure != nil {
 		planner.earlierFailure = initial.LastFailure.Token
 	}
+	// A replica that starts after all attempts were used up gets the same number of attempts again. Otherwise the
+	// service could never start again with this version.
+	planner.maxFailures = j.options.Attempts
+	if i := j.versionIndex(initial); i >= 0 && j.options.Attempts > 0 {
+		planner.maxFailures *= initial.Versions[i].Failures/j.options.Attempts + 1
+	}
 	j.runPlanned(ctx, planner.plan)
 	if ctx.Err() != nil {
 		return
@@ -45,7 +51,7 @@ func (j *job) hasSucceeded() bool {
 // startupPlanner decides what a start-up task does next.
 type startupPlanner struct {
 	*job
-	maxFailures    int    // the number of failures at which this replica gives up; 0 until the record was read
+	maxFailures    int    // the number of failures at which this replica gives up; 0 for never
 	earlierFailure uint64 // the token of the last failure before this replica started
 	turns          turns
 }
@@ -56,11 +62,6 @@ func (s *startupPlanner) plan(p *plan) {
 	version := jobrecord.Version{Version: s.version}
 	if i >= 0 {
 		version = r.Versions[i]
-	}
-	if attempts := s.options.Attempts; attempts > 0 && s.maxFailures == 0 {
-		// A replica that starts after all attempts were used up gets the same number of attempts again. Otherwise the
-		// service could never start again with this version.
-		s.maxFailures = (version.Failures/attempts + 1) * attempts
 	}
 	failedLast := r.LastFailure != nil && r.LastFailure.Version == s.version
 	canceled := failedLast && r.LastFailure.Outcome == jobrecord.Canceled && r.LastFailure.Token != s.earlierFailure

@@ -12,6 +12,9 @@ const (
 	Restart = "restart" // an orderly shutdown interrupted an attempt
 )
 
+// MaxReruns is the number of waiting runs at which a record accepts no further rerun.
+const MaxReruns = 16
+
 // Request is a run that waits to start, other than a trigger or the first attempt at a scheduled time.
 type Request struct {
 	Reason      string    `json:"reason"`
@@ -57,6 +60,11 @@ func (r *Record) DropRequests(drop func(Request) bool) bool {
 func (r *Record) Start(run *Result) {
 	if r.Kind == KindCron {
 		r.Waiting = r.Requests()
+	}
+	if len(r.Waiting) > 2*MaxReruns { // triggers that all fail must not fill the record with their attempts
+		if i := slices.IndexFunc(r.Waiting, func(q Request) bool { return q.Manual && q.Reason != Rerun }); i >= 0 {
+			r.Waiting = slices.Delete(r.Waiting, i, i+1)
+		}
 	}
 	r.Current, r.Control, r.Retry, r.Restart = run, nil, nil, 0
 }

@@ -1,0 +1,159 @@
+package jobs_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
+)
+
+// G11: a run outlasts the TTL after the shutdown has begun, while loops move and no other run starts.
+func TestShutdown_LetsRunsFinishAndStartsNoMore(t *testing.T) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.config.ShutdownTimeout = 5 * time.Minute
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
+			r.Cron("hourly", "@hourly", workFor(3*time.Minute))
+			r.Cron("later", "2 * * * *", s.recordScheduledTime)
+			r.Loop("poller", runUntilCanceled)
+		})
+		sleepUntil(time.Hour + 10*time.Second)
+		s.takeEvents()
+		s.replicas[0].cancel()
+		time.Sleep(time.Second)
+		s.wantStatus("poller", "unheld {0 0 1 0 0}")
+		<-s.replicas[0].done
+		if took := time.Since(s.wantStatus("hourly", "idle {1 0 0 0 0}").LastSuccess.Ended); took > time.Second {
+			t.Errorf("Run returned %v after the run", took)
+		}
+		s.wantEvents()
+		s.must(s.replicas[0].err)
+	})
+}
+
+func TestShutdown_CancelsRunsAfterTheTimeoutOrAnInterrupt(t *testing.T) {
+	for _, c := range []struct {
+		timeout, want time.Duration
+		interrupt     bool
+		hint          string
+	}{
+		{0, 0, false, "set Config.ShutdownTimeout"},
+		{time.Minute, time.Minute, false, "set Options.Restartable"},
+		{time.Minute, 0, true, "set Options.Restartable"},
+	} {
+		withService(t, func(t *testing.T, s *service) {
+			s.config.ShutdownTimeout = c.timeout
+			s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", runUntilCanceled) })
+			time.Sleep(time.Hour)
+			began, replica := time.Now(), s.replicas[0]
+			if c.interrupt {
+				replica.runner.Interrupt()
+			} else {
+				replica.cancel()
+			}
+			<-replica.done
+			if took := time.Since(began); took != c.want || replica.err != nil {
+				t.Errorf("%+v: Run returned %v after %v", c, replica.err, took)
+			}
+			s.wantStatus("hourly", "failed {0 0 1 0 0}")
+			s.wantLog(c.hint)
+		})
+	}
+}
+
+// The run needs far longer than the node's DrainTimeout and the TTL.
+func TestShutdown_NodeCloseWaitsForARun(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		node := c.Leader()
+		started, result := make(chan struct{}), make(chan error)
+		r := jobs.New(node, jobs.Config{ShutdownTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+		r.Startup("migrate", "v1", func(ctx context.Context, run *jobs.Run) error {
+			close(started)
+			return workFor(30*time.Second)(ctx, run)
+		})
+		go func() { result <- r.Run(t.Context()) }()
+		<-started
+		if err := node.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-result; !errors.Is(err, lease.ErrClosed) {
+			t.Errorf("Run: %v", err)
+		}
+		for _, other := range c.Nodes {
+			if other == node {
+				continue
+			}
+			if status, err := jobs.Get(t.Context(), other, "migrate"); err != nil || status.State != "done" {
+				t.Errorf("%+v, %v", status, err)
+			}
+		}
+	})
+}
+
+func TestRestartable_MovesARunToTheNewestReplicaWithoutUsingAnAttempt(t *testing.T) {
+	for kind, register := range map[string]func(*jobs.Runner, func(context.Context, *jobs.Run) error){
+		"cron": func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) {
+			r.Cron("job", "@hourly", f, jobs.Options{Restartable: true})
+		},
+		"startup": func(r *jobs.Runner, f func(context.Context, *jobs.Run) error) {
+			r.Startup("job", "v1", f, jobs.Options{Attempts: 1, Restartable: true})
+		},
+	} {
+		withAndWithoutWatch(t, func(t *testing.T, s *service) {
+			release := func(r *jobs.Runner, _ string) {
+				register(r, func(ctx context.Context, run *jobs.Run) error {
+					s.recordEvent("attempt %d from %q", run.Attempt, run.LastCheckpoint())
+					s.must(run.Checkpoint(ctx, []byte("row 17")))
+					return runUntilCanceled(ctx, run)
+				})
+			}
+			s.startReplicas(3, release)
+			time.Sleep(time.Hour)
+			s.startReplicas(1, release)
+			s.holder("job").stop()
+			time.Sleep(10 * time.Second)
+			if holder := s.holder("job"); holder != s.replicas[3] {
+				t.Errorf("%s: the run moved to %s", kind, holder.name)
+			}
+			s.holder("job").kill() // a crash uses up the only attempt
+			time.Sleep(time.Minute)
+			s.wantEvents(`attempt 1 from ""`, `attempt 1 from "row 17"`)
+			s.wantStatus("job", "failed {0 0 1 1 0}")
+		})
+	}
+}
+
+func TestRestartable_AFailureDuringTheShutdownCounts(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.config.ShutdownTimeout = time.Hour
+		s.startReplicas(2, func(r *jobs.Runner, _ string) {
+			r.Cron("hourly", "@hourly", runUntilCanceled, jobs.Options{Restartable: true, Timeout: time.Minute})
+		})
+		time.Sleep(time.Hour)
+		s.holder("hourly").stop()
+		time.Sleep(time.Minute)
+		s.wantStatus("hourly", "failed {0 1 0 0 0}")
+	})
+}
+
+func TestCatchUp_LimitsAnAttemptAfterAnOutage(t *testing.T) {
+	for _, options := range []jobs.Options{{Attempts: 3}, {Restartable: true}} {
+		for outage, want := range map[time.Duration]string{20 * time.Minute: "running {0 0 1 0 0}", 10 * time.Hour: "failed {0 0 1 0 0}"} {
+			withService(t, func(t *testing.T, s *service) {
+				options.CatchUp = 30 * time.Minute
+				release := func(r *jobs.Runner, _ string) { r.Cron("nightly", "30 2 * * *", runUntilCanceled, options) }
+				s.startReplicas(1, release)
+				sleepUntil(4 * time.Hour)
+				s.stopAll()
+				time.Sleep(outage)
+				s.wantStatus("nightly", "overdue {0 0 1 0 0}")
+				s.startReplicas(1, release)
+				s.wantStatus("nightly", want)
+			})
+		}
+	}
+}
