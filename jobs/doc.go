@@ -1,31 +1,36 @@
 // Package jobs runs the background work of a replicated service, so that each job runs on one replica
 // at a time. Every replica registers the same jobs:
 //
-//	r := jobs.New(store, jobs.Config{}) // a node, a client, the SQL store or memstore
+//	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second}) // a node, a client, the SQL store or memstore
 //	r.Startup("migrate", "v7", migrate)
-//	r.Cron("nightly", "30 2 * * *", report, jobs.Options{Attempts: 3, Timeout: time.Hour})
+//	r.Cron("nightly", "30 2 * * *", report, jobs.Options{Attempts: 3, Timeout: time.Hour, Restartable: true})
 //	r.Loop("poller", poll)
 //	r.Shards("mail", 16, consume)
 //	return r.Run(ctx)
 //
 // An error, a panic or a timeout is a failed run. It is logged and recorded, and never ends the runner
-// or the process. [List], [Get], [Pause], [Resume], [Trigger], [Forget] and [HolderURL] work from any
-// process that can reach the store, as does the command "raftlease jobs".
+// or the process. [List], [Get], [Pause], [Resume], [Trigger], [Cancel], [Rerun], [Forget] and [HolderURL]
+// work from any process that can reach the store, as does the command "raftlease jobs". [Runner.SetCron] and
+// [Runner.Remove] change the jobs of a running service, and [Runner.Use] and [Runner.OnResult] observe them.
 //
 // # Guarantees
 //
 // Every run holds a lease, with the guarantees and limits of package lease. In particular, send
 // Run.Grant.Token with writes that a paused process must not make late.
 //
-// Every scheduled time ends in a recorded outcome: succeeded, failed, interrupted, crashed, or skipped
+// Every scheduled time ends in a recorded outcome: succeeded, failed, interrupted, crashed, canceled, or skipped
 // with the reason. Anything but success is logged and counted. A scheduled time starts at most
 // [Options.Attempts] times in the whole cluster, whatever crashes and whatever the clocks show. Outcomes
-// are recorded once a replica with the job can reach the store. docs/design/jobs.md has the argument.
+// are recorded once a replica with the job can reach the store.
+//
+// With [Config.ShutdownTimeout] and [Options.Restartable], an orderly deployment costs no run: one that is in
+// progress finishes, or continues on another replica without using up an attempt. Without them, a shutdown
+// interrupts it. docs/design/jobs.md has the arguments and the limits.
 //
 // # Jobs and package lease
 //
 // A job uses the lease with its name, and stores its record in the lease NAME/.job. A cron job shares its
 // scheduled times with callers of [lease.RunSchedule] and [lease.Once] that use the same name, so a service
 // can move to this package in a rolling update. Use package lease directly for a lock around one piece of
-// work, a semaphore, several leases at once, or names that are known only at run time.
+// work, a semaphore, or several leases at once.
 package jobs

@@ -98,7 +98,7 @@ func TestQuota_FullCostsNoRunOutcomeOrCommand(t *testing.T) {
 				return nil
 			}, jobs.Options{Attempts: 2, Timeout: time.Hour})
 			r.Loop("loop", func(ctx context.Context, run *jobs.Run) error {
-				return errors.Join(workFor(time.Minute)(ctx, run), errLong)
+				return errors.Join(workFor(4*time.Minute)(ctx, run), errLong)
 			})
 		})
 		q.setLimit(func(int) int { return 0 })
@@ -111,6 +111,6 @@ func TestQuota_FullCostsNoRunOutcomeOrCommand(t *testing.T) {
 		s.must(err)
 		time.Sleep(time.Minute)
 		s.wantStatus("cron", "paused {12 12 0 0 1}")
-		s.wantStatus("loop", "paused {0 10 1 0 0}")
+		s.wantStatus("loop", "paused {0 2 1 0 0}")
 	})
 }
