@@ -37,6 +37,11 @@ type Config struct {
 	// be odd. Defaults to 3, which tolerates one failure.
 	Voters int
 
+	// Ephemeral states that Dir ends with the process, as in a container without a volume. Close then hands over the
+	// vote, saves the lease data if this node is the last voter, and declares Dir lost; a later start empties it. Set it
+	// only with sqlstore.Cluster, which cannot find this out.
+	Ephemeral bool
+
 	// FirstToken is the lowest fencing token of a new cluster. It has no effect on a cluster that has
 	// started. Tokens normally start at the time of day in units of 10 µs since 2026. Set FirstToken
 	// when resources have seen higher tokens, from another system or from a lost cluster whose tokens
@@ -81,7 +86,7 @@ type Config struct {
 	DiskTimeout time.Duration
 
 	// DrainTimeout limits how long Close waits for running jobs to return. With a registry, a closing voter waits up to
-	// 2.5 times as long for another node to take over its vote. Defaults to 10 s.
+	// 2.5 times as long for another node to take over its vote, or for the registry to accept the lease data. Defaults to 10 s.
 	DrainTimeout time.Duration
 
 	// Logger is a *slog.Logger or an hclog.Logger. The node logs changes of leader and membership at

@@ -74,6 +74,7 @@ func (n *Node) tryJoin() (joined bool, err error) {
 		}
 	})
 	n.backgroundTasks.Go(func() { n.monitor.Run(n.ctx, r) })
+	n.backgroundTasks.Go(func() { n.members.WatchSavable(n.ctx, r) })
 	n.backgroundTasks.Go(func() {
 		if err := n.members.Run(n.ctx, r); err != nil {
 			n.fail(err)

@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/backup"
 	"github.com/raftlease/raftlease/internal/dispatch"
 	"github.com/raftlease/raftlease/internal/history"
 	"github.com/raftlease/raftlease/internal/host"
@@ -39,6 +40,7 @@ func open(cfg Config, on host.Host) (*Node, error) {
 	if err := n.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open node %q: %w", cfg.ID, err), n.shutdown(lease.ErrClosed))
 	}
+	n.opened = true
 	return n, nil
 }
 
@@ -97,7 +99,11 @@ func (n *Node) start() error {
 		Store: n.store, Listen: cmp.Or(n.cfg.Advertise, n.addr), Join: n.cfg.Join, Dir: n.cfg.Dir, Cluster: n.cfg.Cluster, Voters: n.cfg.Voters,
 		FirstToken: n.cfg.FirstToken, Date: n.host.Date, Calls: n.peers, Lag: n.lag, Logger: n.log,
 		MaxFormatLevel: raftstore.NewestLevel - n.host.Behind, NodeIDsCertified: func() bool { return secure.NodeOf(n.creds) != "" },
-		Credentials: n.credentialStatus,
+		Credentials: n.credentialStatus, Ephemeral: n.cfg.Ephemeral,
+		Data: backup.Keeper{
+			Store: n.store, State: func() *state.Snapshot { return n.machine.state.Snapshot() },
+			Keys: func() [][32]byte { return secure.StorageKeys(n.creds) },
+		},
 	})
 	n.monitor = monitor.New(monitor.Config{
 		Node: n, Calls: n.dispatcher, Members: n.members, Store: n.store, Lag: n.lag, History: n.history,

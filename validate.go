@@ -78,6 +78,9 @@ func (c Config) checkCluster(f *lease.Faults) {
 			f.Add("Cluster", fmt.Sprint(v), err.Error())
 		}
 	}
+	if _, resigns := c.Cluster.Registry().(cluster.Resigner); c.Ephemeral && !resigns {
+		f.Add("Ephemeral", c.Ephemeral, "false, unless the cluster record is in a database; Kubernetes detects ephemeral volumes itself")
+	}
 	if c.Voters < 0 || c.Voters > 0 && c.Voters%2 == 0 {
 		f.Add("Voters", c.Voters, "an odd number, because an even one tolerates no additional failure")
 	}

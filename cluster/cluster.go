@@ -64,7 +64,7 @@ func (c Cluster) Registry() Registry { return c.registry }
 // while it is unavailable.
 //
 // All methods must be safe for concurrent use and must return promptly when ctx ends. A Registry may
-// also implement [Validator], [Locator], [Adviser] and [Declarer].
+// also implement [Validator], [Locator], [Adviser], [Classifier], [Declarer] and [Resigner].
 type Registry interface {
 	// Find returns the addresses (host:port) at which replicas of the service may be reachable,
 	// including self. The result is a hint, so extra addresses are harmless. A registry that knows only
@@ -113,6 +113,22 @@ type Declarer interface {
 	// true for it, unless a replica runs there again. DeclareGone returns an error if no voter is at
 	// place, or if the replica there was active recently.
 	DeclareGone(ctx context.Context, place string) error
+}
+
+// Resigner is an optional interface of a [Registry] that cannot detect lost volumes itself, and lets a
+// stopping replica declare its own. raftlease.Config.Ephemeral requires it.
+type Resigner interface {
+	// Resign records that no process will run with the volume of self again. Gone then returns true for
+	// its place, and Find omits its address. Resign is safe to retry.
+	Resign(ctx context.Context, self Replica) error
+}
+
+// Classifier is an optional interface of a [Registry] that knows which volumes end with their replicas.
+// On such a volume, a leader warns while the lease data could not be saved in the [Record].
+type Classifier interface {
+	// IsEphemeral reports whether the volume identified by place is deleted with its replica. It must not
+	// use the network.
+	IsEphemeral(place string) bool
 }
 
 // Validator is an optional interface of a [Registry] that can check its own configuration. A node does
@@ -185,6 +201,11 @@ type Record struct {
 	// DataLost is the Unix time, in seconds, at which a cluster of the service last started without the lease data of
 	// its predecessor. It is 0 if that has never happened, or if an operator has restored a backup since.
 	DataLost int64 `json:"dataLost,omitempty"`
+
+	// SavedData is an encrypted copy of the lease data, of up to 934 KiB of ASCII text. The last voter of a cluster
+	// writes it when it stops for good, and the next cluster removes it before it serves. With a Registry that does not
+	// store this field, the next cluster starts empty and reports the loss.
+	SavedData string `json:"savedData,omitempty"`
 }
 
 // Voter identifies a voting member in a [Record].
@@ -196,5 +217,6 @@ type Voter struct {
 // Equal reports whether all fields of r and s are equal. The order of voters matters.
 func (r Record) Equal(s Record) bool {
 	return r.Cluster == s.Cluster && r.Origin == s.Origin && r.Generation == s.Generation && r.Change == s.Change && r.Term == s.Term && r.TTL == s.TTL &&
-		r.Token == s.Token && r.DataLost == s.DataLost && slices.EqualFunc(r.Voters, s.Voters, slices.Equal[[]Voter])
+		r.Token == s.Token && r.DataLost == s.DataLost && r.SavedData == s.SavedData &&
+		slices.EqualFunc(r.Voters, s.Voters, slices.Equal[[]Voter])
 }

@@ -28,6 +28,7 @@
 //
 // # For authors of registries
 //
-// A [Registry] stores a [Record] and receives a description of the calling [Replica]. [Validator], [Locator], [Adviser]
-// and [Declarer] are its optional interfaces. Package clustertest has the contract tests.
+// A [Registry] stores a [Record] and receives a description of the calling [Replica]. [Validator], [Locator],
+// [Adviser], [Classifier], [Declarer] and [Resigner] are its optional interfaces. Package clustertest has the contract
+// tests.
 package cluster

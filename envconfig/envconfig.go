@@ -4,6 +4,7 @@
 //	RAFTLEASE_ID, RAFTLEASE_DIR, RAFTLEASE_LISTEN   Config.ID, Dir and Listen
 //	RAFTLEASE_CLUSTER                               founders:host:port,…, kube:NAME, DATABASE#NAME or alone
 //	RAFTLEASE_VOTERS, RAFTLEASE_FIRST_TOKEN         Config.Voters and FirstToken
+//	RAFTLEASE_EPHEMERAL                             Config.Ephemeral
 //	RAFTLEASE_MAX_NAMES, RAFTLEASE_MAX_DATA         Config.Quota
 //	RAFTLEASE_LOG_STORE, RAFTLEASE_RULES            Config.LogStore and Rules
 //	RAFTLEASE_SECRET, RAFTLEASE_SECRET_FILE         Config.Secret; the file takes precedence

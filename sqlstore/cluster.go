@@ -29,7 +29,8 @@ import (
 // cannot change.
 //
 // The database cannot detect that a node's data directory is permanently lost. If a majority of the
-// voters lose theirs, an operator must declare that with the command "raftlease cluster gone".
+// voters lose theirs, an operator must declare that with the command "raftlease cluster gone". With
+// raftlease.Config.Ephemeral, a node that stops in good order declares its own.
 func Cluster(db *sql.DB, d Dialect, name string) cluster.Cluster {
 	return Config{}.Cluster(db, d, name)
 }
@@ -65,6 +66,7 @@ var (
 	_ cluster.Registry  = (*registry)(nil)
 	_ cluster.Validator = (*registry)(nil)
 	_ cluster.Declarer  = (*registry)(nil)
+	_ cluster.Resigner  = (*registry)(nil)
 )
 
 // String returns the dialect and the name of the cluster.

@@ -12,10 +12,11 @@ import (
 // Replicas of all releases share the row, so the keys of the record must not change.
 func TestCluster_StoredRecord(t *testing.T) {
 	const stored = `{"cluster":"c","origin":"o","generation":1,"change":2,"term":3,` +
-		`"voters":[[{"server":"s","place":"a/s"}]],"ttl":4000000000,"token":5}`
+		`"voters":[[{"server":"s","place":"a/s"}]],"ttl":4000000000,"token":5,"dataLost":6,"savedData":"none"}`
 	record := cluster.Record{
 		Cluster: "c", Origin: "o", Generation: 1, Change: 2, Term: 3,
 		Voters: [][]cluster.Voter{{{Server: "s", Place: "a/s"}}}, TTL: 4 * time.Second, Token: 5,
+		DataLost: 6, SavedData: "none",
 	}
 	insert := func(_ string, args []driver.NamedValue) response {
 		if args[1].Value != stored {

@@ -12,7 +12,8 @@ import (
 )
 
 // Each replica writes its address into its row every few seconds. A recent write proves that the replica is alive. A
-// missing write does not prove that it is gone, so only an operator can mark a data directory as lost.
+// missing write does not prove that it is gone, so only an operator or the replica itself can mark a data directory as
+// lost.
 const (
 	// lostMarker replaces the address in the row of a lost data directory.
 	lostMarker = "lost"
@@ -79,15 +80,45 @@ func (r *registry) knownAddresses(ctx context.Context) (addresses []string, err 
 // publishAddress writes a replica's row. It ignores a conflict with a concurrent write.
 func (r *registry) publishAddress(ctx context.Context, row, address string, seen rowVersion) error {
 	if seen == 0 { // a new replica is rare, so this is a cheap moment to delete old rows
-		err := (&call{Store: r.store}).retry(ctx, effectNone, func(ctx context.Context) error {
-			return r.store.exec(ctx, r.statements.forget, r.store.dialect.prefixArgs(r.replicaRow(""))...)
-		})
-		if err != nil {
+		if err := r.deleteOldRows(ctx); err != nil {
 			return err
 		}
 	}
 	if err := r.compareAndSwap(ctx, row, address, seen); !errors.Is(err, cluster.ErrChanged) {
 		return err
+	}
+	return nil
+}
+
+// deleteOldRows deletes the rows of replicas that have not written for rowRetention. It deletes none while the record
+// names a voter whose row marks it as lost. A service may stay at zero replicas for longer than rowRetention, and its
+// next cluster can form only if those marks are still there.
+func (r *registry) deleteOldRows(ctx context.Context) error {
+	record, err := r.Load(ctx)
+	if err != nil {
+		return nil // the next new replica deletes them, and a corrupt record must not keep this one from being found
+	}
+	for _, v := range slices.Concat(record.Voters...) {
+		if gone, err := r.Gone(ctx, v.Place); gone || err != nil {
+			return nil
+		}
+	}
+	return (&call{Store: r.store}).retry(ctx, effectNone, func(ctx context.Context) error {
+		return r.store.exec(ctx, r.statements.forget, r.store.dialect.prefixArgs(r.replicaRow(""))...)
+	})
+}
+
+// Resign implements cluster.Resigner.
+func (r *registry) Resign(ctx context.Context, self cluster.Replica) error {
+	own := r.replicaRow(self.Server)
+	for _, row := range []string{own, own + movedSuffix} {
+		address, seen, _, err := r.readRow(ctx, row)
+		if err == nil && address != lostMarker && (seen != 0 || row == own) {
+			err = r.compareAndSwap(ctx, row, lostMarker, seen)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -167,7 +198,7 @@ func (r *registry) readActivity(ctx context.Context, row string) (address string
 }
 
 // Leaving implements cluster.Registry. It always reports false, because a database cannot know whether a replica will
-// restart.
+// restart. A node with raftlease.Config.Ephemeral does not ask.
 func (r *registry) Leaving(ctx context.Context, _ cluster.Replica) (bool, error) {
 	return false, ctx.Err()
 }

@@ -47,7 +47,9 @@ A voter counts as up if it responds and can serve its own jobs.
 The line also warns when one machine hosts a majority of the voters, the members have
 different settings, the cluster record cannot be written, a certificate expires soon,
 the access rules cannot be loaded, more than 80% of a quota is used, or lease data was
-lost in the last 24 hours. A warning changes the exit code only with --strict.`,
+lost in the last 24 hours or could not be saved if all replicas stopped. A warning changes
+the exit code only with --strict, and never if its only cause is that the cluster uses no
+shared secret.`,
 		Example: "  raftlease cluster health --strict || notify-oncall",
 		Args:    cobra.NoArgs,
 		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, _ []string) error {
@@ -71,7 +73,7 @@ lost in the last 24 hours. A warning changes the exit code only with --strict.`,
 				return fmt.Errorf("%w: the cluster cannot grant leases", lease.ErrUnavailable)
 			case h.MayFail == 0 && h.Voters > 1:
 				return localError{errors.New("the cluster would lose quorum if one more voter failed")}
-			case strict && len(warningTexts(best)) > 0:
+			case strict && failsStrictCheck(best):
 				return localError{errors.New("the cluster has warnings")}
 			}
 			return nil
@@ -79,6 +81,12 @@ lost in the last 24 hours. A warning changes the exit code only with --strict.`,
 	}
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with code 1 if there is a warning")
 	return cmd
+}
+
+// failsStrictCheck reports whether s has a warning that is more than a consequence of the chosen credentials.
+func failsStrictCheck(s client.Status) bool {
+	return s.CriticalMachine() != "" ||
+		slices.ContainsFunc(s.Warnings, func(w cluster.Warning) bool { return w.Kind != cluster.WarningNoSecret })
 }
 
 func assessHealth(s client.Status) health {

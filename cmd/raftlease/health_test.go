@@ -63,3 +63,15 @@ func TestHealth(t *testing.T) {
 		}
 	}
 }
+
+func TestHealth_StrictIgnoresOnlyAMissingSecret(t *testing.T) {
+	for kind, want := range map[string]bool{
+		cluster.WarningNoSecret: false, cluster.WarningDataTooLarge: true, cluster.WarningDataLost: true, cluster.WarningQuota: true,
+		"a later kind": true,
+	} {
+		s := client.Status{Warnings: []cluster.Warning{{Kind: cluster.WarningNoSecret}, {Kind: kind}}}
+		if got := failsStrictCheck(s); got != want {
+			t.Errorf("a warning of kind %q fails the check: %t, want %t", kind, got, want)
+		}
+	}
+}

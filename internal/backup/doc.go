@@ -5,5 +5,8 @@
 // Both cases end in [Backup.StartCluster]. A state is never loaded into an existing cluster, so it cannot conflict with
 // the leases that such a cluster has granted.
 //
-// file.go has the file format, and restore.go works on data directories.
+// A [Keeper] passes the lease data from the last voter of a cluster to the founder of the next, as an encrypted backup
+// in the cluster record.
+//
+// file.go has the file format, restore.go works on data directories, and seal.go has the encryption.
 package backup

@@ -64,21 +64,29 @@ func FromStore(disk *raftstore.Store) (b Backup, err error) {
 		}
 		next = s.Index + 1
 	}
+	if err := applyLog(m, disk, next); err != nil {
+		return b, err
+	}
+	b.State = m.Snapshot()
+	return b, nil
+}
+
+// applyLog applies the entries of the log to m, starting at the index next.
+func applyLog(m *state.Machine, disk *raftstore.Store, next uint64) error {
 	_, last := disk.LastEntry()
 	for ; next <= last; next++ {
 		var l raft.Log
 		if err := disk.Logs.GetLog(next, &l); err != nil {
-			return b, fmt.Errorf("log entry %d: %w", next, err)
+			return fmt.Errorf("log entry %d: %w", next, err)
 		}
 		if l.Type != raft.LogCommand {
 			continue
 		}
 		e, err := state.DecodeEntry(l.Data)
 		if err != nil {
-			return b, fmt.Errorf("log entry %d: %w", next, err)
+			return fmt.Errorf("log entry %d: %w", next, err)
 		}
 		m.ApplyEntry(l.Index, l.Term, e)
 	}
-	b.State = m.Snapshot()
-	return b, nil
+	return nil
 }

@@ -19,6 +19,9 @@ type Config struct {
 	Cluster        cluster.Cluster
 	Voters         int   // the maximum number of voters; used only with a registry
 	MaxFormatLevel Level // the newest format level that this build reads
+	// Ephemeral means that the data directory ends with the process, whatever the registry knows.
+	Ephemeral bool
+	Data      DataKeeper
 	// FirstToken is the lowest token with which a new cluster starts.
 	FirstToken uint64
 	// Date returns the wall-clock time, from which a new cluster derives its first token. Nil means time.Now.

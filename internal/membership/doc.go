@@ -18,8 +18,8 @@
 // # Life cycle
 //
 // A node calls [Membership.ResolveCluster] until it knows its cluster, starts Raft, and then calls [Membership.Run].
-// When it closes, it calls [Membership.Leave] and, after Raft has stopped, [Membership.Retire]. Only the leader
-// changes members and votes, in steps that package votes chooses.
+// When it closes, it calls [Membership.Leave] and, after Raft has stopped, [Membership.Retire] and
+// [Membership.Resign]. Only the leader changes members and votes, in steps that package votes chooses.
 //
 // # Structure
 //

@@ -67,7 +67,11 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	self := d.ids.serverID()
 	_, wasVoter := r.Members().Has(self)
 	leaving := !wasVoter
-	d.announceLeaving(leaving, false)
+	// Until the registry responds, a volume that ends with its replica counts as lost. Saving the data needlessly costs
+	// one write, whereas a single failed request would otherwise lose it. A node that has failed saves nothing.
+	presumedLost := ctx.Err() == nil && d.local.isEphemeral()
+	d.local.setGraceDeadline(time.Now().Add(leaveTimeout(restartUnknown, drainTimeout)))
+	d.announceLeaving(leaving, presumedLost)
 	statuses := make(chan restartStatus)
 	polling.Go(func() { d.pollRestartStatus(ctx, statuses) })
 
@@ -99,10 +103,10 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 			}
 			restart, polled = result, true
 			leaving = leaving || restart == leavesPermanently || d.hasReplacement(ctx, r)
+			d.announceLeaving(leaving, restart == leavesPermanently || restart == restartUnknown && presumedLost)
 			if !leaving && restart == restartsWithDisk {
 				return
 			}
-			d.announceLeaving(leaving, restart == leavesPermanently)
 			if restart != restartUnknown {
 				stallTimer.Reset(leaveTimeout(restart, drainTimeout))
 			}
@@ -156,6 +160,9 @@ func (d *departure) pollRestartStatus(ctx context.Context, statuses chan<- resta
 
 // requestRestartStatus sends one request to the registry.
 func (d *departure) requestRestartStatus(ctx context.Context) restartStatus {
+	if d.cfg.Ephemeral && ctx.Err() == nil {
+		return leavesPermanently
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*actionTimeout)
 	defer cancel()
 	lost, err := d.cfg.Cluster.Registry().Leaving(ctx, d.local.describeForRegistry())

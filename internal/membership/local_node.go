@@ -24,7 +24,8 @@ type localNode struct {
 	leaderSeenAt      time.Time        // when this node last knew a leader; initially startedAt
 	leaderUnreachable condition        // set while this follower cannot reach its leader
 	leaving           bool             // this server asks to give up its vote, or not to receive one
-	leavingForGood    bool             // the registry reports that this data directory will not return
+	leavingForGood    bool             // this data directory is not expected to return
+	graceEnd          time.Time        // when a stopping process must expect to be killed soon; zero before Leave
 	address           string           // where other nodes reach this one; "" while unknown
 	addressVerified   bool             // address was configured, or is in a list and was seen to reach this process
 
@@ -138,6 +139,24 @@ func (n *localNode) setLeaving(leaving, forGood bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.leaving, n.leavingForGood = leaving, forGood
+}
+
+func (n *localNode) setGraceDeadline(deadline time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.graceEnd = deadline
+}
+
+func (n *localNode) graceDeadline() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.graceEnd
+}
+
+// isEphemeral reports whether this node's volume is known to end with its replica.
+func (n *localNode) isEphemeral() bool {
+	classifier, ok := n.cfg.Cluster.Registry().(cluster.Classifier)
+	return n.cfg.Ephemeral || ok && classifier.IsEphemeral(n.describe().Place)
 }
 
 func (n *localNode) isLeaving() bool {

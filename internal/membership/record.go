@@ -186,7 +186,7 @@ func (k *recordKeeper) writeVotersOver(
 		token = max(token, r.NextToken())
 		ttl = k.ttlToRecord(r, term, ttl)
 	}
-	next := cluster.Record{
+	next := cluster.Record{ // without SavedData, which must be gone before this cluster changes any data
 		Cluster: id.Cluster, Origin: originOf(id), Generation: max(id.Generation, generationOf(token)),
 		Term: record.Term, Change: record.Change, Voters: recordedVoters(sets),
 		TTL: max(ttl, minRecordedTTL), Token: reserveTokens(record.Token, token, k.cfg.clockToken()),
@@ -255,6 +255,7 @@ func (k *recordKeeper) raiseRecordedTTL(ctx context.Context, term uint64, ttl ti
 	}
 	if err == nil {
 		record.TTL, record.Term, record.Change = max(record.TTL, ttl), max(record.Term, term), record.Change+1
+		record.SavedData = "" // present only if the record was rolled back
 		err = swap(ctx, record)
 	}
 	if err != nil {

@@ -26,9 +26,10 @@ type clusterResolver struct {
 	recordKeeper *recordKeeper
 	wakeups      chan struct{} // capacity 1; see Membership.Wakeups
 
-	loadThrottle     throttle  // limits loads of the cluster record while there is no leader
-	pendingClusterID string    // the ID of the cluster that the founders would have formed in an earlier attempt
-	silenceWaitStart time.Time // when silent replicas became the only reason not to form a cluster; zero if they are not
+	loadThrottle     throttle   // limits loads of the cluster record while there is no leader
+	pendingClusterID string     // the ID of the cluster that the founders would have formed in an earlier attempt
+	silenceWaitStart time.Time  // when silent replicas became the only reason not to form a cluster; zero if they are not
+	savedData        *SavedData // the data with which this attempt founds a cluster; nil if there is none
 }
 
 // resolveCluster implements Membership.ResolveCluster.
@@ -36,6 +37,7 @@ func (rs *clusterResolver) resolveCluster(ctx context.Context) (done bool, err e
 	id := rs.ids.identity()
 	isNew := id.Cluster == "" || id.Restored
 	resolved := true
+	rs.savedData = nil
 	switch {
 	case id.Restored:
 		id, resolved, err = rs.resolveAfterRestore(ctx, id)
@@ -72,6 +74,9 @@ func (rs *clusterResolver) resolveCluster(ctx context.Context) (done bool, err e
 		rs.cfg.Logger.Warn("lease data was lost: pauses, checkpoints and earlier outcomes of jobs are unknown", "at", when)
 	}
 	id.Place = rs.local.describe().Place
+	if err := rs.installSavedData(&id); err != nil {
+		return false, err
+	}
 	return true, rs.ids.activate(id)
 }
 

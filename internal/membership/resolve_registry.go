@@ -23,9 +23,8 @@ func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore
 	}
 	silenceWaitStart := rs.silenceWaitStart
 	rs.silenceWaitStart = time.Time{} // any other outcome of this attempt restarts the wait for silent replicas
-	registry := rs.cfg.Cluster.Registry()
 	loadCtx, cancel := context.WithTimeout(ctx, actionTimeout)
-	record, err := registry.Load(loadCtx)
+	record, err := rs.cfg.Cluster.Registry().Load(loadCtx)
 	cancel()
 	if err != nil {
 		rs.waitStatus.set(fmt.Sprintf("cannot read the cluster record: %v", err))
@@ -45,7 +44,6 @@ func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore
 	if err := rs.checkDirectoryNotCopied(ctx, responses); err != nil {
 		return id, false, err
 	}
-	previousTTL := record.TTL
 	if record.Cluster != own.Cluster { // otherwise an earlier attempt wrote the record, and was interrupted
 		obstacle, absentPlaces := findReplacementObstacle(id.ServerID, record, responses, rs.local.goneChecker(ctx, responses))
 		// Only a cluster that is not lost is joined. A survivor of a lost one may still be waiting for the others.
@@ -62,17 +60,37 @@ func (rs *clusterResolver) resolveFromRegistry(ctx context.Context, id raftstore
 			rs.waitStatus.set(reason)
 			return id, false, nil
 		}
-		if !id.Restored && mayHaveHeldData(record) {
-			own.DataLost = rs.cfg.Date().Unix()
-		}
-		if err := registry.Swap(ctx, record, own); err != nil {
-			rs.waitStatus.set(fmt.Sprintf("cannot write the cluster record: %v", err))
-			return id, false, nil // if the write took effect, the next attempt finds it
-		}
-		record = own
 	}
 	silent, _ := rs.local.silentReplicas(responses)
-	return asRecordedFounder(id, record, previousTTL, len(silent) > 0), true, nil
+	id, claimed := rs.claimRecord(ctx, id, record, own, len(silent) > 0)
+	return id, claimed, nil
+}
+
+// claimRecord replaces previous with own, the record of this server's new cluster, unless an earlier attempt has done
+// so. It returns id as the founder of that cluster, and keeps the data that the cluster inherits in rs.savedData.
+func (rs *clusterResolver) claimRecord(
+	ctx context.Context, id raftstore.Identity, previous, own cluster.Record, anySilent bool,
+) (founder raftstore.Identity, claimed bool) {
+	interrupted := previous.Cluster == own.Cluster
+	if interrupted {
+		own = previous
+	}
+	var saved *SavedData
+	var unreadable error
+	if !id.Restored { // an operator's restore wins over the saved data, and ends the report of a loss
+		saved, unreadable = rs.inheritData(&own, previous)
+	}
+	if !interrupted {
+		if err := rs.cfg.Cluster.Registry().Swap(ctx, previous, own); err != nil {
+			rs.waitStatus.set(fmt.Sprintf("cannot write the cluster record: %v", err))
+			return id, false // if the write took effect, the next attempt finds it
+		}
+	}
+	if unreadable != nil {
+		rs.cfg.Logger.Warn("cannot read the lease data that the previous cluster saved", "err", unreadable)
+	}
+	rs.savedData = saved
+	return asRecordedFounder(id, own, previous.TTL, anySilent), true
 }
 
 // reasonNotToForm returns why this server must not form a cluster yet, or "" if it may. silenceWaitStart is when an

@@ -2,7 +2,9 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -10,65 +12,132 @@ import (
 	"github.com/raftlease/raftlease/internal/replica"
 )
 
-// retireTimeout bounds the final write of the cluster record. That write is optional: it only shortens the next
-// cluster's wait.
-const retireTimeout = 3 * time.Second
+const (
+	// retireTimeout is the time that each last write of a stopping node gets, even if its grace period has run out.
+	retireTimeout = 3 * time.Second
+	// retireRetryPause is the time between two attempts at such a write.
+	retireRetryPause = 500 * time.Millisecond
+)
 
 // retire implements Membership.Retire.
 //
-// Registry.Leaving may be wrong, and the data directory may return. So the server first notes on disk that it is
-// lowering the recorded TTL. A process that later starts with this directory raises the TTL again before it starts Raft
+// If this server's log shows it as the only voter, no entry can be committed without it. So its log is complete, and
+// stays final until its data directory returns.
+//
+// Registry.Leaving may be wrong, and the directory may indeed return. So the server first notes on disk that it is
+// writing a final record. A process that later starts with this directory revokes that record before it starts Raft
 // (see undoRetirement).
 func (k *recordKeeper) retire(r *replica.Replica) {
-	if !k.local.isLeavingForGood() || !k.roster.allSupportLevel(raftstore.LevelRecord) {
+	voters := k.roster.voters()
+	if !k.local.isLeavingForGood() || len(voters) != 1 || voters[0].ID != k.ids.serverID() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), retireTimeout)
-	defer cancel()
-	k.cfg.logRetryable("record the end of the cluster", k.recordRetirement(ctx, r))
+	var final finalState
+	final.longestTTL, final.nextToken, final.served = r.FinalState()
+	final.served = final.served && k.roster.allSupportLevel(raftstore.LevelRecord)
+	saved, nextToken, saveErr := k.cfg.Data.Save(originOf(k.ids.identity()), k.cfg.Date())
+	final.savedData, final.nextToken = saved, max(final.nextToken, nextToken)
+	deadline := k.local.graceDeadline()
+	if saveErr != nil {
+		deadline = time.Time{} // without a copy, the write only shortens the next cluster's wait
+	}
+	err := retryUntil(deadline, func(ctx context.Context) error { return k.recordRetirement(ctx, final) })
+	if err := errors.Join(saveErr, err); err != nil {
+		k.cfg.Logger.Warn("the last voter stops without saving the lease data, which is lost with this data directory", "err", err)
+		return
+	}
+	k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(saved))
 }
 
-// recordRetirement lowers the recorded TTL and token to their final values if this server is the only voter.
-func (k *recordKeeper) recordRetirement(ctx context.Context, r *replica.Replica) error {
-	longestTTL, nextToken, upToDate := r.FinalState()
+// finalState is what the only voter knows about its cluster once Raft has stopped.
+type finalState struct {
+	savedData  string // "" if the data cannot be saved
+	longestTTL time.Duration
+	nextToken  uint64
+	// served means that longestTTL and nextToken cover all grants. A founder that has not served yet must leave the
+	// recorded values alone, because they cover the grants of the previous cluster.
+	served bool
+}
+
+// permanentError marks an error after which retryUntil makes no further attempt.
+type permanentError struct{ error }
+
+// retryUntil calls attempt until it succeeds or fails permanently, or until deadline, but for at least retireTimeout.
+func retryUntil(deadline time.Time, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), max(time.Until(deadline), retireTimeout))
+	defer cancel()
+	// The timeout is short at first, in case a request is lost, and then grows, in case the registry is slow.
+	for timeout := actionTimeout; ; timeout = min(2*timeout, registryTimeout) {
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
+		err := attempt(attemptCtx)
+		cancel()
+		if _, permanent := errors.AsType[permanentError](err); err == nil || permanent {
+			return err
+		}
+		select {
+		case <-time.After(retireRetryPause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// recordRetirement makes one attempt to write the final record.
+func (k *recordKeeper) recordRetirement(ctx context.Context, state finalState) error {
 	registry := k.cfg.Cluster.Registry()
 	record, err := registry.Load(ctx)
 	if err != nil {
 		return err
 	}
-	// The cluster record names every server that can win an election, even during a change of the voters. But the
-	// record may have been rolled back, so this server's log must also show it as the only voter.
-	if !upToDate || !namesOnlyVoter(record, k.ids.identity()) || len(k.roster.voters()) != 1 {
+	if !dependsOn(record, k.ids.identity()) {
+		return permanentError{errors.New("the cluster record does not name this node as a required voter")}
+	}
+	final := record
+	final.SavedData = state.savedData
+	if state.served {
+		final.TTL, final.Token = state.longestTTL, state.nextToken
+	}
+	if final.Equal(record) && k.ids.identity().RetiredTTL != 0 { // an earlier attempt has succeeded
 		return nil
 	}
+	// Each attempt writes to the disk after its load. That proves that no other process had taken over the volume and
+	// revoked the retirement before the load, and a later revocation makes the swap fail or undoes it.
 	err = k.ids.update(func(id *raftstore.Identity) bool {
-		id.RetiredTTL = max(record.TTL, minRecordedTTL)
+		id.RetiredTTL = max(id.RetiredTTL, record.TTL, minRecordedTTL)
 		return true
 	})
 	if err != nil {
-		return err
+		return permanentError{err}
 	}
-	final := record
-	final.TTL, final.Token, final.Change = longestTTL, nextToken, record.Change+1
+	final.Change++
 	return registry.Swap(ctx, record, final)
 }
 
-// namesOnlyVoter reports whether record names the cluster of id, with that server as its only voter.
-func namesOnlyVoter(record cluster.Record, id raftstore.Identity) bool {
-	return record.Cluster == id.Cluster && len(record.Voters) == 1 && len(record.Voters[0]) == 1 &&
-		record.Voters[0][0].Server == id.ServerID
+// dependsOn reports whether record names the cluster of id, and no recorded set of voters has a majority without that
+// server. This guards against a data directory that was rolled back, because the record names every server that can win
+// an election. A set may have a second voter, because the last demotion leaves the old set in the record for a moment.
+func dependsOn(record cluster.Record, id raftstore.Identity) bool {
+	independent := func(set []cluster.Voter) bool {
+		return len(set) > 2 || !slices.ContainsFunc(set, func(v cluster.Voter) bool { return v.Server == id.ServerID })
+	}
+	return record.Cluster == id.Cluster && len(record.Voters) > 0 && !slices.ContainsFunc(record.Voters, independent)
 }
 
-// undoRetirement raises the recorded TTL and token again for a retired data directory that has returned. It reports
-// whether the server may start Raft.
+// undoRetirement removes the saved data from the record, and raises its TTL and token again, for a retired data
+// directory that has returned. It reports whether the server may start Raft.
 func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 	id, registry := k.ids.identity(), k.cfg.Cluster.Registry()
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	record, err := registry.Load(ctx)
+	if err == nil {
+		if err := k.checkRecord(record); err != nil { // a successor may have taken the data
+			return false, err
+		}
+	}
 	if err == nil && record.Cluster == id.Cluster {
 		reopened := record
-		reopened.TTL = max(record.TTL, id.RetiredTTL)
+		reopened.TTL, reopened.SavedData = max(record.TTL, id.RetiredTTL), ""
 		reopened.Token = reserveTokens(0, tokenBound(record), k.cfg.clockToken())
 		reopened.Change++
 		err = registry.Swap(ctx, record, reopened)
@@ -81,4 +150,27 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 		id.RetiredTTL = 0
 		return true
 	})
+}
+
+// Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
+// have stopped, and Retire must have returned, because the next cluster may form at once.
+//
+// The directory is first marked for reset. The statement is then true even if the directory does return (G1).
+func (m *Membership) Resign() {
+	resigner, ok := m.cfg.Cluster.Registry().(cluster.Resigner)
+	if !ok || !m.cfg.Ephemeral || m.ids.identity().Restored { // a restored state that has not started keeps waiting
+		return
+	}
+	var deadline time.Time // no cluster waits for a standby, so a standby does not wait for the registry
+	if hasMember(m.roster.voters(), m.ids.serverID()) {
+		deadline = m.local.graceDeadline()
+	}
+	err := m.ids.markForReset(errors.New("its data directory is ephemeral"))
+	if errors.Is(err, ErrRemoved) {
+		err = retryUntil(deadline, func(ctx context.Context) error { return resigner.Resign(ctx, m.local.describeForRegistry()) })
+	}
+	if err != nil {
+		m.cfg.Logger.Warn(`cannot record that this data directory is lost; if other nodes wait for it, run the "raftlease cluster gone" `+
+			"command that they log", "err", err)
+	}
 }

@@ -120,7 +120,8 @@ func (k *recordKeeper) fatalError() error {
 	return k.fatalErr
 }
 
-// reserveFirstToken chooses the first token of this cluster and reserves it in the record.
+// reserveFirstToken chooses the first token of this cluster and reserves it in the record. The same write removes the
+// saved data of the previous cluster.
 func (k *recordKeeper) reserveFirstToken(ctx context.Context, term, next uint64) (uint64, error) {
 	minimum := max(k.cfg.clockToken(), k.cfg.FirstToken)
 	first, err := chooseFirstToken(k.ids.identity(), minimum, next, k.cfg.hasRegistry())

@@ -35,6 +35,15 @@ type warningReporter struct {
 	mu                sync.Mutex
 	settingsMismatch  condition // set while another member has different founders or Settings
 	certificateExpiry condition // set while the certificate has expired or is about to
+	unsavable         error     // why the lease data could not be saved; nil if it could, or if this node does not check
+}
+
+// setUnsavable records the result of DataKeeper.Check, and returns the previous one.
+func (w *warningReporter) setUnsavable(err error) (previous error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	previous, w.unsavable = w.unsavable, err
+	return previous
 }
 
 // observe checks the members' settings and this node's certificate after a round of probes.
@@ -90,6 +99,15 @@ func (w *warningReporter) ownWarnings() (all []cluster.Warning) {
 	if when, recent := recentLoss(w.ids.identity(), w.cfg.Date()); recent {
 		add(cluster.WarningDataLost, "lease data was lost at %s, when a new cluster replaced a lost one, "+
 			"so pauses, checkpoints and earlier outcomes of jobs are unknown: pause jobs again, or restore a backup", when)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.unsavable != nil {
+		kind := cluster.WarningDataTooLarge
+		if errors.Is(w.unsavable, ErrNoSecret) {
+			kind = cluster.WarningNoSecret
+		}
+		add(kind, "lease data would be lost if all replicas stopped, because %v", w.unsavable)
 	}
 	return all
 }

@@ -10,7 +10,7 @@ import (
 
 var warningKinds = []string{
 	cluster.WarningSettings, cluster.WarningRegistry, cluster.WarningCertificate, cluster.WarningRules,
-	cluster.WarningQuota, cluster.WarningDataLost,
+	cluster.WarningQuota, cluster.WarningDataLost, cluster.WarningDataTooLarge, cluster.WarningNoSecret,
 }
 
 // Metrics implements raftlease.Node.Metrics.

@@ -28,6 +28,7 @@ func (n *Node) Settings() []Setting {
 		{"listen", &c.Listen, normalizeString, "host:port for Raft and clients"},
 		{"cluster", &n.Cluster, normalizeString, "cluster to form or join, the same on all nodes: `founders:addr,…|kube:name|database#name|alone`"},
 		{"voters", &c.Voters, input.Integer, "number of voters with kube:NAME or DATABASE#NAME; must be odd (default 3)"},
+		{"ephemeral", &c.Ephemeral, input.Bool, "with DATABASE#NAME: the data directory ends with the process, so give it up at every stop"},
 		{"first-token", &c.FirstToken, input.Integer, "lowest fencing token of a new cluster; no effect on one that has started (default: derived from the clock)"},
 		{"max-names", &c.Quota.Names, input.Integer, "maximum number of names with a lease or data; the same on all nodes (default 100000)"},
 		{"max-data", &c.Quota.Data, input.Size, "maximum size of the data of all names, in bytes; the same on all nodes (default 16777216)"},

@@ -45,7 +45,7 @@ type Identity struct {
 	// MinToken is the lowest token that the first leader may start with, from the cluster record.
 	MinToken uint64 `json:"Token,omitempty"`
 	// RetiredTTL is the TTL that must be restored in the cluster record before this server takes part in the cluster.
-	// It is 0 if nothing needs restoring.
+	// The same write removes the saved lease data. It is 0 if nothing needs restoring.
 	RetiredTTL time.Duration `json:"Retired,omitempty"`
 	// DataLost is the time of the service's last loss of lease data, from the cluster record.
 	DataLost int64 `json:"DataLost,omitempty"`

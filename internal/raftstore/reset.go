@@ -11,7 +11,7 @@ import (
 // Reset replaces the content of the disk with the identity id and a state, which is stored as a raft snapshot at index
 // in term 1. Only the claim is kept, because the process that holds it may still renew leases on another host. The
 // change is a single write, so an error or a crash before that write leaves the disk unchanged. raft must not be
-// running, and only Close may be called afterwards.
+// running, and may start afterwards.
 func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, state func(io.Writer) error) error {
 	if _, last := s.LastEntry(); index <= last {
 		return errors.New("the state is not newer than the one in the data directory")
@@ -27,7 +27,8 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 	if err := sink.flush(); err != nil {
 		return err
 	}
-	vote, err := json.Marshal(voteState{Term: 1, Promised: 1})
+	firstTerm := voteState{Term: 1, Promised: 1}
+	vote, err := json.Marshal(firstTerm)
 	if err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
@@ -36,11 +37,19 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 		return errors.Join(err, sink.Cancel())
 	}
 	return s.watchdog.write("replace the state", func() error {
-		entries, _ := s.log.alignWithSnapshot(sink.snapshot) // deletes all older entries
+		entries, alignLog := s.log.alignWithSnapshot(sink.snapshot) // deletes all older entries
 		for key, value := range entries {
 			changes[key] = value
 		}
 		changes[voteKey] = vote
-		return s.snaps.commitList([]snapshot{sink.snapshot}, changes)
+		if err := s.snaps.commitList([]snapshot{sink.snapshot}, changes); err != nil {
+			return err
+		}
+		alignLog()
+		s.Stable.replace(firstTerm)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.id = id.clone()
+		return nil
 	})
 }

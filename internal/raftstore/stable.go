@@ -67,6 +67,14 @@ func newStable(records Records, write func(Records) error) (*Stable, error) {
 // written survives a restart. It is safe for concurrent use and never blocks.
 func (s *Stable) Promised() uint64 { return s.promised.Load() }
 
+// replace sets the state in memory to v, which the caller has stored for a new server.
+func (s *Stable) replace(v voteState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stored, s.pendingVoteTerm = v, 0
+	s.promised.Store(v.Promised)
+}
+
 func (s *Stable) raisePromised(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,6 +47,19 @@ func deriveKey(seed [seedSize]byte, label string) *ecdsa.PrivateKey {
 	}
 }
 
+// StorageKeys returns a key for data at rest for each node secret in c, and nil for other credentials. A key reveals
+// nothing about its secret, and no client or operator can derive it. It is plumbing for nodes.
+func StorageKeys(c Credentials) (keys [][32]byte) {
+	if s, ok := c.(*Secrets); ok {
+		for _, k := range s.currentKeys() {
+			if k.nodeSecret != nil {
+				keys = append(keys, deriveSeed(k.nodeSecret.seed, "storage"))
+			}
+		}
+	}
+	return keys
+}
+
 // nodeKey returns the TLS server key of all nodes that use the secret s.
 func (s secret) nodeKey() *ecdsa.PrivateKey { return deriveKey(s.seed, "node") }
 

@@ -1,0 +1,116 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/replica"
+)
+
+// Record.SavedData holds a copy of the lease data only while no cluster can change that data. The copy is therefore
+// never stale, and at most one cluster serves with it. Three rules ensure this, and spec/membership checks each:
+//
+//   - Only a cluster's sole voter writes a copy, after Raft has stopped (retire).
+//   - That voter first notes the retirement on its disk. If the disk returns, it removes the copy before it starts Raft
+//     (undoRetirement).
+//   - A founder keeps the copy in the record that it claims, so that the next founder finds it if this one is lost. As
+//     the leader it removes the copy, by compare-and-swap, before it proposes its first entry (reserveFirstToken).
+//
+// Earlier releases drop the field at the same steps, because they do not know it.
+
+const (
+	// MaxSavedBytes limits the compressed lease data. In base64 that leaves 90 KiB of a ConfigMap's 1 MiB.
+	MaxSavedBytes = 700 << 10
+	// savableCheckInterval is the shortest time between two checks whether the data could be saved.
+	savableCheckInterval = 15 * time.Second
+	// savableCheckPauseFactor, times the duration of a check, is the pause after it. Checks take 1% of a CPU at most.
+	savableCheckPauseFactor = 100
+)
+
+// The reasons why lease data cannot be saved.
+var (
+	ErrTooLarge = fmt.Errorf("the data exceeds the %d KiB that the cluster record can hold after compression: "+
+		"delete unused data, or use persistent volumes", MaxSavedBytes>>10)
+	ErrNoSecret = errors.New("the cluster has no shared secret to encrypt a copy with: use a secret or persistent volumes")
+)
+
+// DataKeeper converts between this server's lease data and cluster.Record.SavedData. origin is the service's origin.
+type DataKeeper interface {
+	// Check returns ErrTooLarge or ErrNoSecret if Save would do so for the current data.
+	Check() error
+	// Save returns a copy of the data after all entries of the log, and the token counter at that point. Raft must have
+	// stopped.
+	Save(origin string, now time.Time) (saved string, nextToken uint64, err error)
+	// Open reads a copy. It returns nil if the cluster had no data.
+	Open(saved, origin string) (*SavedData, error)
+}
+
+// SavedData is a readable copy of the lease data of a stopped cluster.
+type SavedData struct {
+	At    time.Time // when it was saved
+	Index uint64    // the log index at which a new cluster starts with it
+	// Install stores the identity of a founder and the data in the empty data directory, in one atomic write.
+	Install func(raftstore.Identity) error
+}
+
+// inheritData sets the saved data and the time of the last loss in own, the record with which this server replaces
+// previous. It returns the data with which the cluster starts, or nil. The two records are equal if an earlier attempt
+// has written own.
+func (rs *clusterResolver) inheritData(own *cluster.Record, previous cluster.Record) (saved *SavedData, unreadable error) {
+	own.DataLost = previous.DataLost
+	if previous.SavedData != "" {
+		saved, unreadable = rs.cfg.Data.Open(previous.SavedData, previous.Origin)
+		if unreadable == nil {
+			own.SavedData = previous.SavedData
+			return saved, nil
+		}
+	}
+	if unreadable != nil || previous.Cluster != own.Cluster && mayHaveHeldData(previous) {
+		own.DataLost = rs.cfg.Date().Unix()
+	}
+	return nil, unreadable
+}
+
+// installSavedData fills the data directory of the founder id with the data that resolveFromRegistry has found, if any.
+func (rs *clusterResolver) installSavedData(id *raftstore.Identity) error {
+	saved := rs.savedData
+	if saved == nil {
+		return nil
+	}
+	rs.savedData, id.StartIndex = nil, saved.Index
+	if err := saved.Install(*id); err != nil {
+		return fmt.Errorf("store the lease data of the previous cluster: %w", err)
+	}
+	// The date exposes an old copy that a restore of the registry's storage has revived.
+	rs.cfg.Logger.Info("starting with the lease data that the previous cluster saved", "saved", saved.At.Format(time.RFC3339))
+	return nil
+}
+
+// WatchSavable keeps the warning up to date that the lease data could not be saved, until ctx ends. Only a leader whose
+// volume ends with its replica checks.
+func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
+	if _, classifies := m.cfg.Cluster.Registry().(cluster.Classifier); !classifies && !m.cfg.Ephemeral {
+		return
+	}
+	for pause := time.Duration(0); ; {
+		select {
+		case <-time.After(pause + clock.UntilTick(savableCheckInterval)):
+		case <-ctx.Done():
+			return
+		}
+		var err error
+		began := time.Now()
+		if r.Serves() && m.local.isEphemeral() {
+			err = m.cfg.Data.Check()
+		}
+		pause = (time.Since(began) * savableCheckPauseFactor).Truncate(savableCheckInterval)
+		if previous := m.warnings.setUnsavable(err); err != nil && err != previous {
+			m.cfg.Logger.Warn("lease data would be lost if all replicas stopped", "why", err)
+		}
+	}
+}

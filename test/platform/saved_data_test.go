@@ -1,0 +1,363 @@
+package platform
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+var sharedSecret = secure.New()
+
+// ephemeralRegistry is a podRegistry that knows that volumes end with their pods, as in a Deployment.
+type ephemeralRegistry struct{ podRegistry }
+
+func (ephemeralRegistry) IsEphemeral(string) bool { return true }
+
+func withSecret(secret string) func(*pod) {
+	return func(one *pod) {
+		one.cfg.Secret, one.cfg.Cluster = secret, cluster.Recorded(ephemeralRegistry{podRegistry{one}})
+	}
+}
+
+// inDeployment configures a pod as the shipped manifests do.
+var inDeployment = withSecret(sharedSecret)
+
+// assertData checks that every pod reads want under name, once the cluster serves. "" means no data.
+func (p *platform) assertData(name, want string) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), 5*time.Minute)
+	defer cancel()
+	for _, one := range p.pods {
+		got, err := one.Get(ctx, name)
+		if err != nil && !errors.Is(err, lease.ErrNotFound) || string(got.Data) != want {
+			p.t.Fatalf("%s reads %.40q, %v under %s; want %.40q", one.name, got.Data, err, name, want)
+		}
+	}
+	if saved := p.registry.Record().SavedData; saved != "" {
+		p.t.Fatalf("the record still has %d bytes of saved data while the cluster serves", len(saved))
+	}
+}
+
+// saveAndStop runs one pod that stores "1" under the name checkpoint, and then leaves for good.
+func (p *platform) saveAndStop(options ...func(*pod)) {
+	p.t.Helper()
+	p.addPods(1, options...)
+	p.put("checkpoint", []byte("1"))
+	p.removePods(atOnce, p.pods...)
+}
+
+// G2, G3: the next cluster has the data and no grants. It waits for a grant that was live, and issues larger tokens.
+// Its founder is one of several pods that start at once.
+func TestSavedData_SurvivesAStopOfAllPods(t *testing.T) {
+	for _, c := range []struct {
+		pods int
+		gap  time.Duration
+	}{{1, 0}, {2, 0}, {3, 0}, {3, 150 * time.Millisecond}, {5, 0}, {5, time.Second}} {
+		t.Run(fmt.Sprint(c.pods, " pods, ", c.gap, " apart"), func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				p.addPods(c.pods, inDeployment)
+				for round := range 2 {
+					p.put("checkpoint", fmt.Append(nil, round))
+					held, began := p.acquire("held", 20*time.Second), time.Now()
+					p.removePods(func(i int) time.Duration { return time.Duration(i) * c.gap }, p.pods...)
+					p.addPods(c.pods, inDeployment)
+					p.assertData("checkpoint", fmt.Sprint(round))
+					next := p.acquire("held", time.Second)
+					if next.Token <= held.Token || time.Since(began) < 20*time.Second {
+						t.Errorf("token %d follows %d after %v", next.Token, held.Token, time.Since(began))
+					}
+					if err := p.pods[0].Put(t.Context(), held, []byte("late")); !errors.Is(err, lease.ErrLost) {
+						t.Errorf("put with a grant of the previous cluster: %v, want %v", err, lease.ErrLost)
+					}
+					p.release(next)
+					p.assertNoWarnings()
+				}
+			})
+		})
+	}
+}
+
+// A pod that stops before it has served, while it waits for old grants or just after a restart, still passes the data on.
+func TestSavedData_SurvivesAPodThatNeverServes(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1, inDeployment)
+		p.put("checkpoint", []byte("1"))
+		held, began := p.acquire("held", 5*time.Minute), time.Now()
+		one := p.pods[0]
+		p.dropFromRunning(one)
+		one.Close()
+		p.removePods(atOnce, p.openNode(one))
+		p.addPods(1, inDeployment)
+		p.removePods(atOnce, p.pods...)
+		p.addPods(1, inDeployment)
+		if next := p.acquire("held", time.Second); next.Token <= held.Token || time.Since(began) < 5*time.Minute {
+			t.Errorf("token %d follows %d after %v", next.Token, held.Token, time.Since(began))
+		}
+		p.assertData("checkpoint", "1")
+		p.assertNoWarnings()
+	})
+}
+
+// The registry is unavailable for most of the grace period, so the pod cannot even ask whether it is leaving.
+func TestSavedData_WriteIsRetried(t *testing.T) {
+	for name, link := range map[string]*clustertest.Link{"refused": nil, "lost": {Cut: true}} {
+		t.Run(name, func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				p.addPods(1, inDeployment)
+				p.put("checkpoint", []byte("1"))
+				one := p.pods[0]
+				if link == nil {
+					one.denyRegistry()
+					time.AfterFunc(22*time.Second, one.allowRegistry)
+				} else {
+					one.SetLink(*link)
+					time.AfterFunc(14*time.Second, func() { one.SetLink(clustertest.Link{}) })
+				}
+				p.removePods(atOnce, one)
+				p.addPods(1, inDeployment)
+				p.assertData("checkpoint", "1")
+			})
+		})
+	}
+}
+
+func TestSavedData_NeedsOneOfTheSecrets(t *testing.T) {
+	old, next := secure.New(), secure.New()
+	for name, c := range map[string]struct {
+		before, after string
+		kept          bool
+	}{
+		"rotation begins":       {old, next + " " + old, true},
+		"rotation ends":         {next + " " + old, next, true},
+		"rotation is abandoned": {next + " " + old, old, true},
+		"secret is replaced":    {old, next, false},
+		"secret is removed":     {old, "", false},
+		"no secret":             {"", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				p.saveAndStop(withSecret(c.before))
+				if saved := p.registry.Record().SavedData != ""; saved != (c.before != "") {
+					t.Errorf("the record has saved data: %t", saved)
+				}
+				began := time.Now()
+				p.addPods(1, withSecret(c.after))
+				if c.kept {
+					p.assertData("checkpoint", "1")
+					p.assertNoWarnings()
+					return
+				}
+				p.assertData("checkpoint", "")
+				p.assertLossReported(began)
+			})
+		})
+	}
+}
+
+// A cluster without a secret loses nothing while it has no data. With data, it says that it cannot save it.
+func TestSavedData_WithoutASecret(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1, withSecret(""))
+		p.release(p.acquire("job", time.Second))
+		p.removePods(atOnce, p.pods...)
+		p.addPods(1, withSecret(""))
+		time.Sleep(20 * time.Second)
+		p.assertNoWarnings()
+		p.put("checkpoint", []byte("1"))
+		p.awaitWarning(p.pods[0], cluster.WarningNoSecret, "no shared secret")
+	})
+}
+
+// The limit applies after compression. Data above it is announced, and none of it is saved.
+func TestSavedData_TooLarge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	fill := func(p *platform, names int) {
+		for i := range names {
+			data := make([]byte, 4<<10)
+			rand.Read(data)
+			p.put(fmt.Sprint("random/", i), data)
+			p.put(fmt.Sprint("text/", i), bytes.Repeat([]byte("text"), 1<<10))
+		}
+	}
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1, inDeployment)
+		fill(p, 168)
+		time.Sleep(20 * time.Second)
+		p.assertNoWarnings()
+		p.removePods(atOnce, p.pods...)
+		if size := len(p.registry.Record().SavedData); size < 890<<10 || size > 934<<10 {
+			t.Errorf("the saved data has %d bytes", size)
+		}
+		p.addPods(2, inDeployment)
+		p.assertData("text/0", strings.Repeat("text", 1<<10))
+
+		fill(p, 176)
+		for _, one := range p.pods {
+			p.awaitWarning(one, cluster.WarningDataTooLarge, "700 KiB")
+		}
+		p.assertWarningMetric(p.awaitVoters(1)[0], cluster.WarningDataTooLarge, 1)
+		began := time.Now()
+		p.removePods(atOnce, p.pods...)
+		p.addPods(1, inDeployment)
+		p.assertData("text/0", "")
+		p.assertLossReported(began)
+	})
+}
+
+// A pod with a persistent volume does not depend on the copy, so it does not warn.
+func TestSavedData_NoWarningWithAVolume(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1)
+		p.put("checkpoint", []byte("1"))
+		time.Sleep(20 * time.Second)
+		p.assertNoWarnings()
+	})
+}
+
+// A restore replaces the saved data, and ends the report of an earlier loss.
+func TestSavedData_RestoreWins(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1, inDeployment)
+		p.put("checkpoint", []byte("backup"))
+		var backup bytes.Buffer
+		if err := p.pods[0].SaveSnapshot(t.Context(), &backup); err != nil {
+			t.Fatal(err)
+		}
+		p.destroy(p.pods...)
+		p.saveAndStop(inDeployment)
+		restored := p.createPod(inDeployment)
+		if _, err := raftlease.RestoreSnapshot(restored.cfg.Dir, &backup, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		p.openNode(restored)
+		p.assertData("checkpoint", "backup")
+		p.assertNoWarnings()
+	})
+}
+
+// G1: a retired disk returns after a successor has taken the data. It discards its own, and joins.
+func TestSavedData_RetiredDiskReturnsTooLate(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(1, inDeployment)
+		p.put("checkpoint", []byte("1"))
+		retired := p.pods[0]
+		p.dropFromRunning(retired)
+		retired.End()
+		retired.Close()
+		p.addPods(1, inDeployment)
+		p.put("checkpoint", []byte("2"))
+		retired.cfg.Cluster = cluster.Recorded(&failsOnce{Registry: podRegistry{retired}})
+		p.openNode(retired)
+		p.assertData("checkpoint", "2")
+	})
+}
+
+// failsOnce fails the first Load, with which a restarted node checks whether its cluster was replaced.
+type failsOnce struct {
+	cluster.Registry
+	failed bool
+}
+
+func (r *failsOnce) Load(ctx context.Context) (cluster.Record, error) {
+	if !r.failed {
+		r.failed = true
+		return cluster.Record{}, errDenied
+	}
+	return r.Registry.Load(ctx)
+}
+
+// An earlier release does not know the copy. It starts empty, and its first write drops the copy for good.
+func TestSavedData_DroppedByAnEarlierRelease(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.saveAndStop(inDeployment)
+		p.addPods(1, inDeployment, func(one *pod) { one.cfg.Cluster = cluster.Recorded(earlierRegistry{podRegistry{one}}) })
+		p.assertData("checkpoint", "")
+		p.put("checkpoint", []byte("2"))
+		began := time.Now()
+		p.removePods(atOnce, p.pods...)
+		p.addPods(1, inDeployment)
+		p.assertData("checkpoint", "")
+		p.assertLossReported(began)
+	})
+}
+
+// earlierRegistry neither reads nor writes the fields SavedData and DataLost.
+type earlierRegistry struct{ cluster.Registry }
+
+func withoutNewFields(r cluster.Record) cluster.Record {
+	r.SavedData, r.DataLost = "", 0
+	return r
+}
+
+func (r earlierRegistry) Load(ctx context.Context) (cluster.Record, error) {
+	record, err := r.Registry.Load(ctx)
+	return withoutNewFields(record), err
+}
+
+func (r earlierRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+	stored, err := r.Registry.Load(ctx)
+	if err != nil {
+		return err
+	}
+	if !withoutNewFields(stored).Equal(from) {
+		return cluster.ErrChanged
+	}
+	return r.Registry.Swap(ctx, stored, withoutNewFields(to))
+}
+
+// Two founders both load the record before either has claimed it.
+func TestSavedData_TwoFoundersAtOnce(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.saveAndStop(inDeployment)
+		loaded := make(chan struct{})
+		first, second := p.createPod(inDeployment), p.createPod(inDeployment)
+		first.cfg.Cluster = cluster.Recorded(&meetingRegistry{Registry: podRegistry{first}, meet: func() { <-loaded }})
+		second.cfg.Cluster = cluster.Recorded(&meetingRegistry{Registry: podRegistry{second}, meet: func() { loaded <- struct{}{} }})
+		opened := make(chan error)
+		go func() {
+			var err error
+			second.Node, err = raftlease.OpenOn(second.cfg, second.host)
+			opened <- err
+		}()
+		p.openNode(first)
+		if err := <-opened; err != nil {
+			t.Fatal(err)
+		}
+		defer second.Close()
+		p.pods = append(p.pods, second)
+		p.assertData("checkpoint", "1")
+		p.put("checkpoint", []byte("2"))
+		p.assertData("checkpoint", "2")
+		if n := strings.Count(p.logText(), "starting with the lease data"); n != 1 {
+			t.Errorf("%d founders have used the copy, want 1", n)
+		}
+	})
+}
+
+// meetingRegistry calls meet before its first Swap.
+type meetingRegistry struct {
+	cluster.Registry
+	meet func()
+	met  bool
+}
+
+func (r *meetingRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+	if !r.met {
+		r.met = true
+		r.meet()
+	}
+	return r.Registry.Swap(ctx, from, to)
+}
