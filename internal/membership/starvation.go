@@ -35,6 +35,7 @@ func (rc *reconciler) shedLeadership(ctx context.Context, r *replica.Replica, re
 	rc.overloaded.observe(nil)
 	rc.cfg.Logger.Info("transferring leadership to a less loaded voter",
 		"to", successor.Node, "scheduling_delay", delay.Round(time.Millisecond))
+	r.CountForcedTransfer()
 	rc.cfg.logRetryable("transfer leadership", r.Yield(ctx, r.Stats().Term, successor.ID))
 }
 

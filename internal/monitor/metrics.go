@@ -68,18 +68,20 @@ func (o *Monitor) Metrics() []cluster.Metric {
 	}
 	r := o.cfg.Calls.ReplicaIfJoined()
 	leader := gauge("raftlease_leader", "1 while this node serves as the leader.", 0)
-	if r == nil { // an alert must see that nodes which wait for lost voters have no leader
-		return append(all, leader)
+	elections := counter("raftlease_forced_elections_total",
+		"Elections that this node caused because it had no leader, or led with a slow disk or too little CPU.", 0)
+	if r == nil { // alerts need these two series from a node that still waits for its cluster
+		return append(all, leader, elections)
 	}
 	m := r.Metrics()
 	use, serves := r.Usage()
 	if serves {
 		leader.Value = 1
 	}
+	elections.Value = float64(r.ForcedElections())
 	const ended = "raftlease_endings_total"
 	const endedHelp = "Grants that ended while this node led, by the reason."
-	return append(all,
-		leader,
+	return append(all, leader, elections,
 		gauge("raftlease_waiting", "Acquires that are waiting for a lease. Always 0 on a follower.", float64(use.Waiters)),
 		counter("raftlease_grants_total", "Leases granted while this node led.", float64(m.Granted.Load())),
 		counter("raftlease_refusals_total", "Acquires that were refused, because another owner had the lease.", float64(m.Refused.Load())),
