@@ -105,7 +105,7 @@ func (d *Detector) runPreVote(ctx context.Context, initial View) {
 		}
 		if d.hasMajority(v, func(id string) bool { return latest[id].granted }) {
 			reason := d.electionReason()
-			endVote := d.beginVoteLocked(d.cfg.Self) // call this under the lock, or PreVote could grant a pre-vote to another candidate now
+			endVote := d.beginVoteLocked() // call this under the lock, or PreVote could grant a pre-vote to another candidate now
 			d.mu.Unlock()
 			cancel()
 			d.cfg.Logger.Debug("starting an election", "reason", reason, "after_term", v.Term)

@@ -45,7 +45,8 @@ func (d *Detector) extendDeadlineForReconnect(id string) (term uint64, leads boo
 	if id != d.leader || d.leaderSilent {
 		return 0, false
 	}
-	d.silenceDeadline.roundTrips = 1 + roundTripsPerReconnect
+	// A crash ends connections too. The shortest round trip counts, so that a slow period cannot multiply that wait.
+	d.silenceDeadline = d.lastHeard.Add(d.cfg.Timeout + roundTripsPerReconnect*d.peer(id).roundTrips.shortest)
 	return d.term, true
 }
 

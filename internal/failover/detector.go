@@ -93,11 +93,11 @@ type Detector struct {
 	leader          string    // the leader that this server follows; "" after this server has voted
 	term            uint64    // the term of that leader
 	lastHeard       time.Time // when a leader was last heard
-	silenceDeadline deadline  // when the leader, or the candidate that this server voted for, counts as silent
+	silenceDeadline time.Time // a round trip after this time, the leader or the candidate that got this server's vote is silent
 	silenceTimer    *time.Timer
 	silenceTimerDue time.Time // when silenceTimer fires
 
-	leaderSilent  bool // silenceDeadline has passed
+	leaderSilent  bool // silenceDeadline and the round trip have passed
 	leaderRefused bool // the leader has refused the latest connection
 	leaderCrashed bool // the leader has refused connections for refusalGrace
 	pendingVotes  int  // number of votes that Raft is still storing

@@ -286,10 +286,23 @@ func TestDetector_IsNotBlockedByACandidateThatCannotWin(t *testing.T) {
 	})
 }
 
+// A nearby candidate may need the votes of distant voters.
+func TestDetector_WaitsForDistantVotes(t *testing.T) {
+	runDetector(t, false, func(t *testing.T, s *fakeServer) {
+		s.hearLeader(timeout)
+		s.recordRoundTrip("a", time.Now().Add(-600*time.Millisecond))
+		s.BeginVote()(true)
+		sleepPast(timeout)
+		if s.Silent() {
+			t.Error("an election is restarted before the distant votes can have arrived")
+		}
+	})
+}
+
 func TestDetector_WaitsForASlowVote(t *testing.T) {
 	runDetector(t, false, func(t *testing.T, s *fakeServer) {
 		setLocked(s, &s.peersGrantPreVotes, true)
-		stored := s.BeginVote("c")
+		stored := s.BeginVote()
 		sleepPast(3 * timeout)
 		granted := s.receivePreVote("a")
 		stored(true)

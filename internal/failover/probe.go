@@ -17,6 +17,9 @@ const (
 	// timeoutsBeforeNextCampaign is how long failing probes keep a former leader from campaigning, as a multiple of
 	// Config.Timeout. Vote requests are small enough to pass, so the former leader could otherwise win again at once.
 	timeoutsBeforeNextCampaign = 10
+	// dialTimeout is the transport's timeout before it has adapted to a slow path. If a path has just become so slow
+	// that a dial takes longer, the first attempt of a probe fails.
+	dialTimeout = 2 * time.Second
 	// maxProbeRequests is the capacity of the queue of probe requests. A dropped request will be repeated.
 	maxProbeRequests = 16
 )
@@ -89,15 +92,14 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 	defer d.endProbe(id, term)
 	passed := make(chan struct{})
 	d.goroutines.Go(func() {
-		for d.cfg.Peers.Send(id, ProbePaddingBytes) != nil || d.cfg.Peers.Ping(ctx, id) != nil {
-			if !sleep(ctx, d.heartbeatInterval) {
-				return
-			}
+		pinged := make(chan bool, 1)
+		d.goroutines.Go(func() { pinged <- d.repeatUntilSuccess(ctx, func() error { return d.cfg.Peers.Ping(ctx, id) }) })
+		if d.repeatUntilSuccess(ctx, func() error { return d.cfg.Peers.Send(id, ProbePaddingBytes) }) && <-pinged {
+			close(passed)
 		}
-		close(passed)
 	})
 	d.requestMeasurement(id) // a path that has slowed down must not fail the probe
-	due := deadline{time.Now().Add(timeoutsPerProbe * d.cfg.Timeout), id, 1 + roundTripsPerReconnect}
+	began := time.Now()
 	for d.isProbeNeeded(id, term) {
 		select {
 		case <-passed:
@@ -108,13 +110,32 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 		case <-ctx.Done():
 			return
 		}
-		d.mu.Lock()
-		overdue := -d.timeLeft(due)
-		d.mu.Unlock()
+		overdue := time.Since(began) - d.probeTimeLimit(id)
 		if overdue > 0 && overdue > d.cfg.Lag.Allowance(0) {
 			d.setUnreachable(id, term, true)
 		}
 	}
+}
+
+// repeatUntilSuccess calls send until it succeeds, and reports false if ctx ends first.
+func (d *Detector) repeatUntilSuccess(ctx context.Context, send func() error) bool {
+	for send() != nil {
+		if !sleep(ctx, d.heartbeatInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+// probeTimeLimit returns how long the probe of a peer may take. The probe may need a new connection.
+func (d *Detector) probeTimeLimit(id string) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	roundTrips := 1 + roundTripsPerReconnect
+	if d.roundTripTime(id, roundTripsPerReconnect) >= dialTimeout {
+		roundTrips *= 2
+	}
+	return timeoutsPerProbe*d.cfg.Timeout + d.roundTripTime(id, roundTrips)
 }
 
 // isProbeNeeded reports whether a decision can still depend on the probe of a peer.

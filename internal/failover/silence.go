@@ -5,23 +5,11 @@ import (
 	"time"
 )
 
-// deadline lies a number of round trips to a peer after a base time. It moves when the round-trip time changes.
-type deadline struct {
-	base       time.Time
-	peer       string
-	roundTrips int
-}
-
-// timeLeft returns the time until a deadline, which is negative once it has passed. d.mu is held.
-func (d *Detector) timeLeft(until deadline) time.Duration {
-	return time.Until(until.base) + d.roundTripTime(until.peer, until.roundTrips)
-}
-
 // RecordLeaderMessage records a message from the leader of term. The caller drops messages of earlier terms.
 func (d *Detector) RecordLeaderMessage(leader string, term uint64) {
 	d.mu.Lock()
 	d.lastHeard, d.failedVotes = time.Now(), 0
-	d.resetSuspicion(leader, term, deadline{d.lastHeard.Add(d.cfg.Timeout), leader, 1})
+	d.resetSuspicion(leader, term, d.cfg.Timeout)
 	d.mu.Unlock()
 	if d.callsStalled() {
 		d.requestProbe(leader, term)
@@ -40,14 +28,14 @@ func (d *Detector) LastHeard() time.Time {
 //
 // That period starts when the vote is stored, so slow disks do not restart an election that is
 // making progress.
-func (d *Detector) BeginVote(candidate string) (done func(granted bool)) {
+func (d *Detector) BeginVote() (done func(granted bool)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.beginVoteLocked(candidate)
+	return d.beginVoteLocked()
 }
 
 // beginVoteLocked is BeginVote with d.mu held.
-func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
+func (d *Detector) beginVoteLocked() (done func(granted bool)) {
 	d.pendingVotes++
 	term := d.term
 	return func(granted bool) {
@@ -55,15 +43,15 @@ func (d *Detector) beginVoteLocked(candidate string) (done func(granted bool)) {
 		defer d.mu.Unlock()
 		d.pendingVotes--
 		if granted && d.term == term { // if the term has changed, this server has already heard from the election's winner
-			d.resetSuspicion("", term, deadline{time.Now().Add(d.cfg.Timeout / 2), candidate, 1})
+			d.resetSuspicion("", term, d.cfg.Timeout/2)
 		}
 		d.signalChange()
 	}
 }
 
 // resetSuspicion records the leader and its term, and clears the leader's silent, refused and crashed flags. A failing
-// probe stays in effect. The next message from a leader is then due by next. d.mu is held.
-func (d *Detector) resetSuspicion(leader string, term uint64, next deadline) {
+// probe stays in effect. The next message from a leader is then due within timeout and a round trip. d.mu is held.
+func (d *Detector) resetSuspicion(leader string, term uint64, timeout time.Duration) {
 	newLeader := leader != d.leader || term != d.term
 	if d.leaderSilent || d.leaderCrashed || newLeader {
 		d.signalChange()
@@ -73,8 +61,9 @@ func (d *Detector) resetSuspicion(leader string, term uint64, next deadline) {
 	if newLeader {
 		d.campaignDeferredUntil = time.Time{} // the election for which this server postponed its campaign is over
 	}
-	d.silenceDeadline, d.silenceTimerDue = next, next.base
-	d.silenceTimer.Reset(time.Until(next.base))
+	d.silenceDeadline = time.Now().Add(timeout)
+	d.silenceTimerDue = d.silenceDeadline
+	d.silenceTimer.Reset(timeout)
 }
 
 // watchSilence suspects the leader when its deadline has passed.
@@ -104,7 +93,13 @@ func (d *Detector) checkSilence() (term uint64, silent bool) {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if left := d.timeLeft(d.silenceDeadline) + allowance; left > 0 {
+	// The round trip is added only now, because it may have changed since the last message. A candidate may need the
+	// vote of the most distant voter.
+	roundTrip := d.roundTripTime(d.leader, 1)
+	if d.leader == "" {
+		roundTrip = d.longestRoundTrip()
+	}
+	if left := time.Until(d.silenceDeadline) + roundTrip + allowance; left > 0 {
 		left = min(left, d.heartbeatInterval)
 		d.silenceTimerDue = time.Now().Add(left)
 		d.silenceTimer.Reset(left)

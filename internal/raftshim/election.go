@@ -121,7 +121,7 @@ func (t *raftTransport) acceptTransfer(rpc raft.RPC, req *raft.TimeoutNowRequest
 		if _, leader := t.raft.LeaderWithID(); string(leader) != string(req.ID) {
 			return
 		}
-		endVote := t.detector.BeginVote(t.cfg.Self)
+		endVote := t.detector.BeginVote()
 		t.campaign(t.raft.CurrentTerm(), 0)
 		endVote(true)
 	}}}
@@ -140,7 +140,7 @@ func (t *raftTransport) respondToPreVote(rpc raft.RPC, req *raft.RequestPreVoteR
 // (Ongaro's dissertation, 4.2.2), so deliverVote removes the candidate's ID from the request. raft still records its
 // vote, because it identifies the candidate by address.
 func (t *raftTransport) deliverVote(rpc raft.RPC, req raft.RequestVoteRequest) bool {
-	endVote := t.detector.BeginVote(string(req.ID))
+	endVote := t.detector.BeginVote()
 	req.ID = nil
 	response, ok := t.callRaft(raft.RPC{Command: &req})
 	vote, _ := response.Response.(*raft.RequestVoteResponse)
