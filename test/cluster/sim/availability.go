@@ -3,37 +3,13 @@ package sim
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// These constants are the longest outages that the availability guarantee allows (G9 in docs/DESIGN.md).
-const (
-	// lanBound applies on a LAN, if the leader works or has failed entirely.
-	lanBound = 2500 * time.Millisecond
-	// unreachableBound applies if the leader's heartbeats arrive, but it loses large packets or receives nothing.
-	unreachableBound = 7500 * time.Millisecond
-	// distantBound applies to voters that are up to maxDistance apart.
-	distantBound = 9500 * time.Millisecond
-)
-
 // sampleInterval is the time between two samples of the cluster's conditions.
 const sampleInterval = 100 * time.Millisecond
-
-// obligation is what the availability guarantee requires at one moment: the nodes of majority must serve calls
-// within bound.
-type obligation struct {
-	majority []runningNode
-	bound    time.Duration
-	// largePacketsLost is true if some path drops large packets. The check then has to send a large message.
-	largePacketsLost bool
-	// key identifies the majority and the bound. The time limit restarts whenever the key changes.
-	key               string
-	outsideConditions string // describes the conditions of the nodes outside the majority
-}
 
 // availabilityCheck is a set of test calls, one per node of the majority, that must succeed within the obligation's
 // bound.
@@ -42,38 +18,73 @@ type availabilityCheck struct {
 	began        time.Time
 	pendingCalls atomic.Int32
 	cancel       context.CancelFunc
+	counted      bool // Coverage.Tested includes this check
+}
+
+// Coverage says how thoroughly the availability of the cluster was checked.
+type Coverage struct {
+	// Tested counts, for each of Bounds, the checks whose conditions lasted for the whole bound. Only those could fail.
+	Tested map[time.Duration]int
+	// Samples counts the moments at which the conditions were sampled, and Covered those at which a bound applied.
+	Samples, Covered int
+}
+
+// Bounds returns the longest outages that the simulation allows, from the best conditions to the worst.
+func Bounds() []time.Duration {
+	return []time.Duration{lanBound, unreachableBound, distantBound, holdTime}
+}
+
+// Add adds the counts of other to c.
+func (c *Coverage) Add(other Coverage) {
+	if c.Tested == nil {
+		c.Tested = map[time.Duration]int{}
+	}
+	for bound, n := range other.Tested {
+		c.Tested[bound] += n
+	}
+	c.Samples, c.Covered = c.Samples+other.Samples, c.Covered+other.Covered
 }
 
 // checkAvailability checks the guarantee after every change of the conditions, until stop is called.
 // stop returns the number of checks that have passed.
-func (w *world) checkAvailability() (stop func() (passed int)) {
+func (w *world) checkAvailability() (stop func() (passed int, coverage Coverage)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	var passed atomic.Int32
+	coverage := Coverage{Tested: map[time.Duration]int{}}
 	running.Go(func() {
 		current := &availabilityCheck{cancel: noop}
 		defer func() { current.cancel() }()
 		for number := 0; ctx.Err() == nil; time.Sleep(sampleInterval) {
-			next := w.currentObligation(current.obligation)
+			next := w.currentObligation(current)
+			coverage.Samples++
+			if next.majority != nil || w.holdApplies.Load() {
+				coverage.Covered++
+			}
+			switch pending := current.pendingCalls.Load() > 0; {
 			// A change outside the majority also starts a new check, unless the current check is still waiting for its
 			// calls.
-			if next.key != current.key || next.outsideConditions != current.outsideConditions && current.pendingCalls.Load() == 0 {
+			case next.key != current.key, next.outsideConditions != current.outsideConditions && !pending:
 				current.cancel()
 				number++
 				current = w.startCheck(next, number, &passed)
-			} else if current.pendingCalls.Load() > 0 && time.Since(current.began) >= current.bound {
+			case current.majority == nil, current.counted, time.Since(current.began) < current.bound:
+			case pending:
 				for _, r := range next.majority {
 					w.tracef("%+v", r.status)
 				}
 				w.reportViolation(fmt.Errorf("G9: at %v, a responsive majority has not served calls for %v: %s; others: %s", w.now(), current.bound, current.key, next.outsideConditions))
 				return
+			default:
+				current.counted = true
+				coverage.Tested[current.bound]++
 			}
 		}
 	})
-	return func() int {
+	return func() (int, Coverage) {
 		cancel()
 		running.Wait()
-		return int(passed.Load())
+		return int(passed.Load()), coverage
 	}
 }
 
@@ -83,6 +94,9 @@ func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *avai
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &availabilityCheck{obligation: o, began: time.Now(), cancel: cancel}
 	c.pendingCalls.Store(int32(len(o.majority)))
+	if o.anyNode {
+		c.pendingCalls.Store(1)
+	}
 	for _, r := range o.majority {
 		name, node := fmt.Sprintf("check-%d-%s", number, r.status.ID), r.process.node()
 		w.goroutines.Go(func() {
@@ -98,100 +112,11 @@ func (w *world) startCheck(o obligation, number int, passed *atomic.Int32) *avai
 				}
 				if c.pendingCalls.Add(-1) == 0 {
 					passed.Add(1)
+					cancel()
 				}
 				return
 			}
 		})
 	}
 	return c
-}
-
-// currentObligation returns what the guarantee requires now, or the zero value if the guarantee does not apply. It
-// prefers the previous majority, so that a repair elsewhere does not restart the time limit.
-func (w *world) currentObligation(previous obligation) obligation {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	all := w.runningNodes()
-	waitsForOldLeases := slices.ContainsFunc(all, func(r runningNode) bool { return strings.Contains(r.status.Waiting, "previous cluster") })
-	if w.clusterForming || waitsForOldLeases || w.transfersInFlight.Load() > 0 || w.failedTransferPause.active() {
-		return obligation{}
-	}
-	var found obligation
-	for members := 1; members < 1<<len(all); members++ {
-		var inside, outside []runningNode
-		for i, r := range all {
-			if members&(1<<i) != 0 {
-				inside = append(inside, r)
-			} else {
-				outside = append(outside, r)
-			}
-		}
-		o, applies := w.obligationOf(inside, outside)
-		if applies && o.key == previous.key {
-			return o
-		}
-		if applies && (found.majority == nil || o.bound < found.bound || o.bound == found.bound && len(o.majority) > len(found.majority)) {
-			found = o
-		}
-	}
-	return found
-}
-
-// obligationOf returns what the guarantee requires of the group inside, and reports whether the guarantee applies to
-// that group. outside contains all other nodes. w.mu is held.
-func (w *world) obligationOf(inside, outside []runningNode) (o obligation, applies bool) {
-	o = obligation{majority: inside, bound: lanBound}
-	leads := false
-	for _, a := range inside {
-		if a.condition != healthy || !a.seesMajority(inside) {
-			return o, false
-		}
-		for _, b := range inside {
-			switch c := w.pathCondition(a.process.host, b.process.host); {
-			case a.process == b.process:
-			case c > distantPath:
-				return o, false
-			case c == distantPath:
-				o.bound = distantBound
-			}
-		}
-		leads = leads || a.status.State == "leader"
-		o.key += a.status.Owner + " "
-	}
-	for _, r := range outside {
-		c := w.conditionSeenBy(inside, r)
-		o.outsideConditions += fmt.Sprint(r.status.Owner, ":", c, " ")
-		switch {
-		case c == failed:
-		case c == sizeLimited && o.bound != distantBound:
-			o.bound, o.largePacketsLost = unreachableBound, true
-		case leads && r.status.State != "leader":
-		case c == inboundCut && o.bound != distantBound:
-			o.bound = unreachableBound
-		default: // r may be or become the leader, and it is neither healthy nor completely failed
-			return o, false
-		}
-	}
-	o.key += fmt.Sprintf("within %v, large packets lost: %t", o.bound, o.largePacketsLost)
-	return o, true
-}
-
-// conditionSeenBy returns the condition of r as the nodes of group see it. It returns degraded if they see different
-// conditions.
-func (w *world) conditionSeenBy(group []runningNode, r runningNode) condition {
-	if r.condition == failed {
-		return failed
-	}
-	var seen []condition
-	for _, g := range group {
-		c := max(r.condition, w.pathCondition(g.process.host, r.process.host))
-		if c == failed && w.pathBetween(r.process.host, g.process.host).configuredCondition != failed {
-			c = inboundCut
-		}
-		seen = append(seen, c)
-	}
-	if slices.Min(seen) != slices.Max(seen) {
-		return degraded
-	}
-	return seen[0]
 }

@@ -32,7 +32,7 @@ func runFailoverScript(t *testing.T, script func(t *testing.T, w *world, leader 
 		}
 		stop := w.checkAvailability()
 		script(t, w, leader, followers)
-		if passed := stop(); passed == 0 {
+		if passed, _ := stop(); passed == 0 {
 			t.Error("the guarantee never applied")
 		}
 		w.resultsMu.Lock()

@@ -16,6 +16,7 @@ type condition int
 const (
 	healthy     condition = iota
 	distantPath           // a path with a delay of up to maxDistance
+	remotePath            // a path with a delay of up to maxLatency
 	sizeLimited           // a path that drops large packets
 	inboundCut            // the paths to a machine are cut, but not those from it
 	degraded              // slow or lossy, so no availability bound applies
@@ -46,9 +47,18 @@ func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load
 
 // path is the state of the network in one direction between two hosts.
 type path struct {
-	configuredCondition condition // guarded by world.mu
-	cutEndedAt          time.Time // when a cut last ended; guarded by world.mu
-	slow, distant       busyPeriod
+	configuredCondition   condition            // guarded by world.mu
+	cutEndedAt            time.Time            // when a cut last ended; guarded by world.mu
+	configuredDistance    func() time.Duration // returns the present one-way delay; guarded by world.mu
+	slow, distant, remote busyPeriod
+}
+
+// distance returns the one-way delay of a path that has no other fault. w.mu is held.
+func (p *path) distance() time.Duration {
+	if p.configuredDistance == nil {
+		return 0
+	}
+	return p.configuredDistance()
 }
 
 // pathBetween returns the path from one host to another. w.mu is held.
@@ -79,9 +89,12 @@ func (w *world) pathCondition(a, b string) (worst condition) {
 			return degraded
 		}
 		worst = max(worst, p.configuredCondition)
-		if p.slow.active() {
+		switch {
+		case p.slow.active():
 			worst = max(worst, degraded)
-		} else if p.distant.active() {
+		case p.remote.active(), p.distance() > maxDistance:
+			worst = max(worst, remotePath)
+		case p.distant.active(), p.distance() > 0:
 			worst = max(worst, distantPath)
 		}
 	}

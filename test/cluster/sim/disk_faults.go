@@ -64,6 +64,17 @@ func slowDownAllDisks(w *world, _ *machine) func() {
 	}
 }
 
+// maxWriteTime is the longest write of a disk that the availability guarantee counts as responsive.
+const maxWriteTime = 10 * time.Millisecond
+
+// makeDisksUnequal gives each disk its own speed, for the rest of the run.
+func makeDisksUnequal(w *world, _ *machine) func() {
+	for _, m := range w.allMachines() {
+		m.writeTime.Store(int64(w.randomDuration(0, maxWriteTime).Truncate(delayGranularity)))
+	}
+	return noop
+}
+
 func hangLogWrites(_ *world, m *machine) func() {
 	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return diskHangTime, nil }))
 	return m.repairDisk

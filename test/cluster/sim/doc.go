@@ -3,9 +3,9 @@
 // on purpose.
 //
 // A run is derived from its seed, which determines the kinds of faults, when and where they occur, and what the
-// holders do. After some time all faults are repaired, and the cluster must make progress. Package oracle then
-// checks what holders and callers observed. Raft's invariants are checked at every disk write and every applied
-// entry, and the availability guarantee after every fault.
+// holders do. The last faults are held for a while, with a majority connected. Then all faults are repaired, and the
+// cluster must make progress. Package oracle checks what holders and callers observed. Raft's invariants are checked at
+// every disk write and every applied entry, and the availability guarantee after every fault.
 //
 // The simulation uses these terms:
 //

@@ -16,10 +16,17 @@ func (w *world) setLink(from, to string, l memnet.Link) {
 		path.cutEndedAt = time.Now()
 	}
 	path.configuredCondition = linkCondition(l)
-	linkDelay := l.Delay
+	path.configuredDistance = func() time.Duration {
+		far := max(a.networkDelay.Load(), b.networkDelay.Load())
+		if a.site.Load() != b.site.Load() {
+			far = max(far, w.siteDistance.Load())
+		}
+		return time.Duration(far)
+	}
+	linkDelay, distance := l.Delay, path.configuredDistance
 	l.Delay = func() time.Duration {
 		asleep, slow := max(a.clock.remainingSuspend(), b.clock.remainingSuspend()), w.schedulingDelay(b)
-		far := time.Duration(max(a.networkDelay.Load(), b.networkDelay.Load()))
+		far := distance()
 		base := time.Duration(0)
 		if linkDelay == nil {
 			base = w.baseLatency()
@@ -31,6 +38,9 @@ func (w *world) setLink(from, to string, l memnet.Link) {
 		}
 		path.slow.extend(asleep + 2*slow) // a dial incurs the delay twice
 		path.distant.extend(2 * far)
+		if far > maxDistance {
+			path.remote.extend(2 * far)
+		}
 		return asleep + slow + far + base
 	}
 	w.network.SetLink(a.host, b.host, l)
@@ -162,6 +172,60 @@ func makeDistant(w *world, m *machine) func() {
 		return noop
 	}
 	return func() { m.networkDelay.Store(0) }
+}
+
+const (
+	// maxLatency is the longest one-way network delay at which a majority must still grant leases, although the
+	// availability guarantee has no bound for it.
+	maxLatency = 700 * time.Millisecond
+	// latencyRecoveryTime is how long a node may take to notice that such a delay has ended.
+	latencyRecoveryTime = 7 * time.Second
+)
+
+// raiseLatency suddenly slows down the paths of one machine, or all paths. The repair speeds them up again.
+func raiseLatency(w *world, m *machine) func() {
+	slowed, delay := []*machine{m}, w.randomDuration(100*time.Millisecond, maxLatency)
+	if w.chance(0.7) {
+		slowed = w.allMachines()
+	}
+	set := func(delay time.Duration) {
+		for _, m := range slowed {
+			m.networkDelay.Store(int64(delay))
+		}
+	}
+	set(delay)
+	return func() { set(0) }
+}
+
+// partitionPartially cuts one or two links, and either some or all links of m. Sometimes it first spreads the machines over
+// three sites, for the rest of the run.
+func partitionPartially(w *world, m *machine) func() {
+	if w.siteDistance.Load() == 0 && w.chance(0.1) {
+		w.siteDistance.Store(int64(w.randomDuration(time.Millisecond, maxDistance)))
+		for _, m := range w.allMachines() {
+			m.site.Store(int64(3 * w.randomFloat()))
+		}
+	}
+	var links [][2]*machine
+	isolated := w.coinFlip()
+	for _, other := range w.allMachines() {
+		if other != m && (isolated || w.coinFlip()) {
+			links = append(links, [2]*machine{m, other})
+		}
+	}
+	for range 1 + int(2*w.randomFloat()) {
+		if a := w.randomOther(m); a != nil {
+			links = append(links, [2]*machine{a, w.randomOther(a)})
+		}
+	}
+	set := func(l memnet.Link) {
+		for _, ends := range links {
+			w.setLink(ends[0].id, ends[1].id, l)
+			w.setLink(ends[1].id, ends[0].id, l)
+		}
+	}
+	set(memnet.Link{Cut: true})
+	return func() { set(memnet.Link{}) }
 }
 
 // maxPacketSize is the size above which a path with a wrong MTU drops packets.

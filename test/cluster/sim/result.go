@@ -14,6 +14,7 @@ type Result struct {
 	FaultsInjected     int // the number of injected faults
 	Elections          int // the number of elections after the first
 	AvailabilityChecks int // how often the availability guarantee applied and was checked
+	Coverage           Coverage
 	Holds              int
 	Operations         int
 	LeasesLost         int // leases that steady holders lost while their process was running

@@ -29,6 +29,7 @@ func runScriptWith(t *testing.T, o Options, script func(*testing.T, *world)) {
 			t.Fatal(err)
 		}
 		script(t, w)
+		time.Sleep(maxRepairDelay + diskHangTime) // wait for the last scheduled repair, and the last write of a hung disk
 		w.repairAll()
 		w.checkProgress()
 		w.resultsMu.Lock()

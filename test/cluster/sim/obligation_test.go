@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/transport/memnet"
+)
+
+// Rule 27: a cluster that started on a fast network keeps its leader and its leases when the network slows down. Once
+// the network is fast again, so is a failover.
+func TestAvailability_WhenLatencyRisesAndFalls(t *testing.T) {
+	for _, delay := range []time.Duration{550 * time.Millisecond, maxLatency} {
+		t.Run(delay.String(), func(t *testing.T) {
+			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+				setDelay := func(delay time.Duration) {
+					for _, m := range append(followers, leader) {
+						m.networkDelay.Store(int64(delay))
+					}
+				}
+				term := w.highestTerm()
+				setDelay(delay)
+				if !w.holdFaults() {
+					t.Error("no majority was connected")
+				}
+				if elections := w.highestTerm() - term; elections > 0 {
+					t.Errorf("%d elections, want none", elections)
+				}
+				setDelay(0)
+				time.Sleep(latencyRecoveryTime + time.Second)
+				w.step(func() { w.isolate(leader) })
+			})
+		})
+	}
+}
+
+// Rules 28 and 29: the two voters that campaign first cannot reach each other, and each shares its site with one of the
+// other two. The leader's site fails.
+func TestAvailability_WithRivalCandidates(t *testing.T) {
+	for _, c := range []struct{ distance, firstWriteTime time.Duration }{
+		{200 * time.Millisecond, 0},
+		{35 * time.Millisecond, 5 * time.Millisecond},
+	} {
+		t.Run(fmt.Sprint(c.distance), func(t *testing.T) {
+			runScript(t, 5, func(t *testing.T, w *world) {
+				w.step(noop)
+				var leader *machine
+				var voters []*machine // in the order of their server IDs
+				w.step(func() {
+					leader = w.leader()
+					voters = slices.DeleteFunc(w.allMachines(), func(m *machine) bool { return m == leader })
+					slices.SortFunc(voters, func(a, b *machine) int { return strings.Compare(serverOf(a), serverOf(b)) })
+					for i, m := range voters {
+						m.site.Store(int64(1 + i%2))
+					}
+					voters[0].writeTime.Store(int64(c.firstWriteTime))
+					w.siteDistance.Store(int64(c.distance))
+				})
+				stop := w.checkAvailability()
+				w.step(noop)
+				w.step(func() {
+					w.isolate(leader)
+					w.setLink(voters[0].id, voters[1].id, memnet.Link{Cut: true})
+					w.setLink(voters[1].id, voters[0].id, memnet.Link{Cut: true})
+				})
+				if _, coverage := stop(); coverage.Tested[distantBound] == 0 {
+					t.Error("the guarantee never applied")
+				}
+			})
+		})
+	}
+}
+
+// serverOf returns the beginning of the server ID of the node on m. w.mu is held.
+func serverOf(m *machine) string {
+	owner := m.process.node().Owner()
+	return owner[strings.LastIndex(owner, "-")+1:]
+}
+
+// Rule 30: a follower's path drops large packets for a minute and is repaired. Then the other follower stops.
+func TestAvailability_AfterALongLossOfLargePackets(t *testing.T) {
+	for _, length := range []time.Duration{60 * time.Second, 66 * time.Second} { // raft's backoff would have a period of 12 s
+		runScript(t, 3, func(t *testing.T, w *world) {
+			w.step(noop)
+			w.mu.Lock()
+			leader := w.leader()
+			followers := slices.DeleteFunc(w.allMachines(), func(m *machine) bool { return m == leader })
+			w.setLink(leader.id, followers[0].id, memnet.Link{MaxMessage: maxPacketSize})
+			w.mu.Unlock()
+			if err := putLarge(t.Context(), w.processOf(leader).node(), "offsets"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(length)
+			w.mu.Lock()
+			w.connect(followers[0])
+			w.stop(followers[1], true)
+			w.mu.Unlock()
+			stop := w.checkAvailability()
+			w.step(noop)
+			if _, coverage := stop(); coverage.Tested[lanBound] == 0 {
+				t.Error("the guarantee never applied")
+			}
+		})
+	}
+}
+
+// The check must not go blind in a partial partition without a leader, nor demand a grant without a majority.
+func TestObligation_InAPartialPartition(t *testing.T) {
+	runScript(t, 5, func(t *testing.T, w *world) {
+		w.step(noop)
+		cut := func(a, b *machine) {
+			w.setLink(a.id, b.id, memnet.Link{Cut: true})
+			w.setLink(b.id, a.id, memnet.Link{Cut: true})
+		}
+		w.mu.Lock()
+		leader := w.leader()
+		others := slices.DeleteFunc(w.allMachines(), func(m *machine) bool { return m == leader })
+		w.isolate(leader)
+		cut(others[0], others[1])
+		w.mu.Unlock()
+		if o := w.currentObligation(&availabilityCheck{}); !o.anyNode || o.bound != distantBound {
+			t.Errorf("with a connected majority: %q within %v", o.key, o.bound)
+		}
+		w.mu.Lock()
+		cut(others[2], others[3])
+		w.mu.Unlock()
+		if o := w.currentObligation(&availabilityCheck{}); o.majority != nil || w.majorityIsConnected() {
+			t.Errorf("without a connected majority: %q within %v", o.key, o.bound)
+		}
+	})
+}
