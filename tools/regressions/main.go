@@ -1,0 +1,98 @@
+// Command regressions compares failover with that of the released commits. It runs the same seeded network scenarios
+// (package test/cluster/scenario) on the working tree and on each release. It lists every scenario in which the working
+// tree loses a lease that a release keeps, or needs over a second more to serve again, and then fails.
+//
+// Timers are random, so a scenario that looks worse is repeated, and the medians decide. The command needs the git
+// history.
+//
+//	go -C tools run ./regressions -runs 500
+//	go -C tools run ./regressions -seed 51 -runs 1
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "seed of the first scenario")
+	runs      = flag.Uint64("runs", 500, "number of scenarios")
+	releases  = flag.String("releases", "fafea46,16d2c6d", "comma-separated commits to compare with")
+	cacheDir  = flag.String("cache", "", "directory that keeps the results of the releases between calls")
+)
+
+func main() {
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, "regressions:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context) error {
+	dir, err := os.MkdirTemp("", "regressions")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	current, err := buildWorkingTree(ctx, dir)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for name := range strings.SplitSeq(*releases, ",") {
+		release, err := buildRelease(ctx, dir, name, *cacheDir)
+		if err != nil {
+			return err
+		}
+		errs = append(errs, compareAll(ctx, current, release))
+	}
+	return errors.Join(errs...)
+}
+
+// compareAll compares two builds in all scenarios, as many at a time as there are processors.
+func compareAll(ctx context.Context, current, release *build) error {
+	var (
+		workers sync.WaitGroup
+		started atomic.Uint64
+		mu      sync.Mutex
+		total   summary
+		errs    []error
+	)
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for n := started.Add(1); n <= *runs && ctx.Err() == nil; n = started.Add(1) {
+				seed := *firstSeed + n - 1
+				c, err := compare(func(i int) (result, error) { return current.run(ctx, seed, i) },
+					func(i int) (result, error) { return release.run(ctx, seed, i) })
+				mu.Lock()
+				if err != nil {
+					errs = append(errs, err)
+				} else {
+					total.add(c)
+				}
+				if c.regression != "" {
+					fmt.Printf("seed %d, against %s: %s\n\t%s\n", seed, release.name, c.regression, c.current.Scenario)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	workers.Wait()
+	fmt.Printf("against %s: %v\n", release.name, total)
+	if total.regressions > 0 {
+		errs = append(errs, fmt.Errorf("%d scenarios are worse than on %s", total.regressions, release.name))
+	}
+	return errors.Join(append(errs, ctx.Err())...)
+}
