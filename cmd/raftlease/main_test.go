@@ -21,9 +21,15 @@ import (
 // runMainVariable is the environment variable that makes this test binary run as the raftlease command.
 const runMainVariable = "TEST_AS_RAFTLEASE"
 
+// everySignalCountsVariable is the environment variable that makes the command take no signal for a duplicate.
+const everySignalCountsVariable = "TEST_EVERY_SIGNAL_COUNTS"
+
 func TestMain(m *testing.M) {
 	// These timeouts have no flags, so raise them here. Child processes run TestMain too, and get the same values.
 	finalAttemptTimeout, statusTimeout, completionTimeout, duplicateSignalWindow = time.Hour, time.Hour, time.Hour, time.Hour
+	if os.Getenv(everySignalCountsVariable) != "" {
+		duplicateSignalWindow = 0
+	}
 	if os.Getenv(runMainVariable) != "" {
 		main() // does not return
 	}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,7 +19,25 @@ type cliProcess struct {
 	cmd          *exec.Cmd
 	stdoutLines  chan string   // the lines of stdout
 	stdoutClosed chan struct{} // closed after the last line
-	stderr       strings.Builder
+	stderr       lockedText
+}
+
+// lockedText collects the output of a process while a test reads it.
+type lockedText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedText) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *lockedText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 // startCLI starts a raftlease command line as a process.
@@ -67,6 +86,12 @@ func (r *cliProcess) wantLine(want string) {
 	if got := r.readLine(); got != want {
 		r.t.Errorf("stdout has %q, want %q", got, want)
 	}
+}
+
+// awaitStderr waits until stderr contains want.
+func (r *cliProcess) awaitStderr(want string) {
+	r.t.Helper()
+	waitUntil(r.t, fmt.Sprintf("stderr has %q", want), func() bool { return strings.Contains(r.stderr.String(), want) })
 }
 
 // readPID reads a PID from the next line of stdout. That process is killed when the test ends.

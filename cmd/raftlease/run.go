@@ -44,8 +44,8 @@ The lease is kept while the program is stopped.
 
 When the lease is lost or handed over ("raftlease handover"), and when --max is exceeded,
 the program and all its descendants get SIGTERM, and SIGKILL after --grace; after a
-loss, never later than the deadline of the grant. Whatever is left when the program
-exits by itself is killed before the lease is released, including background processes.
+loss, never later than the deadline of the grant. Background processes that are left when
+the program exits by itself are killed before the lease is released, and named on stderr.
 The same happens when this command is killed. Processes of another user cannot be
 killed: use "sudo raftlease run", not "raftlease run … sudo".
 
@@ -54,12 +54,19 @@ it cannot read from a terminal. It is stopped as a group, and keeps running if t
 command is killed.
 
 With --cron, the command stays running, and one of the hosts that run it starts the
-program at each scheduled time. "raftlease jobs" shows the outcomes, and pauses or
-triggers the job. The expression has five fields, or six with seconds first, or is like
+program at each scheduled time. "raftlease jobs" shows the outcomes, and pauses,
+triggers or cancels runs. The expression has five fields, or six with seconds first, or is like
 @daily or "@every 10m". Of several missed times only the latest runs. A non-zero exit
 code or exceeding --max is a failed run, which is logged and does not end the command.
 The environment also has RAFTLEASE_SCHEDULED_AT and RAFTLEASE_ATTEMPT. Input and signals
 are handled as with --shards.
+
+By default, stopping the command interrupts a run of --cron and uses up its attempt. With
+--shutdown-timeout, the run goes on for up to that long, or until a second signal. With
+--restartable, an interrupted run starts again on the next available host, so the program
+must be safe to repeat. Give the service manager a stop timeout of at least
+--shutdown-timeout plus --grace plus 10s, and let it signal only this command (systemd:
+KillMode=mixed).
 
 With --once, cron can start a job on several hosts and only one runs it. The slot is
 either a scheduled time, such as 2026-12-24 or 2026-12-24T18:00Z, or a period, such as
@@ -84,7 +91,8 @@ shard's number replaces {shard} in the arguments, and is in RAFTLEASE_SHARD. Sha
 as hosts come and go. A program that exits is restarted, and moves to another host if it
 keeps exiting. These programs have no input and cannot use the terminal. SIGHUP, SIGUSR1
 and SIGUSR2 go to each of them. SIGTERM, or SIGHUP if stderr is a terminal, ends them
-all with exit code 0.
+all with exit code 0. "raftlease jobs" shows the job and the exits of its programs, and
+pauses it, if the access rules let the hosts hold NAME.
 
 With --store, the lease is in a SQL table and is not strictly exclusive: see "raftlease
 sql --help".

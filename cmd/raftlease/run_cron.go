@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 	_ "time/tzdata" // for --zone in a container without a zone database
 
@@ -26,10 +28,12 @@ type cronOptions struct {
 	expression string
 	zone       string
 	options    jobs.Options
+
+	shutdownTimeout time.Duration
 }
 
 var (
-	flagsRequiringCron       = []string{"zone", "attempts", "catch-up"}
+	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "jitter", "restartable", "shutdown-timeout"}
 	flagsConflictingWithCron = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
 )
 
@@ -38,6 +42,9 @@ func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.zone, "zone", "", "with --cron: time zone of the expression, such as Europe/Berlin (default: UTC)")
 	flags.IntVar(&o.options.Attempts, "attempts", 1, "with --cron: attempts for each scheduled time, on all hosts together")
 	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
+	flags.DurationVar(&o.options.Jitter, "jitter", 0, "with --cron: delay every run by a fixed offset below this, which depends on NAME alone")
+	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 0, "with --cron: how long a run may go on after a stop signal, before the program gets SIGTERM")
+	flags.BoolVar(&o.options.Restartable, "restartable", false, "with --cron: start a run again if a stop signal has interrupted it, without using up an attempt")
 }
 
 // parse checks that the other flags are compatible with the presence or absence of --cron, and loads the time zone.
@@ -66,6 +73,8 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 	if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
 		f.Add("catch-up", o.options.CatchUp, "1s or more, or 0 for no limit")
 	}
+	f.NotNegative("jitter", o.options.Jitter)
+	f.NotNegative("shutdown-timeout", o.shutdownTimeout)
 	if o.zone != "" {
 		var err error
 		o.options.Zone, err = time.LoadLocation(o.zone)
@@ -78,7 +87,9 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 
 // cronRunner returns a runner whose only job is f. If backend is nil, the runner can be validated but not run.
 func (o *runOptions) cronRunner(backend jobs.Store, log *slog.Logger, f func(context.Context, *jobs.Run) error) *jobs.Runner {
-	runner := jobs.New(backend, jobs.Config{Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, Logger: log})
+	runner := jobs.New(backend, jobs.Config{
+		Replica: o.job.Owner, TTL: o.job.TTL, Margin: o.job.Margin, Require: o.job.Require, ShutdownTimeout: o.cron.shutdownTimeout, Logger: log,
+	})
 	options := o.cron.options
 	options.Timeout = o.maxRunTime
 	runner.Cron(o.job.Name, o.cron.expression, f, options)
@@ -101,20 +112,12 @@ func (o *runOptions) checkCron() error {
 }
 
 // runCron competes with the other hosts for each scheduled time, and runs argv when this host gets the lease. It
-// returns when a stop signal arrives.
+// returns when a stop signal has arrived and no run is in progress.
 func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map
-	go c.handleServiceSignals(keeper, interrupt, &running)
-	if err := c.checkReachable(ctx, backend, o); err != nil {
-		return err
-	}
 	log := slog.New(slog.NewTextHandler(c.err, nil))
-	schedule := o.cron.expression
-	if !strings.Contains(schedule, "TZ=") && !strings.Contains(schedule, "@every") {
-		schedule += " in " + cmp.Or(o.cron.zone, "UTC") // crontab users expect local time
-	}
-	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
-	return o.cronRunner(backend, log, func(ctx context.Context, run *jobs.Run) error {
+	var runner *jobs.Runner
+	runner = o.cronRunner(backend, log, func(runCtx context.Context, run *jobs.Run) error {
 		p := &program{argv: argv, usesGuard: true, streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper}
 		p.env = []string{
 			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),
@@ -122,6 +125,41 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 		}
 		running.Store(o.job.Name, p)
 		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt.UTC(), "attempt", run.Attempt, "token", run.Grant.Token)
-		return p.run(ctx, run.Grant)
-	}).Run(ctx)
+		if o.cron.shutdownTimeout > 0 {
+			defer context.AfterFunc(ctx, func() {
+				log.Info("waiting for the run to end; a second signal stops it", "job", o.job.Name, "timeout", o.cron.shutdownTimeout)
+			})()
+		}
+		err := p.run(runCtx, run.Grant)
+		// By default systemd also sends its SIGTERM to the program. That is an interruption, and must not count as a failure.
+		if ctx.Err() != nil && errors.Is(err, exitStatus{128 + int(syscall.SIGTERM)}) {
+			runner.Interrupt()
+			<-runCtx.Done()
+		}
+		return err
+	})
+	go c.handleServiceSignals(keeper, stopInTwoSteps(interrupt, runner.Interrupt), &running)
+	if err := c.checkReachable(ctx, backend, o); err != nil {
+		return err
+	}
+	schedule := o.cron.expression
+	if !strings.Contains(schedule, "TZ=") && !strings.Contains(schedule, "@every") {
+		schedule += " in " + cmp.Or(o.cron.zone, "UTC") // crontab users expect local time
+	}
+	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
+	return runner.Run(ctx)
+}
+
+// stopInTwoSteps returns a handler of stop signals that calls begin for the first, and endWait for each later one that is
+// not a duplicate of it. The handler is not safe for concurrent use.
+func stopInTwoSteps(begin context.CancelCauseFunc, endWait func()) func(os.Signal) {
+	var first time.Time
+	return func(s os.Signal) {
+		if first.IsZero() {
+			first = time.Now()
+			begin(interruptedBy(s))
+		} else if time.Since(first) > duplicateSignalWindow {
+			endWait()
+		}
+	}
 }

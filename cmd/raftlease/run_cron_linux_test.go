@@ -19,6 +19,12 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 		"--catch-up is -1s":                  {"--cron", "@daily", "--catch-up", "-1s"},
 		"--cron and --once cannot be used":   {"--cron", "@daily", "--once", "1h"},
 		"--cron and --shards cannot be used": {"--cron", "@daily", "--shards", "x"},
+		"--jitter is -1s":                    {"--cron", "@daily", "--jitter", "-1s"},
+		"--shutdown-timeout is -1s":          {"--cron", "@daily", "--shutdown-timeout", "-1s"},
+		"--shutdown-timeout requires --cron": {"--shutdown-timeout", "1m"},
+		"--restartable requires --cron":      {"--restartable"},
+		"--jitter requires --cron":           {"--jitter", "1m"},
+		`"0 9,17 * * *"`:                     {"--cron", "0 9, 17 * * *"},
 		"--zone requires --cron":             {"--zone", "UTC"},
 	} {
 		runCLI(t, nil, append(append([]string{"run", "job"}, args...), "--", "true")...).want(t, exitUsage, want)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -54,27 +55,34 @@ func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 // runShards runs argv for each shard of this replica, under that shard's lease, until a stop signal arrives.
 func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map // *program by shard
-	go c.handleServiceSignals(keeper, interrupt, &running)
+	go c.handleServiceSignals(keeper, func(s os.Signal) { interrupt(interruptedBy(s)) }, &running)
 	if err := c.checkReachable(ctx, backend, o); err != nil {
 		return err
 	}
 	o.job.Events = nil // each shard prints its own line when it starts and stops
 	o.job.Logger = slog.New(slog.NewTextHandler(c.err, nil))
-	shards := lease.Shards{Names: lease.Numbered(o.shardCount)}
-	return lease.Spread(ctx, backend, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
+	record := newShardRecord(backend, o.job.Name, o.shardCount, o.job.TTL, c.err)
+	runShard := func(ctx context.Context, shard string, g lease.Grant) error {
 		logf := func(format string, args ...any) {
 			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
 		}
 		logf("started with token %d", g.Token)
+		failures := 0
 		err := runWithRestarts(ctx, func() error {
 			p := &program{
 				argv: shardArgv(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, usesGuard: true,
 				streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper,
 			}
 			running.Store(shard, p)
+			result := jobrecord.Result{Shard: shard, Attempt: failures + 1, Replica: jobrecord.ReplicaKey(g.Owner), Token: g.Token, Started: time.Now().UTC()}
 			err := p.run(ctx, g)
 			if ctx.Err() == nil {
 				logf("%v", cmp.Or(err, error(exitStatus{0})))
+				record.addExit(result, err)
+			}
+			failures++
+			if err == nil || time.Since(result.Started) > stableRunTime {
+				failures = 0
 			}
 			return err
 		})
@@ -82,19 +90,30 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 			logf("stopped: %s", dropRepeatedErrorParts(context.Cause(ctx).Error()))
 		}
 		return err
+	}
+	shards := lease.Shards{Names: lease.Numbered(o.shardCount)}
+	return record.runUnlessPaused(ctx, func(ctx context.Context, mayStart <-chan struct{}) error {
+		return lease.Spread(ctx, backend, o.job, shards, func(ctx context.Context, shard string, g lease.Grant) error {
+			select {
+			case <-mayStart:
+				return runShard(ctx, shard, g)
+			case <-ctx.Done():
+				return nil
+			}
+		})
 	})
 }
 
 // handleServiceSignals handles signals for --shards and --cron, where the command outlives its programs. It forwards a
-// reload signal to each *program in running, and calls interrupt for a stop signal. It runs until the process exits.
-func (c *cli) handleServiceSignals(keeper *supervise.Keeper, interrupt context.CancelCauseFunc, running *sync.Map) {
+// reload signal to each *program in running, and calls stop for each stop signal. It runs until the process exits.
+func (c *cli) handleServiceSignals(keeper *supervise.Keeper, stop func(os.Signal), running *sync.Map) {
 	file, ok := c.err.(*os.File)
 	onTerminal := ok && term.IsTerminal(int(file.Fd()))
 	for s := range keeper.Signals() {
 		hangup := s == syscall.SIGHUP && onTerminal // otherwise SIGHUP asks for a reload
 		switch {
 		case hangup || s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGQUIT:
-			interrupt(interruptedBy(s))
+			stop(s)
 		case supervise.IsReload(s):
 			for _, p := range running.Range {
 				p.(*program).forwardSignal(s)

@@ -171,9 +171,11 @@ func (s *shardScenario) killAll() {
 
 // A program that exits is restarted on the same replica. If it keeps exiting, the replica gives up the shard.
 func TestRunShards_RestartsExitedProgram(t *testing.T) {
-	r := startRun(t, "--shards", "x", "--count", "1", "--addr", openSingleNode(t), "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
+	addr := openSingleNode(t)
+	r := startRun(t, "--shards", "x", "--count", "1", "--addr", addr, "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
 	r.wantLine("shard=0")
 	r.wantLine("shard=0")
+	awaitJobs(t, []string{"--addr", addr}, "the program exited with code 3", "show", "x")
 	r.signal(syscall.SIGTERM)
 	r.wantExit(exitOK, "shard 0: the program exited with code 3")
 
@@ -190,6 +192,45 @@ func TestRunShards_RestartsExitedProgram(t *testing.T) {
 			t.Errorf("%d runs in %v", runs, d)
 		}
 	})
+}
+
+func TestRunShards_PauseStopsThePrograms(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: waits twice for the shard to be assigned")
+	}
+	t.Parallel()
+	storeFlags := []string{"--addr", openSingleNode(t)}
+	r := startRun(t, slices.Concat([]string{"--shards", "orders", "--count", "1"}, storeFlags, []string{"--", "sh", "-c", "echo $$; exec sleep 1000"})...)
+	program := r.readPID()
+	awaitJobs(t, storeFlags, `"state": "running"`, "-o", "json")
+	runJobsCommand(t, storeFlags, "pause", "orders").want(t, exitOK)
+	r.awaitStderr("orders is paused")
+	if isAlive(program) {
+		t.Error("the program runs during the pause")
+	}
+	runJobsCommand(t, storeFlags, "resume", "orders").want(t, exitOK)
+	r.readPID()
+	r.signal(syscall.SIGTERM)
+	r.wantExit(exitOK, "shard 0: stopped: the job is paused")
+}
+
+// Rules that cover exactly the leases of the shards and their hosts are enough.
+func TestRunShards_NeedsNoRightToTheJobRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a node as a process")
+	}
+	t.Parallel()
+	secret, addr := writeTempFile(t, "secret", runCLI(t, nil, "secret").want(t, exitOK).out, 0o600), loopback.Addr(t)
+	rules := writeTempFile(t, "rules", "worker hold orders/shard\nworker hold orders/replica\n", 0o600)
+	node := startCLI(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone", "--secret-file", secret, "--rules", rules)
+	worker := writeTempFile(t, "worker", runCLI(t, nil, "secret", "--secret-file", secret, "--client", "worker").want(t, exitOK).out, 0o600)
+	r := startRun(t, "--shards", "orders", "--count", "1", "--addr", addr, "--secret-file", worker, "--", "sh", "-c", "echo begins; exec sleep 1000")
+	r.wantLine("begins")
+	r.awaitStderr(`access rules allow to read "orders/.job"`)
+	for _, p := range []*cliProcess{r, node} {
+		p.signal(syscall.SIGTERM)
+		p.wantExit(exitOK)
+	}
 }
 
 func TestRunShards_RejectsInvalidFlags(t *testing.T) {
