@@ -86,6 +86,7 @@ func (j *job) define(p *plan, start time.Time) {
 	r := p.record
 	if r.Kind != j.kind {
 		r.Retry, r.Restart, r.Waiting, r.Trigger = nil, 0, nil, time.Time{}
+		r.HadShards = r.HadShards || r.Kind == jobrecord.KindShards
 	}
 	if r.Kind == jobrecord.KindStartup && j.kind != jobrecord.KindStartup {
 		r.Versions, r.Checkpoint = nil, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -58,7 +59,7 @@ func (r *Runner) followRecords(ctx context.Context) error {
 		r.mu.Lock()
 		prefix, hasJobs := r.prefix, r.hasPrefix
 		r.mu.Unlock()
-		if watcher, ok := r.store.(lease.Watcher); ok && hasJobs && r.watchRecords(ctx, watcher, prefix) {
+		if r.shardWatch != nil && hasJobs && r.watchRecords(ctx, prefix) {
 			continue
 		}
 		if err := r.pollRecords(ctx); errors.Is(err, lease.ErrClosed) {
@@ -70,22 +71,24 @@ func (r *Runner) followRecords(ctx context.Context) error {
 	}
 }
 
-// watchRecords runs one watch. It returns true if it ended because a new job needs a wider one.
-func (r *Runner) watchRecords(ctx context.Context, watcher lease.Watcher, prefix string) (widened bool) {
-	ctx, cancel := context.WithCancel(ctx)
+// watchRecords runs one watch. It reports whether the next should start without a poll, because a new job needs a wider
+// watch, or because this one has worked.
+func (r *Runner) watchRecords(ctx context.Context, prefix string) (again bool) {
+	watching, cancel := context.WithCancel(ctx)
 	var waiting sync.WaitGroup
-	defer waiting.Wait()
-	defer cancel()
+	widened, synced := false, false
 	waiting.Go(func() {
 		select {
 		case <-r.prefixGrew:
 			widened = true
 			cancel()
-		case <-ctx.Done():
+		case <-watching.Done():
 		}
 	})
+	r.shardWatch.begin(prefix)
 	inSnapshot := map[*feed]bool{}
-	_ = watcher.Watch(ctx, prefix, 0, func(e lease.Event) error { // if an error persists, the poll reports it
+	err := r.shardWatch.store.Watch(watching, prefix, 0, func(e lease.Event) error { // if an error persists, the poll reports it
+		r.shardWatch.handle(e)
 		switch name, isRecord := strings.CutSuffix(e.Record.Name, jobrecord.Suffix); {
 		case e.Kind == lease.EventSynced:
 			for _, j := range r.currentJobs() {
@@ -95,6 +98,7 @@ func (r *Runner) watchRecords(ctx context.Context, watcher lease.Watcher, prefix
 				}
 			}
 			clear(inSnapshot)
+			synced = true
 		case isRecord && (e.Kind == lease.EventData || e.Kind == lease.EventState):
 			r.mu.Lock()
 			j := r.jobs[name]
@@ -110,7 +114,11 @@ func (r *Runner) watchRecords(ctx context.Context, watcher lease.Watcher, prefix
 	})
 	cancel()
 	waiting.Wait()
-	return widened
+	if widened {
+		return ctx.Err() == nil
+	}
+	r.shardWatch.fail(err)
+	return synced && !errors.Is(err, lease.ErrClosed) && sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond), nil)
 }
 
 func (r *Runner) pollRecords(ctx context.Context) error {

@@ -256,3 +256,14 @@ func workFor(d time.Duration) func(context.Context, *jobs.Run) error {
 func sleepUntil(d time.Duration) {
 	time.Sleep(time.Until(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).Add(d)))
 }
+
+// runInBackground starts r, and returns a function that stops it and waits for it.
+func runInBackground(r *jobs.Runner) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = r.Run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

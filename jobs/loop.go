@@ -58,7 +58,11 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 	settings := j.leaseJob()
 	if j.kind == jobrecord.KindShards {
 		settings.Owner = ""
-		return lease.Spread(ctx, j.store, settings, lease.Shards{Names: lease.Numbered(j.shardCount), Owner: j.config.Replica},
+		shards := lease.Shards{Names: lease.Numbered(j.shardCount), Owner: j.config.Replica}
+		if j.runner.shardWatch != nil {
+			shards.Watcher = j.runner.shardWatch
+		}
+		return lease.Spread(ctx, j.store, settings, shards,
 			func(ctx context.Context, name string, g lease.Grant) error {
 				shard, _ := strconv.Atoi(name)
 				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })

@@ -167,6 +167,9 @@ func (r *Runner) refuseStartupTask(name string, faults *lease.Faults) {
 func (r *Runner) insert(j *job) {
 	r.jobs[j.name] = j
 	name := j.name + jobrecord.Suffix
+	if j.kind == jobrecord.KindShards {
+		name = j.name + "/"
+	}
 	if r.hasPrefix && strings.HasPrefix(name, r.prefix) {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
 )
 
 func noJobs(*jobs.Runner, string) {}
@@ -79,13 +81,18 @@ func TestSet_KeepsOneWatch(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
 		store := watchCounter{s.store, s.store, new(atomic.Int64)}
 		r := jobs.New(store, jobs.Config{})
-		go func() { _ = r.Run(t.Context()) }()
+		defer runInBackground(r)()
 		for i := range 50 {
 			s.must(r.SetCron(fmt.Sprint(i%7, "/", i), "@daily", fail))
+			s.must(r.SetShards(fmt.Sprint(i%7, "/shards/", i), 2, runUntilCanceled))
 			time.Sleep(time.Second)
 			if n := store.open.Load(); n != 1 {
-				t.Fatalf("%d watches for %d jobs", n, i+1)
+				t.Fatalf("%d watches for %d jobs", n, 2*(i+1))
 			}
+		}
+		time.Sleep(time.Minute)
+		for i := range 50 {
+			s.wantStatus(fmt.Sprint(i%7, "/shards/", i), "running {0 0 0 0 0}")
 		}
 	})
 }
@@ -232,4 +239,25 @@ func TestRun_BuiltByATestKeepsItsCheckpoint(t *testing.T) {
 	if err := run.Checkpoint(t.Context(), []byte("row 17")); err != nil || string(run.LastCheckpoint()) != "row 17" {
 		t.Errorf("%q, %v", run.LastCheckpoint(), err)
 	}
+}
+
+// deniesWideWatches is a store whose access rules allow only watches on the leases of one job.
+type deniesWideWatches struct{ *memstore.Store }
+
+func (s deniesWideWatches) Watch(ctx context.Context, prefix string, after uint64, f func(lease.Event) error) error {
+	if prefix == "" {
+		return &lease.DeniedError{}
+	}
+	return s.Store.Watch(ctx, prefix, after, f)
+}
+
+func TestShards_RunIfTheRunnersWatchIsDenied(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		r := jobs.New(deniesWideWatches{s.store}, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
+		r.Shards("mail", 2, runUntilCanceled)
+		r.Cron("nightly", "@daily", fail)
+		defer runInBackground(r)()
+		time.Sleep(time.Minute)
+		s.wantStatus("mail", "running {0 0 0 0 0}")
+	})
 }

@@ -113,7 +113,7 @@ func forget(ctx context.Context, store Store, name string, condition func(*jobre
 		return notFoundError{}
 	}
 	var shards []lease.Record
-	if record.Kind == jobrecord.KindShards {
+	if record.Kind == jobrecord.KindShards || record.HadShards {
 		shards, err = store.List(ctx, jobrecord.ShardPrefix(name))
 		if err != nil {
 			return err

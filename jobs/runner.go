@@ -28,7 +28,8 @@ var errInterrupted = fmt.Errorf("the runner was interrupted: %w", context.Cancel
 type Runner struct {
 	store        Store
 	config       Config
-	calls, runs  *gate // limit the calls to the store, and the runs of cron jobs
+	calls, runs  *gate       // limit the calls to the store, and the runs of cron jobs
+	shardWatch   *shardWatch // nil unless the store is a lease.Watcher
 	middleware   []func(context.Context, *Run, func(context.Context, *Run) error) error
 	hooks        []func(name, kind string, result Result, err error)
 	ready        chan struct{}
@@ -48,7 +49,7 @@ type Runner struct {
 	jobs             map[string]*job // a removed job stays until it has returned
 	startupTasks     []*job          // in the order of registration
 	registrationErrs []error
-	prefix           string // the common prefix of the names of all records so far
+	prefix           string // the common prefix of the leases that the jobs so far must watch
 	hasPrefix        bool
 	started          bool // Run has been called
 	launching        bool // jobs start as soon as they are added
@@ -56,13 +57,12 @@ type Runner struct {
 
 // New returns a Runner without jobs. It does not call the store.
 func New(store Store, config Config) *Runner {
-	calls := maxPolledCalls
-	if _, ok := store.(lease.Watcher); ok {
-		calls = maxWatchedCalls
-	}
 	r := &Runner{
-		store: store, config: config.withDefaults(store), calls: newGate(calls), runs: newGate(config.MaxRuns), jobs: map[string]*job{},
+		store: store, config: config.withDefaults(store), calls: newGate(maxPolledCalls), runs: newGate(config.MaxRuns), jobs: map[string]*job{},
 		ready: make(chan struct{}), interrupted: make(chan struct{}), prefixGrew: make(chan struct{}, 1),
+	}
+	if watcher, ok := store.(lease.Watcher); ok {
+		r.calls, r.shardWatch = newGate(maxWatchedCalls), &shardWatch{store: watcher, subscribers: map[string]*subscriber{}}
 	}
 	r.interrupt = sync.OnceFunc(func() { close(r.interrupted) })
 	return r

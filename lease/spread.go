@@ -29,6 +29,10 @@ type Shards struct {
 	// Owner is a human-readable name of this replica. The owner of each of its leases starts with it.
 	// Defaults to the host name and process ID.
 	Owner string
+
+	// Watcher, if not nil, replaces the Watch method of a store that has one, so that several calls of Spread can share a
+	// watch.
+	Watcher Watcher
 }
 
 // Numbered returns n shard names, from "0" to n-1 in decimal. Existing shards keep their names, and

@@ -14,6 +14,7 @@ import (
 // list of leases, and follows it. All work runs inside Run, so the lease guarantees (G1 to G4) hold even if the
 // assignment is wrong.
 type spreader struct {
+	watcher       Watcher // nil if the store must be polled
 	store         Store
 	job           Job // the settings of each shard; all owners of this replica's leases start with job.Owner
 	f             func(context.Context, string, Grant) error
@@ -80,7 +81,11 @@ func newSpreader(store Store, job Job, shards Shards, f func(context.Context, st
 	}
 	s.presenceLease = presenceName(job.Name, s.shards, max(shards.Weight, 1), rand.Text()[:8])
 	settle := 2 * baseTTL
-	if _, ok := store.(Watcher); !ok {
+	s.watcher, _ = store.(Watcher)
+	if s.watcher != nil && shards.Watcher != nil {
+		s.watcher = shards.Watcher
+	}
+	if s.watcher == nil {
 		settle, s.listInterval = baseTTL*4/5, baseTTL/15
 		if len(s.shards) > slowListShardThreshold {
 			s.listInterval = baseTTL / 5
@@ -107,8 +112,8 @@ func (s *spreader) run(ctx context.Context) error {
 	}
 	workCtx, stopWork := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stopWork(nil)
-	if w, ok := s.store.(Watcher); ok {
-		s.wg.Go(func() { s.watchLeases(workCtx, w) })
+	if s.watcher != nil {
+		s.wg.Go(func() { s.watchLeases(workCtx, s.watcher) })
 	} else {
 		s.wg.Go(func() { s.pollLeases(workCtx, s.store.(Inspector)) })
 	}

@@ -91,6 +91,7 @@ type Record struct {
 	Waiting      []Request `json:"waiting,omitempty"`   // reruns, and attempts that another run has overtaken
 	Restart      uint64    `json:"restart,omitempty"`   // the token of LastFailure, if that run starts again as the same attempt
 	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if no replica has its version any more
+	HadShards    bool      `json:"hadShards,omitempty"` // an earlier definition may have left checkpoints of shards
 }
 
 // Definition describes the job as the record has it, such as "8 shards".

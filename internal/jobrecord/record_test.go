@@ -28,7 +28,7 @@ func TestGolden_Record(t *testing.T) {
 		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5, Canceled: 6}, Checkpoint: []byte("row 17"),
 		OffsetMillis: 1500, DefinedAs: "16 shards", Conflict: &Conflict{Since: timeAtHour(10), Last: timeAtHour(11), Other: "loop"},
 		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true},
-		Waiting: []Request{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}}, Restart: 7, Abandoned: 8,
+		Waiting: []Request{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}}, Restart: 7, Abandoned: 8, HadShards: true,
 	})
 }
 
