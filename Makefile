@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim replay year operations mutants chaos drills hostile busy kubernetes kubernetes-random vuln model release pin compat install-check
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-random vuln model release pin compat install-check
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -57,6 +57,9 @@ mutants: ## each rule of docs/DESIGN.md left out in turn; simulated clusters or 
 
 sim: ## RUNS simulated clusters under faults, from a random seed
 	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
+
+regressions: ## 500 network scenarios on this code and on the releases; lists those that have become worse
+	go -C tools run ./regressions
 
 year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
 	go test ./test/membership -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0

@@ -58,9 +58,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [hostile, mutants, fuzz, vuln]
+        stage: [hostile, sim, regressions, mutants, fuzz, vuln]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # regressions builds the released commits
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"

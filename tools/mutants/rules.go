@@ -120,4 +120,16 @@ var mutants = []mutant{
 	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
 	}},
+	{rule: 27, test: "TestAvailability_WhenLatencyRisesAndFalls", pkg: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/failover/round_trip.go", "time.Now().Before(p.roundTrips.latestExpiry)", "false"),
+	}},
+	{rule: 28, test: "TestDetector_PrefersOneOfTwoRivals", pkg: "internal/failover", patches: []overlay.Patch{
+		patch("internal/failover/prevote.go", "case d.prefersFavorite(candidate, term, log):", "case false:"),
+	}},
+	{rule: 29, test: "TestDetector_CampaignsAfterTheTimeoutAndRetriesAtRandom", pkg: "internal/failover", patches: []overlay.Patch{
+		patch("internal/failover/silence.go", "d.backOffCampaign()", ""),
+	}},
+	{rule: 30, test: "TestAvailability_AfterALongLossOfLargePackets", pkg: "test/cluster/sim", patches: []overlay.Patch{
+		patch("internal/raftshim/append.go", "failures.Add(1) <= maxReportedFailures", "true"),
+	}},
 }
