@@ -19,7 +19,8 @@ var (
 	cronFields            = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 	execStartPattern      = regexp.MustCompile(`(?m)^ExecStart=((?:.*\\\n)*.*)$`)
 	secretFileFlagRemover = strings.NewReplacer(" --secret-file /etc/raftlease/secret", "") // loopback needs no secret
-	leasedProgramPattern  = regexp.MustCompile(`-- /usr/local/bin/(\w+)`)                   // a program that runs under a lease
+	cronJobPattern        = regexp.MustCompile(`raftlease run (\S+) --cron `)
+	leasedProgramPattern  = regexp.MustCompile(`-- /usr/local/bin/(\w+)`) // a program that runs under a lease
 )
 
 // shell is a bash process that receives commands one at a time, as if a user typed them.
@@ -50,6 +51,7 @@ func newShell(t testing.TB) *shell {
 	// Stand-ins for the programs that the documents call.
 	s.writeScript(filepath.Join(dir, "bin", "raftlease"), "exec env "+runMainVariable+"=1 "+os.Args[0]+` "$@"`)
 	s.writeScript(filepath.Join(dir, "bin", "report"), "echo report begins")
+	s.writeScript(filepath.Join(dir, "bin", "invoice"), "echo invoice begins")
 	s.writeScript(filepath.Join(dir, "bin", "import"), "echo import begins")
 	s.writeScript(filepath.Join(dir, "bin", "consume"), "[ $2 = 0 ] && echo consume begins; exec sleep 1000")
 	s.writeScript(filepath.Join(dir, "bin", "poll"), "echo poll begins; exec sleep 1000")
@@ -135,6 +137,9 @@ func (s *shell) runBlock(language, text string) {
 				command := secretFileFlagRemover.Replace(strings.ReplaceAll(m[1], " :7400", " "+addr))
 				command = strings.ReplaceAll(command, "/var/lib/", fmt.Sprintf("/tmp/host-%d-", i+1))
 				s.send(fmt.Sprintf("RAFTLEASE_ID=host-%d RAFTLEASE_ADDR=%s %s &", i+1, addr, s.testEnvReplacer.Replace(command)))
+			}
+			if job := cronJobPattern.FindStringSubmatch(m[1]); job != nil { // the test cannot wait for the scheduled time
+				s.send(fmt.Sprintf("until raftlease jobs show %[1]s &>/dev/null; do sleep 0.1; done; raftlease jobs trigger %[1]s", job[1]))
 			}
 		}
 	case "cron":
