@@ -13,6 +13,7 @@ import (
 func TestGolden_ClusterRecord(t *testing.T) {
 	golden.JSON(t, "record.json", records.Record{
 		Cluster: "cluster", Origin: "origin", Generation: 2, Change: 3, Term: 4, TTL: time.Minute, Token: 5,
+		DataLost: 6, SavedData: "none",
 		Voters: [][]records.Voter{{{Server: "server-a", Place: "volume-a"}}, {{Server: "server-b", Place: "volume-b"}}},
 	})
 }
