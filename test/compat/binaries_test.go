@@ -19,7 +19,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-var binariesDir = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"")
+var binariesDir = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"; NAME-replica is testdata/replica")
 
 // processCluster is a cluster of three node processes.
 type processCluster struct {

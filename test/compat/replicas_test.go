@@ -1,0 +1,116 @@
+package compat
+
+import (
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// jobsRelease is the release whose replicas share jobs with those of this build.
+const jobsRelease = "fafea46"
+
+// replicaSet runs builds of testdata/replica against one node.
+type replicaSet struct {
+	*processCluster
+	events *os.File // the standard output of all replicas, so its lines are in the order of the events
+}
+
+// replica is a process of testdata/replica. Its name starts with "old" for jobsRelease, and with "new" for this build.
+type replica struct {
+	name  string
+	cmd   *exec.Cmd
+	input io.Writer
+}
+
+// call is an event of a replica: a job's function has started or returned.
+type call struct {
+	Replica, Job   string
+	Time           time.Time
+	Shard, Attempt int
+	Calls          int // the number of earlier calls, according to the checkpoint
+	Returned       bool
+}
+
+func newReplicaSet(t *testing.T) *replicaSet {
+	p := newProcessCluster(t)
+	p.start(0, "current", "--cluster", "alone")
+	p.awaitReady(0)
+	events, err := os.OpenFile(filepath.Join(p.dir, "events"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	must(t, err)
+	t.Cleanup(func() { events.Close() })
+	return &replicaSet{p, events}
+}
+
+// add starts a replica, and waits until it competes for shards, which shows that it runs its jobs.
+func (s *replicaSet) add(name string, shutdownTimeout time.Duration) *replica {
+	s.t.Helper()
+	build := "current"
+	if strings.HasPrefix(name, "old") {
+		build = jobsRelease
+	}
+	cmd := s.command(build+"-replica", name, "-addr", s.addrs[0], "-name", name, "-version", build, "-shutdown-timeout", shutdownTimeout.String())
+	cmd.Stdout = s.events
+	input, err := cmd.StdinPipe()
+	must(s.t, err, cmd.Start())
+	s.t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+		if s.t.Failed() {
+			log, _ := os.ReadFile(filepath.Join(s.dir, name+".log"))
+			s.t.Logf("log of %s:\n%s", name, log)
+		}
+	})
+	eventually(s.t, name+" competes for shards", func() bool {
+		leases, _ := s.client.List(testContext(s.t), "shards/")
+		return slices.ContainsFunc(leases, func(l lease.Record) bool { return strings.HasPrefix(l.Owner, name) })
+	})
+	return &replica{name, cmd, input}
+}
+
+// remove shuts a replica down.
+func (s *replicaSet) remove(r *replica) {
+	s.t.Helper()
+	must(s.t, r.cmd.Process.Signal(syscall.SIGTERM), r.cmd.Wait())
+}
+
+// calls returns the events of a job so far.
+func (s *replicaSet) calls(job string) (calls []call) {
+	text, err := os.ReadFile(s.events.Name())
+	must(s.t, err)
+	for line := range strings.Lines(string(text)) {
+		var c call
+		if strings.HasSuffix(line, "\n") { // otherwise the line is still being written
+			must(s.t, json.Unmarshal([]byte(line), &c))
+		}
+		if c.Job == job {
+			calls = append(calls, c)
+		}
+	}
+	return calls
+}
+
+func (s *replicaSet) starts(job string) []call {
+	return slices.DeleteFunc(s.calls(job), func(c call) bool { return c.Returned })
+}
+
+// hasStarted reports whether a replica whose name starts with prefix has started the job.
+func (s *replicaSet) hasStarted(job, prefix string) bool {
+	return slices.ContainsFunc(s.calls(job), func(c call) bool { return strings.HasPrefix(c.Replica, prefix) })
+}
+
+func (s *replicaSet) status(job string) jobs.Status {
+	s.t.Helper()
+	status, err := jobs.Get(testContext(s.t), s.client, job)
+	must(s.t, err)
+	return status
+}

@@ -1,0 +1,174 @@
+package compat
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// Two replicas of a release are replaced by this build one at a time, and then rolled back. Every job goes on with its
+// checkpoint, and no scheduled time runs more often than either version allows.
+func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
+	t.Parallel()
+	s := newReplicaSet(t)
+	awaitAllJobs := func(prefix string) {
+		for _, job := range []string{"once", "failing", "slow", "loop", "shards"} {
+			eventually(t, prefix+" runs "+job, func() bool { return s.hasStarted(job, prefix) })
+		}
+	}
+	const shutdownTimeout = 200 * time.Millisecond // too short for the job "slow"
+	running := []*replica{s.add("old-a", shutdownTimeout), s.add("old-b", shutdownTimeout)}
+	awaitAllJobs("old")
+	for _, generation := range []string{"new-", "old-again-"} {
+		for i, suffix := range []string{"a", "b"} {
+			next := s.add(generation+suffix, shutdownTimeout)
+			started := len(s.starts("slow"))
+			eventually(t, "the versions share another run", func() bool { return len(s.starts("slow")) > started })
+			s.remove(running[i])
+			running[i] = next
+		}
+		awaitAllJobs(generation)
+	}
+	for _, r := range running {
+		s.remove(r)
+	}
+
+	for _, job := range []string{"once", "failing", "slow", "loop", "shards"} {
+		checkExclusiveAndContinuous(t, s.calls(job))
+	}
+	checkAttempts(t, s.starts("once"), 1)
+	checkAttempts(t, s.starts("failing"), 3)
+	checkAttempts(t, s.starts("slow"), 3)
+	if got := s.starts("migrate"); len(got) != 2 || !strings.HasPrefix(got[1].Replica, "new") {
+		t.Errorf("the start-up task ran as %+v, want once for each version", got)
+	}
+}
+
+// checkExclusiveAndContinuous checks that the calls of a job, or of each of its shards, do not overlap, and that each
+// finds the checkpoint of the one before.
+func checkExclusiveAndContinuous(t *testing.T, calls []call) {
+	previous := map[int]call{}
+	for _, c := range calls {
+		before, ok := previous[c.Shard]
+		if ok && !c.Returned && (!before.Returned || c.Calls != before.Calls+1) {
+			t.Errorf("%+v follows %+v", c, before)
+		}
+		previous[c.Shard] = c
+	}
+}
+
+// checkAttempts checks that a scheduled time starts again only after a run that has failed or that a shutdown may have
+// interrupted. The attempt must then rise, unless this build restarts its own run, and must stay within limit.
+func checkAttempts(t *testing.T, starts []call, limit int) {
+	previous := map[int64]int{} // the index of each time's latest start
+	for i, c := range starts {
+		allowed := c.Attempt <= limit
+		if j, ok := previous[c.Time.Unix()]; ok {
+			before := starts[j]
+			lastOfReplica := !slices.ContainsFunc(starts[j+1:], func(o call) bool { return o.Replica == before.Replica })
+			retried := c.Attempt > before.Attempt && (lastOfReplica || c.Job == "failing")
+			restarted := c.Attempt == before.Attempt && lastOfReplica && limit > 1 &&
+				strings.HasPrefix(before.Replica, "new") && strings.HasPrefix(c.Replica, "new")
+			allowed = allowed && (retried || restarted)
+		}
+		if !allowed {
+			t.Errorf("%+v runs too often; the job's starts are %+v", c, starts)
+		}
+		previous[c.Time.Unix()] = i
+	}
+}
+
+// A run moves between the versions as the options of its replica say, and an operator learns when an old replica cannot
+// obey. The job "manual" has three attempts, and only this build can make it restartable.
+func TestBinaries_ShareOneRun(t *testing.T) {
+	t.Parallel()
+	s := newReplicaSet(t)
+	const job = "manual"
+	var want []string
+	awaitStart := func(r *replica, attempt int) {
+		t.Helper()
+		want = append(want, fmt.Sprint(r.name, "#", attempt))
+		eventually(t, fmt.Sprint("the starts are ", want), func() bool { return len(s.starts(job)) >= len(want) })
+		var got []string
+		for _, c := range s.starts(job) {
+			got = append(got, fmt.Sprint(c.Replica, "#", c.Attempt))
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("starts %q, want %q", got, want)
+		}
+	}
+	awaitOutcome := func(outcome, state string) {
+		t.Helper()
+		eventually(t, "the run has an outcome", func() bool { return s.status(job).Current == nil })
+		if status := s.status(job); status.Recent[0].Outcome != outcome || status.State != state || !status.RetryAt.IsZero() {
+			t.Fatalf("got %+v, want the outcome %s, the state %s and no retry", status, outcome, state)
+		}
+	}
+	letSucceed := func(r *replica) {
+		t.Helper()
+		_, err := fmt.Fprintln(r.input)
+		must(t, err)
+		awaitOutcome("succeeded", "idle")
+	}
+	trigger := func() { must(t, jobs.Trigger(testContext(t), s.client, job)) }
+
+	t.Log("an old replica can neither rerun nor cancel")
+	old := s.add("old-a", 0)
+	eventually(t, "the job is registered", func() bool { return jobs.Trigger(testContext(t), s.client, job) == nil })
+	awaitStart(old, 1)
+	eventually(t, "a time has failed", func() bool { return s.hasStarted("failing", old.name) && s.status("failing").LastFailure != nil })
+	if _, err := jobs.Rerun(testContext(t), s.client, "failing", time.Time{}); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("rerun: got %v, want %v", err, errors.ErrUnsupported)
+	}
+	patient := s.add("new-a", testTimeout)
+	if err := jobs.Cancel(testContext(t), s.client, job); !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), old.name) {
+		t.Errorf("cancel: got %v, want %v with the replica's name", err, errors.ErrUnsupported)
+	}
+
+	t.Log("its shutdown costs an attempt, and it does not retry a run that is canceled")
+	s.remove(old)
+	awaitStart(patient, 2)
+	old = s.add("old-b", 0)
+	must(t, jobs.Cancel(testContext(t), s.client, job))
+	awaitOutcome("canceled", "canceled")
+	s.remove(old)
+
+	t.Log("it leaves a run alone that finishes within ShutdownTimeout")
+	trigger()
+	awaitStart(patient, 1)
+	old = s.add("old-c", 0)
+	must(t, patient.cmd.Process.Signal(syscall.SIGTERM))
+	eventually(t, "the loop has moved", func() bool { return s.hasStarted("loop", old.name) })
+	letSucceed(patient)
+	must(t, patient.cmd.Wait())
+
+	t.Log("a restartable run keeps its attempt on this build, and uses the next one on the release")
+	first := s.add("new-b", 0)
+	s.remove(old)
+	trigger()
+	awaitStart(first, 1)
+	second := s.add("new-c", 0)
+	s.remove(first)
+	awaitStart(second, 1)
+	old = s.add("old-d", 0)
+	s.remove(second)
+	awaitStart(old, 2)
+	letSucceed(old)
+
+	t.Log("the next upgrade does not restart that run again, and obeys a rerun beside an old replica")
+	last := s.add("new-d", 0)
+	at, err := jobs.Rerun(testContext(t), s.client, job, s.starts(job)[0].Time)
+	must(t, err)
+	awaitStart(last, 1)
+	letSucceed(last)
+	if got := s.starts(job)[len(want)-1].Time; !got.Equal(at) {
+		t.Errorf("the last run has the time %v, want %v", got, at)
+	}
+	checkExclusiveAndContinuous(t, s.calls(job))
+}
