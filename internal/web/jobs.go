@@ -2,6 +2,8 @@ package web
 
 import (
 	"encoding/json"
+	"fmt"
+	"hash/fnv"
 	"net/http"
 	"slices"
 	"strings"
@@ -20,39 +22,47 @@ const (
 	jobCacheTimeFactor = 20
 )
 
-// statePriorityOrder lists the job states that the page shows first, in order. All except the last, paused, count as
-// needing attention.
-var statePriorityOrder = []string{
-	jobrecord.StateUnreadable, jobrecord.StateCrashed, jobrecord.StateOverdue, jobrecord.StateUnheld, jobrecord.StateFailed,
-	jobrecord.StateRetrying, jobrecord.StatePaused,
-}
-
-func stateRank(state string) int {
-	if i := slices.Index(statePriorityOrder, state); i >= 0 {
-		return i
+// rank orders the jobs of the page: those with a problem by its urgency, then the paused ones, then the rest.
+func rank(job jobrecord.Status) int {
+	urgency := slices.Index(jobrecord.ProblemStates, job.State)
+	switch last := len(jobrecord.ProblemStates); {
+	case len(job.Problems) > 0 && urgency >= 0:
+		return urgency
+	case len(job.Problems) > 0:
+		return last
+	case job.State == jobrecord.StatePaused:
+		return last + 1
+	default:
+		return last + 2
 	}
-	return len(statePriorityOrder)
 }
 
 // jobCache caches the jobs of a node, sorted as the page shows them.
 type jobCache struct {
 	mu      sync.Mutex
 	jobs    []jobrecord.Status
+	namesID string
 	expires time.Time
 }
 
-// get returns the jobs, which the caller must not change. Concurrent callers wait for one read.
-func (c *jobCache) get(n Node) []jobrecord.Status {
+// get returns the jobs, which the caller must not change, and a digest of their names. Concurrent callers wait for one
+// read.
+func (c *jobCache) get(n Node) (jobs []jobrecord.Status, namesID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	began := time.Now()
 	if began.Before(c.expires) {
-		return c.jobs
+		return c.jobs, c.namesID
 	}
 	c.jobs = n.Jobs()
-	slices.SortStableFunc(c.jobs, func(a, b jobrecord.Status) int { return stateRank(a.State) - stateRank(b.State) })
+	digest := fnv.New64a()
+	for _, job := range c.jobs {
+		fmt.Fprintln(digest, job.Name)
+	}
+	c.namesID = fmt.Sprint(digest.Sum64())
+	slices.SortStableFunc(c.jobs, func(a, b jobrecord.Status) int { return rank(a) - rank(b) })
 	c.expires = began.Add(max(minJobCacheTime, jobCacheTimeFactor*time.Since(began)))
-	return c.jobs
+	return c.jobs, c.namesID
 }
 
 // jobList is the response of /jobs.
@@ -63,6 +73,11 @@ type jobList struct {
 	Matching int                `json:"matching"`
 	Jobs     []jobrecord.Status `json:"jobs"`           // the first maxJobsPerResponse that match
 	Open     *jobrecord.Status  `json:"open,omitempty"` // the job whose details are open in the page's side panel
+
+	// Names lists all jobs, so that the page does not show their leases a second time. It is sent only if the
+	// request's parameter names differs from NamesID, because it is long and rarely changes.
+	Names   []string `json:"names,omitempty"`
+	NamesID string   `json:"namesId"`
 }
 
 // serveJobs serves the jobs whose name or holder contains the query parameter q. It also serves the details of the job
@@ -70,10 +85,14 @@ type jobList struct {
 func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
 	query, open := strings.ToLower(params.Get("q")), params.Get("open")
-	all := h.jobCache.get(h.node)
-	list := jobList{Total: len(all), Jobs: []jobrecord.Status{}}
+	all, namesID := h.jobCache.get(h.node)
+	list := jobList{Total: len(all), Jobs: []jobrecord.Status{}, NamesID: namesID}
+	sendNames := params.Get("names") != namesID
 	for i, job := range all {
-		if stateRank(job.State) < stateRank(jobrecord.StatePaused) {
+		if sendNames {
+			list.Names = append(list.Names, job.Name)
+		}
+		if len(job.Problems) > 0 {
 			list.Troubled++
 			list.Worst = &all[0]
 		}
@@ -85,7 +104,7 @@ func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 		}
 		list.Matching++
 		if len(list.Jobs) < maxJobsPerResponse {
-			job.Recent = nil
+			job.Recent = withoutErrors(job.Recent)
 			list.Jobs = append(list.Jobs, job)
 		}
 	}
@@ -93,4 +112,16 @@ func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	_ = json.NewEncoder(w).Encode(list) // fails only if the browser has disconnected
+}
+
+// withoutErrors returns a copy of runs for the timeline. Error texts are most of their size, so only skips keep their
+// reason, which Status.LastFailure does not have.
+func withoutErrors(runs []jobrecord.Result) []jobrecord.Result {
+	runs = slices.Clone(runs)
+	for i := range runs {
+		if runs[i].Outcome != jobrecord.Skipped {
+			runs[i].Error = ""
+		}
+	}
+	return runs
 }

@@ -25,6 +25,8 @@ type update struct {
 	Term    uint64   `json:"term"`
 	Members []member `json:"members"`
 	Events  []event  `json:"events,omitempty"`
+
+	Warnings []cluster.Warning `json:"warnings,omitempty"`
 }
 
 type member struct {
@@ -53,7 +55,7 @@ type event struct {
 }
 
 func newUpdate(s cluster.Status, events []history.Event) update {
-	u := update{Now: time.Now().UnixMilli(), State: s.State, Waiting: s.Waiting, Leader: s.Leader, Term: s.Term, Members: []member{}}
+	u := update{Now: time.Now().UnixMilli(), State: s.State, Waiting: s.Waiting, Leader: s.Leader, Term: s.Term, Members: []member{}, Warnings: s.Warnings}
 	for _, m := range s.Members {
 		u.Members = append(u.Members, member{ID: m.ID, Address: m.Address, Voter: m.Voter, Up: m.Up()})
 	}

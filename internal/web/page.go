@@ -12,7 +12,7 @@ import (
 var pageFiles embed.FS
 
 // scriptFiles names the JavaScript files that are concatenated, in this order, into the page's script.
-var scriptFiles = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "panel", "hands", "draw"}
+var scriptFiles = []string{"words", "known", "verdict", "axis", "table", "shards", "jobs", "jobpanel", "panel", "hands", "draw"}
 
 // pageHTML is the status page. pagePolicy is its Content-Security-Policy, which allows only the page's own
 // script, so that markup in a lease name cannot run.

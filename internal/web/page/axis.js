@@ -1,7 +1,8 @@
 // ---- one axis of time for members and leases ----
 const V = { span: 3e5, end: 0 } // what is shown; end 0 follows the present
 const AHEAD = .07 // the part of the axis behind now
-const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600].map(s => s * 1e3)
+const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200].map(s => s * 1e3)
+const DAY = 864e5 // only the runs of jobs are kept for longer than an hour
 let width = 0, T0 = 0, T1 = 1
 const X = t => (t - T0) / (T1 - T0) * width
 
@@ -11,7 +12,7 @@ function frame() {
 }
 
 function zoom(factor, x = 1 - AHEAD) {
-  const s = min(36e5, max(2e4, V.span * factor))
+  const s = min(jobList.total ? DAY : 36e5, max(2e4, V.span * factor))
   if (V.end) {
     const t = T0 + x * V.span
     V.end = t + (1 - x) * s
@@ -28,7 +29,7 @@ function pan(part) {
 }
 
 function ticks() {
-  const step = STEPS.find(s => X(T0 + s) > 76) || 36e5, n = X(now())
+  const step = STEPS.find(s => X(T0 + s) > 76) || DAY, n = X(now())
   let html = ''
   for (let t = ceil(T0 / step) * step; t < T1; t += step) {
     const x = X(t)
@@ -44,12 +45,15 @@ function bar(kind, a, b, text = '', data = '') {
   return b < 0 || a > width || b <= a ? '' : `<i class="${kind}" style="left:${a}px;width:${b - a}px"${data}>${text}</i>`
 }
 
-const MARKS = { broken: 's bad-end', failed: 's bad-end', interrupted: 's cut-end' }
+const MARKS = { broken: 's bad-end', succeeded: 'r-ok', failed: 'r-bad', interrupted: 'r-warn', canceled: 'r-warn' }
+
+// recordedSince is the start of the complete history of the leases.
+const recordedSince = () => max(S.full, now() - 36e5)
 
 // lane shows who held a lease. Its bars end where knowledge ends.
 function lane(l) {
   const n = known()
-  let html = S.full > T0 ? bar('u', -4, X(S.full)) : '', last = -9
+  let html = bar('u', -4, X(recordedSince())), last = -9
   l.past?.forEach((h, i) => {
     const a = X(h.a), b = X(h.b)
     if (b < 0 || a > width || b - last < 1.5 && ROUTINE[h.kind]) return

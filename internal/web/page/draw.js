@@ -18,7 +18,8 @@ function wake() {
 function draw() {
   const t = performance.now(), lanes = $('#ticks').clientWidth
   // Read first, then write: one layout a frame.
-  const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top
+  const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top, barHeight = $('.bar').offsetHeight
+  attribute($('#axis'), 'style', `top:${barHeight}px`) // the bar has up to three lines on a phone
   if (lanes !== width) {
     width = lanes
     $('#over').style.width = width + 'px'
@@ -43,6 +44,7 @@ function draw() {
   attribute($('#mark'), 'class', sign)
   attribute($('#mark').firstChild, 'href', '#i-' + sign)
   put($('#conn'), `<span>${S.live ? 'Connected to ' + esc(S.self) : 'Not connected'}</span><span>Read-only</span>`)
+  put($('#warnings'), S.warnings.map(w => `<li>${icon('warn', 'warn')}<span>${plain(w.text)}</span>`).join(''))
   put($('#ticks'), ticks())
   shards(t)
   members()

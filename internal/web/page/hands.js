@@ -38,7 +38,7 @@ $('#q').oninput = e => {
   at = -1
   refilter(narrower)
   if (jobList.total) loadJobs()
-  const above = list.getBoundingClientRect().top - 88
+  const above = (jobList.total ? $('#jobs') : list).getBoundingClientRect().top - 88
   if (above < 0) scrollBy(0, above)
   wake()
 }
@@ -56,9 +56,11 @@ $('#zoom').onclick = e => {
   wake()
 }
 $('#side').onclick = e => {
-  const event = e.target.closest('[data-n]')
+  const event = e.target.closest('[data-n]'), job = event && jobOf(event.dataset.n)
   if (e.target.closest('#x')) { pick(''); list.focus({ preventScroll: true }) }
   else if (e.target.id === 'rt') { routine = e.target.checked; panel() }
+  else if (e.target.dataset.lease) pick(e.target.dataset.lease)
+  else if (job) pick('', job)
   else if (event) pick(event.dataset.n)
 }
 
@@ -110,17 +112,19 @@ function point(e) {
   hair = e.target.closest?.('.lane') && x >= 0 && x <= width && e.pointerType === 'mouse' ? x : -1
   tip.hidden = hair < 0
   if (hair >= 0) {
-    put(tip, story(T0 + x / width * V.span, e.target.dataset.i, e.target.closest('.row')?.lease))
+    put(tip, story(T0 + x / width * V.span, e.target.dataset.i, e.target.closest('.row')))
     tip.style.left = min(innerWidth - tip.offsetWidth - 8, e.clientX + 12) + 'px'
     tip.style.top = min(innerHeight - tip.offsetHeight - 8, e.clientY + 16) + 'px'
   }
   wake()
 }
 
-function story(t, i, l) {
+function story(t, i, row) {
+  const l = row?.lease, run = row?.runs?.[i]
+  if (run) return runStory(run)
   if (t > now()) return 'in ' + span(t - now())
   const h = !i || !l ? null : i < 0 ? l : l.past?.[i]
-  if (!h) return clock(t) + (l && t < S.full ? ', not recorded' : '')
+  if (!h) return clock(t) + (l && t < recordedSince() ? ', not recorded' : '')
   return `${clock(t)}<br><b>${esc(holder(h.owner))}</b>, token ${h.token}<br>${clock(h.a)} to ${h.b ? clock(h.b) + ', ' + h.kind : 'now'}` +
     (h.kind === 'expired' ? `<br>not renewed for the last ${span(h.ttl)}` : '')
 }

@@ -1,23 +1,25 @@
 // ---- the jobs of package jobs, which the page polls: their records are data, and not events ----
-const FIRST_JOBS = 6 // rows that are shown until the reader asks for more
+const FIRST_JOBS = 12 // rows that are shown until the reader asks for more
 const COLOUR = {
-  unreadable: 'bad', crashed: 'bad', failed: 'bad', overdue: 'bad', unheld: 'bad',
-  retrying: 'warn', paused: 'warn', interrupted: 'warn', skipped: 'warn', succeeded: 'ok',
+  unreadable: 'bad', hung: 'bad', crashed: 'bad', failed: 'bad', overdue: 'bad', unheld: 'bad', conflict: 'bad',
+  retrying: 'warn', paused: 'warn', interrupted: 'warn', canceled: 'warn', skipped: 'warn', succeeded: 'ok',
 }
 const TROUBLE = {
-  unreadable: 'has an unreadable record', crashed: 'has crashed', overdue: 'is overdue', unheld: 'has no holder',
-  failed: 'has failed', retrying: 'is retrying',
+  unreadable: 'has an unreadable record', hung: 'is hung', crashed: 'has crashed', overdue: 'is overdue', unheld: 'has no holder',
+  failed: 'has failed', skipped: 'has skipped a run', retrying: 'is retrying', conflict: 'has conflicting definitions',
 }
-let jobList = { total: 0, troubled: 0, matching: 0, jobs: [] }
+let jobList = { total: 0, troubled: 0, matching: 0, jobs: [], namesId: '' }
 let allJobs = false, openJob = '', jobRequests = 0, jobsAnswered = 0
 
 function loadJobs() {
   if (!S.live) return
   const request = ++jobRequests
-  fetch('jobs?' + new URLSearchParams({ q: query, open: openJob })).then(r => r.json()).then(list => {
+  fetch('jobs?' + new URLSearchParams({ q: query, open: openJob, names: jobList.namesId })).then(r => r.json()).then(list => {
     if (request < jobsAnswered) return
     jobsAnswered = request
+    if (list.namesId !== jobList.namesId) setJobNames(list.names || [])
     jobList = list
+    for (const j of list.jobs) for (const r of j.recent || []) if (r.outcome === 'canceled') markCanceled(j.name, r.token)
     wake()
   }).catch(() => {}) // the next poll tries again
 }
@@ -26,70 +28,95 @@ setInterval(() => { if (!document.hidden) loadJobs() }, 2000)
 // plain escapes any string of a record. Control and format characters become visible, so that they
 // cannot hide or reverse the text around them.
 const plain = text => esc(String(text ?? '').replace(/(?!\n)[\p{Cc}\p{Cf}]/gu, c => `\\u{${c.codePointAt().toString(16)}}`))
-const coloured = word => `<span class=${Object.hasOwn(COLOUR, word) ? COLOUR[word] : 'm'}>${plain(word)}</span>`
+const colourOf = word => Object.hasOwn(COLOUR, word) ? COLOUR[word] : 'm'
+const coloured = word => `<span class=${colourOf(word)}>${plain(word)}</span>`
 const longSpan = ms => ms < 1728e5 ? span(ms) : round(ms / 864e5) + ' days'
-const dateTime = text => new Date(text).toLocaleString('sv', { timeZoneName: 'short' }) // year-month-day, and 24 hours
 const relative = text => {
   const d = Date.parse(text) - now()
   return d > 0 ? 'in ' + longSpan(d) : longSpan(-d) + ' ago'
 }
 
-const jobHolder = j => j.kind === 'shards' ? `${j.shardsHeld || 0} of ${j.shards} shards` : plain(holder(j.holder || ''))
+const replicaName = owner => owner.replace(/(\/[A-Z2-7]{8})+$/, '') // without the random suffixes of its grants
+const jobState = j => coloured(j.state) + (j.conflict ? ', ' + coloured('conflict') : '')
+const jobHolder = j => j.kind === 'shards' ? `${j.shardsHeld || 0} of ${j.shards} shards` : plain(replicaName(j.holder || ''))
 
 // nextRun says when a job starts next, which need not be its next scheduled time.
 function nextRun(j) {
   if (j.triggered) return 'triggered'
-  if (j.state === 'paused') return j.pausedUntil ? 'resumes ' + relative(j.pausedUntil) : ''
+  if (j.pausedSince) return j.pausedUntil ? 'resumes ' + relative(j.pausedUntil).replace(/ /g, '&nbsp;') : ''
   const d = min(...[j.next, j.retryAt].filter(Boolean).map(Date.parse)) - now()
   return d === Infinity ? '' : d > 0 ? 'in ' + longSpan(d) : d > -5e3 ? 'now' : `<span class=warn>${longSpan(-d)} late</span>`
 }
 
-function jobRow(j) {
-  const failure = j.lastFailure
-  const error = failure ? (failure.ended ? `<span class=m>${relative(failure.ended)}:</span> ` : '') + plain(failure.error || failure.outcome) : ''
-  return `<tr data-job="${esc(j.name)}"${j.name === openJob ? ' class=sel' : ''}><th scope=row><button>${plain(j.name)}</button><td>${coloured(j.state)}` +
-    `<td>${jobHolder(j)}<td>${j.lastSuccess ? relative(j.lastSuccess.ended) : ''}<td>${nextRun(j)}<td>${error}`
+// jobNote is the text below a job's row: its conflict, the reason for its skip, or its last error unless a run has
+// succeeded since.
+function jobNote(j) {
+  if (j.conflict) return 'Other replicas have ' + plain(j.conflict)
+  const r = j.state === 'skipped' && j.recent?.find(r => r.outcome === 'skipped') || j.lastFailure
+  if (!r || !j.problems && Date.parse(j.lastSuccess?.ended) > Date.parse(r.ended)) return ''
+  return (r.ended ? relative(r.ended) + ': ' : '') + plain(r.error || r.outcome)
 }
+
+// timelineRuns returns the runs of a job, the oldest first, as {a, b, outcome, replica}. The record has only the latest
+// runs, so the earlier ones come from the history of the job's lease.
+function timelineRuns(j) {
+  const recorded = [j.current, ...j.recent || []].filter(Boolean).reverse()
+  const oldest = min(...recorded.map(r => r.token || Infinity)), past = S.leases.get(j.name)?.past || []
+  const runs = past.filter(h => h.token < oldest && Object.hasOwn(COLOUR, h.kind)).map(h => ({ ...h, outcome: h.kind, replica: h.owner }))
+  if (j.shardsHeld) runs.push({ a: shardsHeldSince.get(j.name) ?? known(), b: known(), outcome: '', replica: '' })
+  for (const r of recorded) {
+    const skipped = r.outcome === 'skipped', lost = r.outcome === 'crashed' && past.find(h => h.token === r.token)?.b
+    const b = lost || Date.parse(skipped ? r.through || r.scheduledAt : r.ended) || known()
+    // The other shards go on, so the result of one shard is a mark at its end.
+    const a = r.shard ? b : Date.parse(skipped ? r.scheduledAt : r.started) || b
+    runs.push({ a, b, outcome: r.outcome || (j.state === 'hung' ? 'hung' : ''), replica: r.replica || '' })
+  }
+  return runs
+}
+
+function jobLane(runs) {
+  const html = runs.map((r, i) => {
+    const b = X(r.b), a = min(X(r.a), b - 5), text = min(b, width) - max(a, 0) > 72 ? plain(r.outcome || 'running') : ''
+    return bar(r.outcome ? 'r-' + colourOf(r.outcome) + (r.outcome === 'skipped' ? ' skip' : '') : 's', a, b, text, ` data-i=${i}`)
+  }).join('')
+  const last = runs.findLast(r => r.b < T0)
+  return html || (last ? `<small>← ${coloured(last.outcome)} ${longSpan(now() - last.b)} ago</small>` : '')
+}
+
+const runStory = r => `${bold(plain(r.outcome || 'running'))} ${plain(replicaName(r.replica))}<br>${clock(r.a)} to ${clock(r.b)}`
+
+const matchingJobs = () => !only ? jobList.jobs : only === 'failed' ? jobList.jobs.filter(j => j.problems) : []
 
 function jobs() {
-  const { matching, jobs: loaded } = jobList, rows = allJobs ? loaded : loaded.slice(0, FIRST_JOBS)
-  const toggle = loaded.length > FIRST_JOBS ? `<button id=more>${allJobs ? 'Show fewer' : 'Show more'}</button>` : ''
+  const loaded = matchingJobs(), rows = allJobs ? loaded : loaded.slice(0, FIRST_JOBS), all = $('#jobrows')
+  $('#table').classList.toggle('with-jobs', jobList.total > 0)
+  $('#leases').hidden = jobList.total > 0 && !shown.length && (rows.length > 0 || !query && !only)
+  while (all.children.length < rows.length) {
+    all.insertAdjacentHTML('beforeend', '<div class=row role=listitem><button class=jn></button><div class=js></div><div class=jh></div>' +
+      '<div class="jl m"></div><div class="jx m"></div><p class="je m"></p><div class=lane aria-hidden=true></div></div>')
+  }
+  while (all.children.length > rows.length) all.lastChild.remove()
+  rows.forEach((j, i) => {
+    const e = all.children[i]
+    e.runs = timelineRuns(j)
+    attribute(e, 'data-job', j.name)
+    e.classList.toggle('sel', j.name === openJob)
+    const cells = [plain(j.name), jobState(j), jobHolder(j), j.lastSuccess ? relative(j.lastSuccess.ended) : '', nextRun(j), jobNote(j), jobLane(e.runs)]
+    cells.forEach((html, n) => put(e.children[n], html))
+  })
+  const matching = !only ? jobList.matching : query ? loaded.length : jobList.troubled
   const rest = matching > rows.length ? `${count(rows.length)} of ${count(matching)} jobs${allJobs ? '; search to see others' : ''}. ` : ''
-  put($('#jobs'), !rows.length ? '' :
-    `<table><thead><tr><th>Jobs<th>State<th>Holder<th>Last success<th>Next run<th>Last error<tbody>${rows.map(jobRow).join('')}</table>` +
-    (toggle && `<p class=m>${rest}${toggle}</p>`))
+  put($('#jobmore'), loaded.length > FIRST_JOBS ? `${rest}<button id=more>${allJobs ? 'Show fewer' : 'Show more'}</button>`
+    : jobList.total && !rows.length ? 'No job matches.' : '')
 }
 
-// jobTrouble is the headline for the jobs that need attention, or ''.
+// needAttention counts the jobs with a problem, and the other leases whose last run failed.
+const needAttention = () => jobList.troubled + S.failed.size
+
+// jobTrouble is the headline for them, or ''.
 function jobTrouble() {
-  const { troubled, worst } = jobList
-  return !troubled ? '' : troubled === 1 ? `${worst.name} ${TROUBLE[worst.state]}` : `${count(troubled)} jobs need attention`
-}
-
-function runItem(r) {
-  const what = r.manual ? 'triggered' : r.shard ? 'shard ' + r.shard : r.version ? 'version ' + r.version : ''
-  const took = r.started && r.ended && r.outcome !== 'crashed' ? 'took ' + span(Date.parse(r.ended) - Date.parse(r.started)) : ''
-  const facts = [what, r.attempt > 1 && 'attempt ' + r.attempt, r.times > 1 && `${r.times} times`, r.replica, took].filter(Boolean)
-  return `<li class=run>${coloured(r.outcome || 'running')}<time>${dateTime(r.scheduledAt || r.started || r.ended)}</time>` +
-    `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
-}
-
-// oneJob is the panel of a job. Its times are absolute, so that its text can be selected.
-function oneJob(close) {
-  const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${close}</div>`
-  if (j?.name !== openJob) return top
-  const facts = [
-    ['Kind', plain(j.kind)], ['Holder', jobHolder(j)], ['Schedule', plain(j.schedule)], ['Zone', plain(j.zone)],
-    ['Next time', j.next && dateTime(j.next)], ['Success', j.lastSuccess && dateTime(j.lastSuccess.ended)],
-    ['Paused', j.pausedSince && `${dateTime(j.pausedSince)} until ${j.pausedUntil ? dateTime(j.pausedUntil) : 'it is resumed'}`],
-  ].map(([label, value]) => value ? `<dt>${label}<dd>${value}` : '').join('')
-  const runs = [j.current, ...j.recent || []].filter(Boolean).map(runItem).join('')
-  const word = /^\w[\w./:@-]*$/.test(j.name) ? j.name : `-- '${j.name.replaceAll("'", "'\\''")}'` // safe to paste into a shell
-  const commands = [j.state === 'paused' ? 'resume' : 'pause', j.kind === 'cron' && 'trigger'].filter(Boolean)
-  return `${top}<p class=big>${coloured(j.state)}</p><dl>${facts}</dl>` +
-    (j.lastFailure ? `<h3>Last error</h3><p class=error>${plain(j.lastFailure.error || j.lastFailure.outcome)}</p>` : '') +
-    `<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol><h3>Operate this job</h3><p class=m>This page is read-only. Run:</p>` +
-    commands.map(verb => `<p><code>raftlease jobs ${verb} ${plain(word)}</code></p>`).join('')
+  const n = needAttention(), { worst } = jobList
+  return !n ? '' : n > 1 ? `${count(n)} jobs need attention` : worst ? `${worst.name} ${TROUBLE[worst.problems[0]]}` : `${[...S.failed][0]} has failed`
 }
 
 $('#jobs').onclick = e => {

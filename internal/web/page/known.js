@@ -9,6 +9,9 @@ const S = {
   silent: new Set, orphan: new Set, waited: new Set, // names
   failed: new Set, // names of leases whose last run failed
   internal: new Set, // names of bookkeeping leases, which only their own filter shows
+  jobs: new Set, // names of the jobs of package jobs
+  jobLeases: new Set, // names of the leases that the row of a job stands for
+  warnings: [], // {kind, text}
   feed: [], // events in the order of their arrival
   live: false, heard: 0, offset: 0, // heard: by performance.now()
 }
@@ -19,7 +22,33 @@ const known = () => S.live ? now() : S.heard + S.offset
 // The lease with which a replica of lease.Spread announces itself.
 const PRESENCE = /^(.+)\/replica\/[0-9a-f]{16}\/\d+\/[^/]+$/
 // That lease and the one that stores the record of a job are internal.
-const classify = name => { if (name.endsWith('/.job') || name.includes('/replica/') && PRESENCE.test(name)) S.internal.add(name) }
+function classify(name) {
+  if (name.endsWith('/.job') || name.includes('/replica/') && PRESENCE.test(name)) S.internal.add(name)
+  else if (jobOf(name)) S.jobLeases.add(name)
+}
+
+// jobOf returns the name of the job that holds a lease as its own or as a shard, or ''.
+function jobOf(name) {
+  const job = S.jobs.has(name) ? name : name.replace(/\/shard\/[^/]+$/, '')
+  return S.jobs.has(job) ? job : ''
+}
+
+// The record of a job says whether it needs attention, so its leases do not count a second time.
+const standsAlone = name => !S.internal.has(name) && !S.jobLeases.has(name)
+
+function setJobNames(names) {
+  S.jobs = new Set(names)
+  S.jobLeases.clear()
+  for (const l of S.order) classify(l.name)
+  for (const name of S.jobLeases) for (const set of [S.failed, S.orphan]) set.delete(name)
+  refilter()
+}
+
+// markCanceled corrects the history of a lease, which reports a canceled run as interrupted.
+function markCanceled(name, token) {
+  const h = S.leases.get(name)?.past?.find(h => h.token === token && h.kind === 'interrupted')
+  if (h) for (const e of [h, ...S.feed.filter(e => e.token === token && e.kind === 'interrupted')]) e.kind = 'canceled'
+}
 
 let stirred = true // what a search finds may have changed
 
@@ -52,7 +81,7 @@ function left(l) {
 
 function snapshot(m) {
   S.leases.clear()
-  for (const set of [S.silent, S.orphan, S.waited, S.failed, S.internal]) set.clear()
+  for (const set of [S.silent, S.orphan, S.waited, S.failed, S.internal, S.jobLeases]) set.clear()
   Object.assign(S, { self: m.self, began: m.began, full: m.full, leaders: [], down: {}, feed: [], order: [] })
   for (const [name, owner, token, ttl, held, line = [], want = ''] of m.leases) {
     const l = { name, owner, token, ttl, a: held < 0 ? m.began : m.now - held, since: held >= 0, until: 0, good: 0, line, want, past: null, text: '' }
@@ -120,13 +149,13 @@ function endEvent(e, past) {
   const l = lease(e.name)
   l.past ||= []
   l.past.push({ a: e.held ? e.at - e.held : S.began, b: e.at, owner: e.owner, token: e.token, ttl: e.ttl, kind: ending(e) })
-  if (e.outcome === 'failed' && !S.internal.has(l.name)) S.failed.add(l.name); else if (e.outcome) S.failed.delete(l.name)
+  if (e.outcome === 'failed' && standsAlone(l.name)) S.failed.add(l.name); else if (e.outcome) S.failed.delete(l.name)
   if (l.past.length > 400) l.past.shift()
   if (!past) {
     l.owner = l.want = ''
     S.silent.delete(l.name)
   }
-  if (!l.owner && !S.internal.has(l.name) && (e.kind === 'expired' || e.kind === 'broken')) S.orphan.add(l.name)
+  if (!l.owner && standsAlone(l.name) && (e.kind === 'expired' || e.kind === 'broken')) S.orphan.add(l.name)
   tell({ ...e, kind: ending(e), from: e.owner, to: '' })
 }
 
@@ -167,7 +196,7 @@ function take(m) {
     snapshot(m)
     loadJobs()
   } else for (const e of m.events || []) event(e, false)
-  if (m.members) Object.assign(S, { members: m.members, state: m.state, waiting: m.waiting || '', leader: m.leader, term: m.term })
+  if (m.members) Object.assign(S, { members: m.members, state: m.state, waiting: m.waiting || '', leader: m.leader, term: m.term, warnings: m.warnings || [] })
   for (const name in m.left) {
     const l = S.leases.get(name)
     if (l) Object.assign(l, { until: m.now + m.left[name], good: m.now + FRESH })
@@ -187,6 +216,7 @@ function forget() {
     if (l.owner || l.line.length || l.past?.length) return true
     S.leases.delete(l.name)
     S.internal.delete(l.name)
+    S.jobLeases.delete(l.name)
     return false
   })
   stirred = true

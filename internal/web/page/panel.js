@@ -2,7 +2,7 @@
 const SIGN = { // icon, colour
   leader: ['leader', 'none'], lost: ['lost', 'bad'], back: ['back', 'none'], expired: ['expired', 'warn'],
   'handed over': ['over', 'none'], broken: ['broken', 'bad'], released: ['plain', 'none'], granted: ['plain', 'none'],
-  succeeded: ['done', 'ok'], failed: ['lost', 'bad'], interrupted: ['paused', 'warn'],
+  succeeded: ['done', 'ok'], failed: ['lost', 'bad'], interrupted: ['paused', 'warn'], canceled: ['paused', 'warn'],
 }
 const DOES = { leader: 'became leader', lost: 'went down', back: 'is back up' }
 let routine = false // routine is shown, too

@@ -2,28 +2,34 @@
 const MOST_JOBS = 8
 const replicaOf = owner => owner.slice(0, owner.lastIndexOf('/'))
 
-// spreads returns, by job and replica, how many shards the replica holds.
-function spreads() {
-  const jobs = new Map
+let spreadByJob = new Map // by job and replica, how many shards the replica holds
+const shardsHeldSince = new Map // by job, when its oldest live grant began
+
+function countShards() {
+  spreadByJob = new Map
+  shardsHeldSince.clear()
   for (const l of S.order) {
     const name = l.owner && S.internal.has(l.name) && PRESENCE.exec(l.name)?.[1]
-    if (name) jobs.set(name, (jobs.get(name) || new Map).set(replicaOf(l.owner), 0))
+    if (name) spreadByJob.set(name, (spreadByJob.get(name) || new Map).set(replicaOf(l.owner), 0))
   }
-  for (const l of jobs.size ? S.order : []) {
-    const i = l.name.indexOf('/shard/'), held = l.owner && i > 0 && jobs.get(l.name.slice(0, i))
-    if (held) held.set(replicaOf(l.owner), (held.get(replicaOf(l.owner)) || 0) + 1)
+  for (const l of spreadByJob.size ? S.order : []) {
+    const name = l.name.slice(0, max(0, l.name.indexOf('/shard/'))), held = l.owner && spreadByJob.get(name)
+    if (!held) continue
+    held.set(replicaOf(l.owner), (held.get(replicaOf(l.owner)) || 0) + 1)
+    shardsHeldSince.set(name, min(l.a, shardsHeldSince.get(name) ?? l.a))
   }
-  return jobs
 }
+
+const shardHolders = held => [...held].sort().map(([replica, n]) => `${esc(holder(replicaName(replica)))} (${bold(count(n))})`).join(', ')
 
 let counted = -1e9
 function shards(t) {
   if (t - counted < 900) return
   counted = t
-  const jobs = [...spreads()].filter(([name]) => name.toLowerCase().includes(query.toLowerCase()))
+  countShards()
+  const jobs = [...spreadByJob].filter(([name]) => !S.jobs.has(name) && name.toLowerCase().includes(query.toLowerCase()))
   put($('#shards'), jobs.slice(0, MOST_JOBS).map(([name, held]) => {
     const all = [...held.values()].reduce((a, b) => a + b)
-    const each = [...held].sort().map(([replica, n]) => `${esc(holder(replica))} (${bold(count(n))})`).join(', ')
-    return `<p>${bold(esc(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${each}</p>`
+    return `<p>${bold(esc(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${shardHolders(held)}</p>`
   }).join('') + (jobs.length > MOST_JOBS ? `<p class=m>and ${count(jobs.length - MOST_JOBS)} more; search by job name to see them</p>` : ''))
 }

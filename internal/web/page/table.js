@@ -1,18 +1,21 @@
 // ---- rows ----
-const SETS = [['', 'All'], ['failed', 'Failed'], ['silent', 'Overdue'], ['orphan', 'Abandoned'], ['waited', 'With waiters'], ['internal', 'Internal']]
-const ZOOM = [[6e4, '1 min'], [3e5, '5 min'], [9e5, '15 min'], [36e5, '1 h']]
+const SETS = [['', 'All'], ['failed', 'Need attention'], ['silent', 'Not renewed'], ['orphan', 'Abandoned'], ['waited', 'With waiters'], ['internal', 'Internal']]
+const ZOOM = [[6e4, '1 min'], [3e5, '5 min'], [9e5, '15 min'], [36e5, '1 h'], [DAY, '1 day']]
 const list = $('#rows')
 let rowHeight = 36
 let shown = [], query = '', only = '' // the leases in the list, and why just these
 let pool = [], first = 0 // elements for the rows on screen, and the number of the first one
 let at = -1, selected = '' // the row that the keys are on; the lease in the panel
 
-// work returns the leases that are not bookkeeping.
-const work = () => S.internal.size ? S.order.filter(l => !S.internal.has(l.name)) : S.order
+// work returns the leases that are neither bookkeeping nor shown as a job.
+const work = () => S.internal.size || S.jobLeases.size ? S.order.filter(l => standsAlone(l.name)) : S.order
+
+// namesIn returns the names of the leases that a filter selects.
+const namesIn = set => set === 'internal' ? [...S.internal, ...S.jobLeases] : set === 'waited' ? [...S.waited].filter(name => !S.jobLeases.has(name)) : [...S[set]]
 
 function refilter(narrower) {
   stirred = false
-  const from = only ? [...S[only]].sort().map(lease) : narrower ? shown : work(), q = query.toLowerCase()
+  const from = only ? namesIn(only).sort().map(lease) : narrower ? shown : work(), q = query.toLowerCase()
   shown = q ? from.filter(l => l.text.includes(q)) : from
   list.style.height = shown.length * rowHeight + 'px'
   attribute(list, 'aria-rowcount', shown.length)
@@ -90,7 +93,7 @@ function members() {
     const e = document.createElement('div')
     e.className = 'row'
     e.setAttribute('role', 'listitem')
-    e.innerHTML = '<div class=nm></div><div class=st></div><div class="ad m"></div><div class=lane aria-hidden=true></div>'
+    e.innerHTML = '<div class=id></div><div class=st></div><div class="ad m"></div><div class=lane aria-hidden=true></div>'
     all.append(e)
   }
   while (all.children.length > S.members.length) all.lastChild.remove()
@@ -112,11 +115,11 @@ function role(m) {
 
 function filters() {
   put($('#sets'), SETS.map(([set, name]) => {
-    const n = set ? S[set].size : S.order.length - S.internal.size
-    if (!S.order.length || set && !n && only !== set) return ''
-    const part = query && only === set ? count(shown.length) + ' of ' : ''
+    const n = set === 'failed' ? needAttention() : set ? namesIn(set).length : S.order.length - S.internal.size - S.jobLeases.size + jobList.total
+    if (!S.order.length && !jobList.total || set && !n && only !== set) return ''
+    const part = query && only === set ? count(shown.length + (set ? matchingJobs().length : jobList.matching)) + ' of ' : ''
     return `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>`
   }).join(''))
   put($('#zoom'), (V.end ? '<button data-s=0><b>Back to now</b></button>' : '') +
-    ZOOM.map(([s, name]) => `<button data-s=${s} aria-pressed=${V.span === s}>${name}</button>`).join(''))
+    ZOOM.filter(([s]) => s < DAY || jobList.total).map(([s, name]) => `<button data-s=${s} aria-pressed=${V.span === s}>${name}</button>`).join(''))
 }

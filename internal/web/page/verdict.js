@@ -32,14 +32,16 @@ function noLeader(up, need, votes, lost) {
 // headline: else the page of 100,000 leases is always amber.
 function troubled(facts) {
   const quiet = S.silent.size, free = S.orphan.size, failed = S.failed.size
-  if (jobList.troubled * 100 >= max(jobList.total, 1)) return ['warn', jobTrouble(), facts]
-  if (jobList.troubled) facts += ` <span class=warn>${esc(jobTrouble())}.</span>`
-  if (!quiet && !free && !failed) return ['ok', jobList.troubled ? 'Healthy, with job warnings' : 'Healthy', facts]
+  if (jobList.troubled * 100 >= max(jobList.total, 1) || failed * 100 >= max(S.order.length, 1)) return ['warn', jobTrouble(), facts]
+  if (needAttention()) facts += ` <span class=warn>${esc(jobTrouble())}.</span>`
+  if (!quiet && !free) {
+    if (S.warnings.some(w => w.kind !== 'no-secret')) return ['warn', 'Serving, with warnings', facts] // as "cluster health --strict"
+    return ['ok', needAttention() ? 'Healthy, with job warnings' : 'Healthy', facts]
+  }
   const says = []
   if (free) says.push(free === 1 ? `${[...S.orphan][0]} has lost its holder` : `${count(free)} leases have lost their holders`)
   if (quiet) says.push(quiet === 1 ? `Renewal of ${[...S.silent][0]} is overdue` : `${count(quiet)} renewals are overdue`)
-  if (failed) says.push(failed === 1 ? `${[...S.failed][0]} has failed` : `${count(failed)} jobs have failed`)
-  if ((quiet + free + failed) * 100 < S.order.length) return ['ok', 'Healthy, with lease warnings', `${facts} <span class=warn>${esc(says.join('. '))}.</span>`]
+  if ((quiet + free) * 100 < S.order.length) return ['ok', 'Healthy, with lease warnings', `${facts} <span class=warn>${esc(says.join('. '))}.</span>`]
   let next = ''
   if (!free && quiet === 1) {
     const l = S.leases.get([...S.silent][0])

@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -16,66 +17,185 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
+// pods are names as a Kubernetes Deployment gives them.
+var pods = []string{"billing-worker-7d9f8b6c5d-x2k4q", "billing-worker-7d9f8b6c5d-m8wzt", "billing-worker-7d9f8b6c5d-5hn7c"}
+
+func idle(ctx context.Context, _ *jobs.Run) error {
+	<-ctx.Done()
+	return nil
+}
+
+func succeed(context.Context, *jobs.Run) error { return nil }
+
+// startRunner runs the jobs that register adds, until the test ends.
+func startRunner(t *testing.T, store jobs.Store, replica string, register func(*jobs.Runner)) {
+	runner := jobs.New(store, jobs.Config{Replica: replica, Logger: slog.New(slog.DiscardHandler)})
+	register(runner)
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = runner.Run(t.Context()) })
+}
+
+func (b tab) resize(width, height int64) {
+	b.Helper()
+	b.do(chromedp.EmulateViewport(width, height))
+	// Wait for the drawer's animation.
+	runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise))
+}
+
+// awaitElement waits until an element matches selector.
+func (b tab) awaitElement(selector string) {
+	b.Helper()
+	for timeout := time.After(hangTimeout); b.eval(fmt.Sprintf("!!document.querySelector(%q)", selector)) != "true"; {
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-timeout:
+			b.Fatalf("nothing matches %s after %v", selector, hangTimeout)
+		}
+	}
+}
+
 func TestPage_Jobs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: starts a browser")
 	}
 	const markup = `<img src=x onerror="document.title='ran'"></table>`
-	n, url := openSingleNode(t)
-	runner := jobs.New(n, jobs.Config{Replica: "billing-7d9f8b6c5d-x2k4q", Logger: slog.New(slog.DiscardHandler)})
-	idle := func(ctx context.Context, _ *jobs.Run) error {
-		<-ctx.Done()
-		return nil
-	}
-	succeed := func(context.Context, *jobs.Run) error { return nil }
-	runner.Startup("migrate", "v7", succeed)
-	runner.Loop("poller", idle)
-	runner.Shards("mail", 2, idle)
-	runner.Cron("report", "@yearly", func(context.Context, *jobs.Run) error { return errors.New(markup + "\x1b[2J\u202e\nsecond line") })
-	for _, name := range []string{`<i>"it's"`, "tenant/1", "tenant/2", "tenant/3"} {
-		runner.Cron(name, "@yearly", succeed)
-	}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() { _ = runner.Run(t.Context()) })
+	n, url := openNamedNode(t, pods[0])
+	startRunner(t, n, pods[0], func(runner *jobs.Runner) {
+		runner.Startup("migrate", "v7", succeed)
+		runner.Loop("poller", idle)
+		runner.Shards("mail", 2, idle)
+		runner.Cron("purge", "@yearly", idle)
+		runner.Cron("report", "@yearly", func(context.Context, *jobs.Run) error { return errors.New(markup + "\x1b[2J\u202e\nsecond line") })
+		runner.Cron(`<i>"it's"`, "@yearly", succeed)
+		for i := range 8 {
+			runner.Cron(fmt.Sprint("tenant/europe-west/invoices/", i), "@yearly", succeed)
+		}
+	})
+	acquire(t, n, "plain", "worker/1")
 
 	b := openTab(t, url, 1280, 900)
-	b.awaitText("#jobs", "6 of 8 jobs", "migrate done", "poller running billing-", "mail running 2 of 2 shards", `<i>"it's" idle`, "report idle")
+	b.awaitText("#jobs", "12 of 14 jobs", "migrate done", "poller running billing-", "mail running 2 of 2 shards", `<i>"it's" idle`, "report idle")
 	b.awaitText("h1", "Healthy")
-	if err := errors.Join(jobs.Trigger(t.Context(), n, "report"), jobs.Pause(t.Context(), n, "poller", 3*time.Hour)); err != nil {
+	ctx := t.Context()
+	if err := errors.Join(jobs.Trigger(ctx, n, "report"), jobs.Trigger(ctx, n, "purge"), jobs.Pause(ctx, n, "poller", 3*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	b.awaitText("h1", "report has failed")
-	b.awaitText("#jobs tbody tr:first-child", "report failed", markup+`\u{1b}[2J\u{202e}`)
-	b.awaitText("#jobs tbody tr:nth-child(2)", "poller paused", "resumes in 3 h")
-	if rows := b.text("#rows .row"); strings.Contains(rows, ".job") {
-		t.Errorf("the list has the lease of a job record:\n%s", rows)
+	b.awaitText("#sets", "All 15", "Need attention 1")
+	b.awaitText("#jobs .row:first-child", "report failed", markup+`\u{1b}[2J\u{202e}`)
+	b.awaitText("#jobs .row:nth-child(2)", "poller paused", "resumes in 3 h")
+	b.awaitText("#jobs", "purge running")
+	if rows := b.text("#rows .row .nm") + b.text("#shards"); rows != "plain" {
+		t.Errorf("the leases of jobs appear a second time:\n%s", rows)
+	}
+	b.eval(`document.querySelector('[data-job=purge]').click()`)
+	b.awaitText("#side", "raftlease jobs cancel purge")
+	if err := jobs.Cancel(ctx, n, "purge"); err != nil {
+		t.Fatal(err)
+	}
+	b.awaitText("#jobs", "purge canceled")
+	b.eval(`document.querySelector('#x').click()`)
+	b.awaitText("#last", "purge canceled")
+	b.pressKeys("-----") // the runs stay in view on a slow machine
+	for job, class := range map[string]string{"report": "r-bad", "migrate": "r-ok", "purge": "r-warn", "mail": "s"} {
+		b.awaitElement(fmt.Sprintf("[data-job=%s] .lane .%s", job, class))
 	}
 	for _, width := range []int64{390, 800, 1280, 1440} {
-		b.do(chromedp.EmulateViewport(width, 900))
-		// Wait for the drawer's animation.
-		runAction(b, chromedp.Evaluate[int]("new Promise(done => setTimeout(done, 300, 0))", chromedp.EvalAwaitPromise))
-		cut := b.eval(`[...document.querySelectorAll('main, #jobs tr > :not(:last-child)')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.innerText)`)
+		b.resize(width, 900)
+		cut := b.eval(`[...document.querySelectorAll('main, #jobs .row > :not(.lane), #members .row > :not(.lane)')]
+			.filter(e => e.scrollWidth > e.clientWidth || e.scrollHeight > e.clientHeight + 2).map(e => e.innerText)`)
 		if cut != "" {
-			t.Errorf("at %d px this is cut off: %s", width, cut)
+			t.Errorf("at %d px this is cut off or overlaps its neighbor: %s", width, cut)
+		}
+		b.awaitText("#jobs .row:first-child", "second line") // innerText omits what is hidden
+		lanes := `new Set([...document.querySelectorAll('#table .row > .lane:not(:empty), #ticks')].map(e => Math.round(e.getBoundingClientRect().left))).size`
+		if got := b.eval(lanes); got != "1" {
+			t.Errorf("at %d px the timelines start at %s different positions", width, got)
 		}
 		if *screenshotDir != "" {
 			b.screenshot(filepath.Join(*screenshotDir, fmt.Sprintf("jobs-%d.png", width)))
 		}
 	}
 
-	b.eval(`document.querySelector('#jobs tbody button').click()`)
-	b.awaitText("#side", "Recent runs", "triggered", markup, "second line", "raftlease jobs trigger report")
-	if *screenshotDir != "" {
-		b.screenshot(filepath.Join(*screenshotDir, "jobs-panel.png"))
+	b.eval(`document.querySelector('#jobs .row button').click()`)
+	side := b.awaitText("#side", "Recent runs", "triggered", markup, "second line", "raftlease jobs trigger report")
+	if strings.Contains(side, "cancel") {
+		t.Errorf("the panel offers to cancel a job that is not running:\n%s", side)
 	}
+	b.eval(`document.querySelector('[data-job=mail]').click()`)
+	b.awaitText("#side", pods[0]+" (2)", "raftlease jobs pause mail")
 	b.eval(`document.querySelector('[data-job^="<i>"]').click()`)
 	b.awaitText("#side", `raftlease jobs pause -- '<i>"it'\''s"'`)
-	if got := b.eval(`document.querySelectorAll('img, #jobs i, #side i').length`); got != "0" {
+	if got := b.eval(`document.querySelectorAll('img, #jobs :not(.lane) > i, #side i').length`); got != "0" {
 		t.Errorf("names and errors created %s elements", got)
 	}
 	b.eval(`document.querySelector('#more').click()`)
-	b.awaitText("#jobs", "tenant/3", "Show fewer")
-	b.pressKeys("/tenant/3")
-	b.awaitText("#jobs tbody tr:only-child", "tenant/3")
+	b.awaitText("#jobs", "invoices/7", "Show fewer")
+	b.eval(`document.querySelector('[data-k=failed]').click()`)
+	b.awaitText("#jobs .row:only-child", "report failed")
+	b.eval(`document.querySelector('[data-k=""]').click()`)
+	b.pressKeys("/invoices/7")
+	b.awaitText("#jobs .row:only-child", "invoices/7")
+}
+
+var readmePicture = flag.String("picture", "", "write the screenshot for README.md to this file, which takes a minute")
+
+// A page that a member of a real cluster serves shows the jobs of all replicas. With -picture, they run long enough to
+// fill the timeline.
+func TestPage_JobsOfThreeReplicas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	c := startCluster(t, pods...)
+	work := func(d time.Duration, err func(*jobs.Run) error) func(context.Context, *jobs.Run) error {
+		return func(ctx context.Context, run *jobs.Run) error {
+			select {
+			case <-time.After(d):
+			case <-ctx.Done():
+			}
+			return err(run)
+		}
+	}
+	healthy := func(*jobs.Run) error { return nil }
+	for _, pod := range pods {
+		startRunner(t, c.client, pod, func(runner *jobs.Runner) {
+			runner.Startup("migrate", "v42", work(time.Second, healthy))
+			runner.Loop("outbox", idle)
+			runner.Shards("webhooks", 12, idle)
+			runner.Cron("sweep-sessions", "@every 5s", work(1500*time.Millisecond, healthy))
+			runner.Cron("exchange-rates", "@every 15s", work(7*time.Second, func(run *jobs.Run) error {
+				if run.ScheduledAt.Second() == 15 {
+					return errors.New("fetch rates: timeout")
+				}
+				return nil
+			}))
+			runner.Cron("invoices", "30 2 29 2 *", work(2*time.Second, func(*jobs.Run) error {
+				return errors.New("upload invoices-2026-12.csv: warehouse.internal returned 502 Bad Gateway")
+			}), jobs.Options{Attempts: 4, Backoff: 4 * time.Second})
+			runner.Cron("purge", "0 4 * * 0", succeed)
+		})
+	}
+	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 660)
+	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "purge")
+	if err := errors.Join(jobs.Trigger(t.Context(), c.client, "invoices"), jobs.Pause(t.Context(), c.client, "purge", 48*time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	b.awaitText("#jobs", "502 Bad Gateway", "purge paused")
+	b.awaitText("#members .row", pods...)
+	if *readmePicture == "" {
+		return
+	}
+	b.eval(`document.querySelector('[data-s="60000"]').click()`)
+	time.Sleep(45 * time.Second)
+	b.awaitText("h1", "invoices has failed")
+	b.screenshot(*readmePicture)
+	if *screenshotDir != "" {
+		b.resize(390, 1100)
+		b.screenshot(filepath.Join(*screenshotDir, "replicas-390.png"))
+		b.eval(`document.querySelector('[data-job=invoices]').click()`)
+		b.resize(390, 800)
+		b.awaitText("#side", "Recent runs")
+		b.screenshot(filepath.Join(*screenshotDir, "replicas-panel-390.png"))
+	}
 }

@@ -57,7 +57,7 @@ func TestPage_Layout(t *testing.T) {
 	n, url := openSingleNode(t)
 	runJobs(t, n)
 	b := openTab(t, url, 1920, 900)
-	b.awaitText("#sets", "All 8", "Failed 1", "Internal 1")
+	b.awaitText("#sets", "All 8", "Need attention 1", "Internal 1")
 	b.awaitText("h1", "reports/export has failed")
 	rows := b.awaitText("#rows .row", "last run succeeded", "last run failed", "last run interrupted", "/4711", "/4712")
 	if strings.Contains(rows, "/replica/") {

@@ -2,7 +2,6 @@ package browser
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net/http/httptest"
 	"slices"
@@ -20,8 +19,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 )
-
-var readmeScreenshot = flag.String("picture", "", "write the screenshot for README.md to this file")
 
 // A status page that a follower serves shows a failover as it happens.
 func TestPage_ShowsFailover(t *testing.T) {
@@ -75,9 +72,6 @@ func TestPage_ShowsFailover(t *testing.T) {
 	if !slices.IsSortedFunc(times, func(a, b string) int { return strings.Compare(b, a) }) && times[0] >= times[len(times)-1] {
 		t.Errorf("the events are not in order of time: %v", times)
 	}
-	if *readmeScreenshot != "" {
-		b.screenshot(*readmeScreenshot)
-	}
 
 	// The node that serves the page dies, and the page reports that it is no longer live.
 	c.kill(others[0])
@@ -87,9 +81,11 @@ func TestPage_ShowsFailover(t *testing.T) {
 }
 
 // openSingleNode opens a cluster of one node, and returns the node and the URL of its page.
-func openSingleNode(t testing.TB) (*raftlease.Node, string) {
+func openSingleNode(t testing.TB) (*raftlease.Node, string) { return openNamedNode(t, "one") }
+
+func openNamedNode(t testing.TB, id string) (*raftlease.Node, string) {
 	t.Helper()
-	n, err := raftlease.Open(raftlease.Config{ID: "one", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
+	n, err := raftlease.Open(raftlease.Config{ID: id, Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
 	if err != nil {
 		t.Fatal(err)
 	}

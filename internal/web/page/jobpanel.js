@@ -1,0 +1,41 @@
+// ---- the panel of one job. Its times are absolute, so that its text can be selected ----
+const dateTime = text => new Date(text).toLocaleString('sv', { timeZoneName: 'short' }) // year-month-day, and 24 hours
+
+function runItem(r) {
+  const what = r.manual ? 'triggered' : r.shard ? 'shard ' + r.shard : r.version ? 'version ' + r.version : ''
+  const took = r.started && r.ended && r.outcome !== 'crashed' ? 'took ' + span(Date.parse(r.ended) - Date.parse(r.started)) : ''
+  const facts = [what, r.attempt > 1 && 'attempt ' + r.attempt, r.times > 1 && `${r.times} times`, r.replica, took].filter(Boolean)
+  return `<li class=run>${coloured(r.outcome || 'running')}<time>${dateTime(r.scheduledAt || r.started || r.ended)}</time>` +
+    `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
+}
+
+// jobCommands returns the commands that apply to a job in its present state.
+function jobCommands(j) {
+  if (j.state === 'unreadable') return ['show', 'forget']
+  const cron = j.kind === 'cron', recent = j.recent || []
+  const succeeded = time => recent.some(r => r.scheduledAt === time && r.outcome === 'succeeded')
+  return [
+    (cron ? j.current || j.retryAt || j.triggered : j.kind === 'startup' && j.current) && 'cancel',
+    cron && recent.some(r => !r.manual && !succeeded(r.scheduledAt)) && 'rerun',
+    cron && 'trigger',
+    j.pausedSince ? 'resume' : 'pause',
+  ].filter(Boolean)
+}
+
+function oneJob(close) {
+  const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${close}</div>`
+  if (j?.name !== openJob) return top
+  const facts = [
+    ['Kind', plain(j.kind)], ['Holder', spreadByJob.has(j.name) ? shardHolders(spreadByJob.get(j.name)) : jobHolder(j)],
+    ['Schedule', plain(j.schedule)], ['Zone', plain(j.zone)], ['Conflict', j.conflict && 'Other replicas have ' + plain(j.conflict)],
+    ['Next time', j.next && dateTime(j.next)], ['Success', j.lastSuccess && dateTime(j.lastSuccess.ended)],
+    ['Paused', j.pausedSince && `${dateTime(j.pausedSince)} until ${j.pausedUntil ? dateTime(j.pausedUntil) : 'it is resumed'}`],
+    ['Lease', S.leases.has(j.name) && `<button class=link data-lease="${esc(j.name)}">Token, waiters and holders</button>`],
+  ].map(([label, value]) => value ? `<dt>${label}<dd>${value}` : '').join('')
+  const runs = [j.current, ...j.recent || []].filter(Boolean).map(runItem).join('')
+  const word = /^\w[\w./:@-]*$/.test(j.name) ? j.name : `-- '${j.name.replaceAll("'", "'\\''")}'` // safe to paste into a shell
+  return `${top}<p class=big>${jobState(j)}</p><dl>${facts}</dl>` +
+    (j.lastFailure ? `<h3>Last error</h3><p class=error>${plain(j.lastFailure.error || j.lastFailure.outcome)}</p>` : '') +
+    '<h3>Commands (this page is read-only)</h3>' + jobCommands(j).map(verb => `<p><code>raftlease jobs ${verb} ${plain(word)}</code></p>`).join('') +
+    `<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
+}
