@@ -256,12 +256,14 @@ func metricsReference(t *testing.T, page *markdownPage) {
 	for _, kind := range []lease.HoldEventKind{lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldFailed, lease.HoldLost} {
 		jobs.Events("job")(lease.HoldEvent{Kind: kind})
 	}
+	jobs.ObserveResult("job", jobrecord.KindCron, jobrecord.Result{Outcome: jobrecord.Succeeded, Attempt: 1, Started: time.Now()}, nil)
 	page.paragraph("## Jobs")
 	page.paragraph("`prometheus.NewJobs` collects these in the process that runs the job, on any store.")
 	writeMetricTable(t, page, jobs)
 
 	now := time.Now()
 	record := jobrecord.Record{Kind: jobrecord.KindCron, Next: now, Pause: &jobrecord.Pause{Since: now}, LastSuccess: &jobrecord.Result{Ended: now}}
+	record.Conflict = &jobrecord.Conflict{Since: now.Add(-time.Hour), Last: now, Other: "loop"}
 	data, err := record.Encode(nil)
 	if err != nil {
 		t.Fatal(err)

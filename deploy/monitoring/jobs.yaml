@@ -3,7 +3,7 @@
 groups:
 - name: raftlease-jobs
   rules:
-  # The first condition also covers a run that hangs past the next scheduled time.
+  # The first condition also covers a run without a timeout that lasts past the next scheduled time.
   - alert: RaftleaseJobOverdue
     expr: >-
       (
@@ -18,6 +18,14 @@ groups:
       description: >-
         No replica runs the job, or its previous run has not ended. Check with "raftlease jobs show {{ $labels.name }}".
         If the job was removed from the service, use "raftlease jobs forget".
+  - alert: RaftleaseJobHung
+    expr: max by (job, name) (raftlease_job_state{state="hung"})
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "A run of {{ $labels.name }} ignores its timeout or cancellation"
+      description: >-
+        No other run of the job can start. Restart the replica that "raftlease jobs show {{ $labels.name }}" names.
   # Unlike increase, this comparison sees a crash that only a new instance reports, as after the crashed pod is replaced.
   - alert: RaftleaseJobCrashed
     expr: >-
@@ -31,18 +39,38 @@ groups:
       description: >-
         A replica died or lost the lease during a run, whose work may be incomplete. "raftlease jobs show {{ $labels.name }}"
         names the replica, and shows whether a later run succeeded.
+  # The first condition reports a failure that a success has followed. Its window is short, so that the alert ends
+  # within five minutes of a rollback. The others last as long as the job has not recovered.
   - alert: RaftleaseJobRunFailed
     expr: >-
       max by (job, name) (raftlease_job_runs_total{outcome="failed"})
-      > min by (job, name) (min_over_time(raftlease_job_runs_total{outcome="failed"}[15m]))
+      > min by (job, name) (min_over_time(raftlease_job_runs_total{outcome="failed"}[4m]))
       or max by (job, name) (raftlease_job_state{state="failed"})
+      or max by (job, name) (raftlease_job_problem{problem="retrying"})
     for: 1m
     labels: {severity: warning}
     annotations:
       summary: "A run of {{ $labels.name }} did not succeed"
       description: >-
-        Read the error with "raftlease jobs show {{ $labels.name }}". After fixing the cause, rerun a cron job with
-        "raftlease jobs trigger".
+        Read the error with "raftlease jobs show {{ $labels.name }}". After fixing the cause, repeat a cron job's time
+        with "raftlease jobs rerun {{ $labels.name }}".
+  - alert: RaftleaseJobSkipped
+    expr: max by (job, name) (raftlease_job_state{state="skipped"})
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "The latest scheduled time of {{ $labels.name }} did not run"
+      description: >-
+        No replica could start it within its catch-up window. To run it now, use "raftlease jobs rerun {{ $labels.name }}".
+  # A job reports a conflict only after ten minutes of disagreement, so an ordinary rollout does not fire this alert.
+  - alert: RaftleaseJobConflict
+    expr: max by (job, name) (raftlease_job_problem{problem="conflict"})
+    labels: {severity: warning}
+    annotations:
+      summary: "The replicas have different definitions of {{ $labels.name }}"
+      description: >-
+        The job may run at the times of both schedules. "raftlease jobs show {{ $labels.name }}" shows the definitions.
+        Finish the rollout, or correct the wrong host.
   - alert: RaftleaseJobPausedTooLong
     expr: time() - max by (job, name) (raftlease_job_paused_since_timestamp_seconds) > 24 * 3600
     labels: {severity: warning}

@@ -3,7 +3,7 @@
 rule_files: [jobs.yaml]
 evaluation_interval: 1m
 tests:
-- name: healthy jobs, with old failures, a short pause, a rollout and an instance that cannot read
+- name: healthy jobs, with old failures, a short pause, a rollout, a canceled run and an instance that cannot read
   interval: 1m
   input_series:
   - {series: 'raftlease_job_next_run_timestamp_seconds{job="o",instance="a",name="x"}', values: 60+60x40}
@@ -12,6 +12,10 @@ tests:
   - {series: 'raftlease_job_runs_total{job="o",instance="b",name="x",outcome="crashed"}', values: _x22 3x18}
   - {series: 'raftlease_job_runs_total{job="o",instance="a",name="x",outcome="failed"}', values: 7x40}
   - {series: 'raftlease_job_runs_total{job="o",instance="a",name="x",outcome="interrupted"}', values: 0+1x40}
+  - {series: 'raftlease_job_state{job="o",instance="a",name="x",state="retrying"}', values: _x10 1x2 stale}
+  - {series: 'raftlease_job_runs_total{job="o",instance="a",name="stopped",outcome="canceled"}', values: 0x9 1x30}
+  - {series: 'raftlease_job_state{job="o",instance="a",name="stopped",state="canceled"}', values: _x10 1x30}
+  - {series: 'raftlease_job_runs_total{job="o",instance="a",name="paused",outcome="skipped"}', values: 0+1x40}
   - {series: 'raftlease_job_state{job="o",instance="a",name="loop",state="unheld"}', values: _x10 1x2 stale}
   - {series: 'raftlease_job_state{job="o",instance="a",name="loop",state="crashed"}', values: _x20 1 stale}
   - {series: 'raftlease_job_next_run_timestamp_seconds{job="o",instance="a",name="paused"}', values: 0x40}
@@ -77,6 +81,45 @@ tests:
   - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobRunFailed",alertstate="firing"})'
     eval_time: 40m
     exp_samples: [{labels: '{name="y"}', value: 1}]
+
+- name: a canary fails until it is rolled back after 10 minutes, and its state ends 3 minutes later
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_job_runs_total{job="o",instance="a",name="migrate",outcome="failed"}', values: 0+1x10 10x10}
+  - {series: 'raftlease_job_state{job="o",instance="a",name="migrate",state="failed"}', values: _ 1x12 stale}
+  promql_expr_test:
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobRunFailed",alertstate="firing"})'
+    eval_time: 10m
+    exp_samples: [{labels: '{name="migrate"}', value: 1}]
+  - {expr: ALERTS, eval_time: 15m, exp_samples: []}
+
+- name: a failed attempt waits a long time for the next one
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_job_runs_total{job="o",instance="a",name="x",outcome="failed"}', values: 0 1x30}
+  - {series: 'raftlease_job_problem{job="o",instance="a",name="x",problem="retrying"}', values: _ 1x30}
+  promql_expr_test:
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobRunFailed",alertstate="firing"})'
+    eval_time: 30m
+    exp_samples: [{labels: '{name="x"}', value: 1}]
+
+- name: a hung run, a skipped time and a conflict, each until it is resolved
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_job_state{job="o",instance="a",name="h",state="hung"}', values: 1x10 stale}
+  - {series: 'raftlease_job_state{job="o",instance="a",name="s",state="skipped"}', values: 1x10 stale}
+  - {series: 'raftlease_job_problem{job="o",instance="a",name="c",problem="conflict"}', values: 1x10 stale}
+  promql_expr_test:
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobHung",alertstate="firing"})'
+    eval_time: 2m
+    exp_samples: [{labels: '{name="h"}', value: 1}]
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobSkipped",alertstate="firing"})'
+    eval_time: 2m
+    exp_samples: [{labels: '{name="s"}', value: 1}]
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobConflict",alertstate="firing"})'
+    eval_time: 2m
+    exp_samples: [{labels: '{name="c"}', value: 1}]
+  - {expr: ALERTS, eval_time: 12m, exp_samples: []}
 
 - name: a pause of more than a day
   interval: 4m

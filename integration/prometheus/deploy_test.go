@@ -28,6 +28,7 @@ func TestDeploy_NamesSeriesThatExist(t *testing.T) {
 	for _, kind := range []lease.HoldEventKind{lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost} {
 		events(lease.HoldEvent{Kind: kind})
 	}
+	r.MustRegister(prometheus.NewJobStatus(storeWithFailedJob(t, jobs), ""))
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)

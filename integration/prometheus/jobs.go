@@ -10,8 +10,8 @@ import (
 )
 
 // Jobs is a [prometheus.Collector] for the metrics of jobs on any store: leases held, events,
-// losses, failures and renewal latency. Connect each job to it with [Jobs.Events]. It is safe for
-// concurrent use.
+// losses, failures and renewal latency. Connect each job of package lease to it with [Jobs.Events], and a runner of
+// package jobs with [Jobs.ObserveResult]. It is safe for concurrent use.
 type Jobs struct {
 	heldLeases        *prometheus.GaugeVec
 	events            *prometheus.CounterVec
@@ -19,10 +19,13 @@ type Jobs struct {
 	failures          *prometheus.CounterVec
 	jeopardyRemaining *prometheus.HistogramVec
 	renewalDuration   *prometheus.HistogramVec
+	runDuration       *prometheus.HistogramVec
+	startDelay        *prometheus.HistogramVec
 	collectors        []prometheus.Collector
 
 	mu         sync.Mutex
 	liveGrants map[grantKey]bool
+	timedJobs  map[string]bool // the jobs that have their own series in runDuration and startDelay
 }
 
 // grantKey identifies a grant that a job holds.
@@ -35,6 +38,7 @@ type grantKey struct {
 func NewJobs() *Jobs {
 	j := &Jobs{
 		liveGrants: map[grantKey]bool{},
+		timedJobs:  map[string]bool{},
 		heldLeases: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "raftlease_job_held", Help: "Leases of the job that this process holds.",
 		}, []string{"name"}),
@@ -45,7 +49,8 @@ func NewJobs() *Jobs {
 			Name: "raftlease_job_losses_total", Help: "Leases that the job lost while it ran, by the reason.",
 		}, []string{"name", "reason"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "raftlease_job_failures_total", Help: "Calls of the job's function that failed, including those that were retried.",
+			Name: "raftlease_job_failures_total",
+			Help: "Failed calls under lease.Run and its variants, including those that were retried. For package jobs, use raftlease_job_runs_total.",
 		}, []string{"name"}),
 		jeopardyRemaining: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "raftlease_job_jeopardy_left_seconds", Help: "Time that remained on the lease when a renewal failed.",
@@ -55,8 +60,18 @@ func NewJobs() *Jobs {
 			Name: "raftlease_job_renewal_seconds", Help: "Duration of successful renewals.",
 			Buckets: []float64{.001, .005, .025, .1, .5, 1, 2, 4, 8, 16},
 		}, []string{"name"}),
+		runDuration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "raftlease_job_run_seconds", Help: "Duration of the runs of cron jobs and start-up tasks.",
+			Buckets: []float64{.1, 1, 5, 15, 60, 300, 900, 3600, 4 * 3600},
+		}, []string{"name", "outcome"}),
+		startDelay: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "raftlease_job_start_delay_seconds", Help: "Time from a scheduled time to the start of its first attempt, including any jitter.",
+			Buckets: []float64{.1, .5, 1, 2, 5, 15, 60, 300, 3600},
+		}, []string{"name"}),
 	}
-	j.collectors = []prometheus.Collector{j.heldLeases, j.events, j.losses, j.failures, j.jeopardyRemaining, j.renewalDuration}
+	j.collectors = []prometheus.Collector{
+		j.heldLeases, j.events, j.losses, j.failures, j.jeopardyRemaining, j.renewalDuration, j.runDuration, j.startDelay,
+	}
 	return j
 }
 

@@ -18,6 +18,8 @@ var (
 		"1 if the jobs could be read from the store. At 0, the other metrics of this collector are absent.", nil, nil)
 	jobStateDesc = prometheus.NewDesc("raftlease_job_state",
 		`1 for the job's current state, as in "raftlease jobs".`, []string{"name", "state"}, nil)
+	problemDesc = prometheus.NewDesc("raftlease_job_problem",
+		`1 for each reason why the job needs attention: its state, or "conflict". Absent for a healthy job.`, []string{"name", "problem"}, nil)
 	lastSuccessDesc = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
 		"When the last successful run ended. Absent if there was none.", []string{"name"}, nil)
 	nextRunDesc = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
@@ -27,11 +29,11 @@ var (
 	pausedSinceDesc = prometheus.NewDesc("raftlease_job_paused_since_timestamp_seconds",
 		"When the pause began. Absent unless the job is paused.", []string{"name"}, nil)
 	runsDesc = prometheus.NewDesc("raftlease_job_runs_total",
-		"Recorded outcomes on all replicas: succeeded, failed, interrupted, crashed, skipped.", []string{"name", "outcome"}, nil)
+		"Recorded outcomes on all replicas: succeeded, failed, interrupted, crashed, skipped, canceled.", []string{"name", "outcome"}, nil)
 )
 
 // NewJobStatus returns a collector for the jobs of package jobs whose names start with prefix: state,
-// last success, next run, pause and outcomes. A registry can hold one such collector.
+// problems, last success, next run, pause and outcomes. A registry can hold one such collector.
 //
 // Each scrape lists the store's leases with that prefix, for at most 5 s. The values therefore survive
 // restarts, and include jobs that no replica runs any more. Every process reports the same values, so
@@ -47,7 +49,7 @@ type jobStatusCollector struct {
 
 // Describe implements prometheus.Collector.
 func (jobStatusCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{statusUpDesc, jobStateDesc, lastSuccessDesc, nextRunDesc, pausedDesc, pausedSinceDesc, runsDesc} {
+	for _, d := range []*prometheus.Desc{statusUpDesc, jobStateDesc, problemDesc, lastSuccessDesc, nextRunDesc, pausedDesc, pausedSinceDesc, runsDesc} {
 		to <- d
 	}
 }
@@ -70,6 +72,9 @@ func collectJob(to chan<- prometheus.Metric, job jobs.Status) {
 		}
 	}
 	to <- prometheus.MustNewConstMetric(jobStateDesc, prometheus.GaugeValue, 1, job.Name, job.State)
+	for _, problem := range job.Problems {
+		to <- prometheus.MustNewConstMetric(problemDesc, prometheus.GaugeValue, 1, job.Name, problem)
+	}
 	if job.State == "unreadable" { // zeros would look like a reset of the counters
 		return
 	}
@@ -87,6 +92,7 @@ func collectJob(to chan<- prometheus.Metric, job jobs.Status) {
 	}
 	for outcome, count := range map[string]uint64{
 		"succeeded": n.Succeeded, "failed": n.Failed, "interrupted": n.Interrupted, "crashed": n.Crashed, "skipped": n.Skipped,
+		"canceled": n.Canceled,
 	} {
 		to <- prometheus.MustNewConstMetric(runsDesc, prometheus.CounterValue, float64(count), job.Name, outcome)
 	}

@@ -35,6 +35,10 @@ func scrape(t *testing.T, c upstream.Collector) map[string]float64 {
 			for _, l := range m.Label {
 				key += " " + l.GetValue()
 			}
+			if h := m.Histogram; h != nil {
+				samples[key+" count"], samples[key+" sum"] = float64(h.GetSampleCount()), h.GetSampleSum()
+				continue
+			}
 			samples[key] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
 		}
 	}
@@ -64,6 +68,7 @@ func TestJobStatus_OutlivesTheRunner(t *testing.T) {
 		for key, want := range map[string]float64{
 			"raftlease_job_status_up":                             1,
 			"raftlease_job_state hourly overdue":                  1,
+			"raftlease_job_problem hourly overdue":                1,
 			"raftlease_job_last_success_timestamp_seconds hourly": midnight + 1.5*3600,
 			"raftlease_job_next_run_timestamp_seconds hourly":     midnight + 2.5*3600,
 			"raftlease_job_paused hourly":                         0,
