@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
@@ -48,6 +49,9 @@ func withBackend[S io.Closer](c *cli, open func() (S, error), limit *time.Durati
 	})
 }
 
+// dialMember is nil, which means TCP, except in tests that run in virtual time.
+var dialMember func(ctx context.Context, addr string) (net.Conn, error)
+
 // connect returns a client of the cluster at --addr.
 func (c *cli) connect() (*client.Client, error) {
 	if c.store != "" {
@@ -67,6 +71,7 @@ func (c *cli) connect() (*client.Client, error) {
 	}
 	return client.Open(client.Config{
 		Addrs: c.addrs, Limits: anyTTL, Secret: secret, TLS: c.tlsSource(), Insecure: c.Insecure, Logger: stderrLogger{c},
+		Dial: dialMember,
 		// An unresponsive member must not use up the whole timeout.
 		AttemptTimeout: min(c.timeout/2+1, 5*time.Second),
 	})

@@ -20,18 +20,21 @@ func (c *cli) historyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history [NAME]",
 		Short: "Show the past holders of leases",
-		Long: `Lists the grants of the lease NAME, or of all leases, in order. Each has its owner and
-token, when it began and ended, why it ended, and how long the owner waited.
+		Long: `Lists the grants of the lease NAME, or of all leases, in order. Each has its
+owner and token, when it began and ended, why it ended, and how long the owner
+waited.
 
-OUTCOME is how the job ended: succeeded, failed, or interrupted, as by a deployment. It
-is "-" if the holder reported none: it crashed, ran no job, or was a shard that moved.
+OUTCOME is how the job ended: succeeded, failed, or interrupted, as by a
+deployment. It is "-" if the holder reported none: it crashed, ran no job, or
+was a shard that moved. The runs that "raftlease jobs show" lists have the same
+outcome here, which can also be canceled or crashed.
 
-The cluster keeps the last 4096 ended grants, and at most 64 per lease. Every member stores
-the history, and can return it even without a majority.
+The cluster keeps the last 4096 ended grants, and at most 64 per lease. Every
+member stores the history, and can return it even without a majority.
 
-The order is exact. The times come from the clock of the leader at the time, so after a
-leader change a lease may seem to end before it began. JSON has them in milliseconds
-since 1970.`,
+The order is exact. The times come from the clock of the leader at the time, so
+after a leader change a lease may seem to end before it began. JSON has them in
+milliseconds since 1970.`,
 		Example: `  raftlease history nightly-report
   raftlease history --since 1h
   raftlease history -o json | jq '.holdings[] | select(.end == "expired")'`,
@@ -46,6 +49,8 @@ since 1970.`,
 			if err != nil {
 				return err
 			}
+			all, _ := staleJobs(ctx, backend, optionalArg(args)) // the history is worth printing without them
+			applyJobOutcomes(holdings, all)
 			return c.show(&pb.HistoryResponse{Holdings: wire.HoldingMessages(holdings)}, func(w io.Writer) {
 				if len(holdings) == 0 {
 					fmt.Fprintln(w, "The history has no matching grants.")

@@ -3,36 +3,63 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
 
+// jobStates explains the states of a job, in their order of precedence.
+var jobStates = [][2]string{
+	{jobrecord.StateUnreadable, "its record is damaged, or from a newer version"},
+	{jobrecord.StateHung, "a run has not ended a minute after its timeout or cancellation"},
+	{jobrecord.StatePaused, "an operator has paused it"},
+	{jobrecord.StateCrashed, "a run lost its lease, and no replica has taken over"},
+	{jobrecord.StateRunning, "a replica runs it, or all its shards are held"},
+	{jobrecord.StateUnheld, "a loop or a shard has no holder"},
+	{jobrecord.StateOverdue, "a run should have started more than a minute ago"},
+	{jobrecord.StateRetrying, "an attempt did not succeed, and another will follow"},
+	{jobrecord.StateDone, "the latest version of a start-up task has succeeded"},
+	{jobrecord.StateSkipped, "its latest scheduled time was too far in the past to run"},
+	{jobrecord.StateCanceled, "an operator canceled the last run"},
+	{jobrecord.StateFailed, "the last run did not succeed"},
+	{jobrecord.StateIdle, "it waits for its next run"},
+}
+
+func stateMeaning(state string) string {
+	for _, s := range jobStates {
+		if s[0] == state {
+			return s[1]
+		}
+	}
+	return `see "raftlease jobs show"`
+}
+
 func (c *cli) jobsCommand() *cobra.Command {
 	list := c.jobsListCommand()
+	var states strings.Builder
+	for _, s := range jobStates {
+		fmt.Fprintf(&states, "  %-10s  %s\n", s[0], s[1])
+	}
 	cmd := &cobra.Command{
 		Use:   "jobs",
-		Short: "List, pause, resume and trigger jobs",
-		Long: `Operates the jobs of the Go package jobs and of "raftlease run --cron", on a cluster or
-a SQL store. Without a command, it lists them. A job's state is the first that applies:
+		Short: "List, pause, trigger, cancel and rerun jobs",
+		Long: `Operates the jobs of the Go package jobs and of "raftlease run --cron", on a
+cluster or a SQL store. Without a command, it lists them. A job's state is the
+first that applies:
 
-  unreadable  its record is damaged, or from a newer version
-  paused      an operator has paused it
-  crashed     a run lost its lease, and no replica has taken over
-  running     a replica runs it, or all its shards are held
-  unheld      a loop or a shard has no holder
-  overdue     a run should have started more than a minute ago
-  retrying    an attempt did not succeed, and another will follow
-  done        the latest version of a start-up task has succeeded
-  failed      the last run did not succeed
-  idle        it waits for its next run
-
-With access rules, list and show need the right to read the job's name, and the other
-commands need the right to hold it.`,
+` + states.String() + `
+With access rules, list and show need the right to read the job's name, and the
+other commands need the right to hold it.`,
 		Example: `  raftlease jobs
   raftlease jobs show nightly
   raftlease jobs pause nightly --for 2h`,
@@ -44,7 +71,8 @@ commands need the right to hold it.`,
 			return list.RunE(cmd, nil)
 		},
 	}
-	cmd.AddCommand(list, c.jobsShowCommand(), c.jobsPauseCommand(), c.jobsResumeCommand(), c.jobsTriggerCommand(), c.jobsForgetCommand())
+	cmd.AddCommand(list, c.jobsShowCommand(), c.jobsPauseCommand(), c.jobsResumeCommand(), c.jobsTriggerCommand(),
+		c.jobsCancelCommand(), c.jobsRerunCommand(), c.jobsForgetCommand())
 	return cmd
 }
 
@@ -53,9 +81,10 @@ func (c *cli) jobsListCommand() *cobra.Command {
 		Use:     "list [PREFIX]",
 		Aliases: []string{"ls"},
 		Short:   "List jobs",
-		Long:    `Lists the jobs whose names begin with PREFIX, sorted by name. The table shortens errors.`,
+		Long: `Lists the jobs whose names begin with PREFIX, sorted by name. The table shortens
+errors.`,
 		Example: `  raftlease jobs list billing/
-  raftlease jobs list -o json | jq -r '.jobs[] | select(.state == "failed") | .name'`,
+  raftlease jobs list -o json | jq -r '.jobs[] | select(.problems) | .name'`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			prefix := optionalArg(args)
@@ -66,7 +95,13 @@ func (c *cli) jobsListCommand() *cobra.Command {
 			for i := range all {
 				all[i].Recent = nil // the recent runs are most of the output, so only "jobs show" prints them
 			}
-			return c.show(map[string]any{"jobs": all}, func(w io.Writer) { writeJobList(w, all, prefix, time.Now()) })
+			result := struct {
+				Jobs     []jobs.Status     `json:"jobs"`
+				Warnings []cluster.Warning `json:"warnings,omitempty"`
+			}{all, fetchDataLoss(ctx, backend)}
+			err = c.showWrapped(result, func(w io.Writer) { writeJobList(w, all, prefix, time.Now()) })
+			c.warnAboutJobs(result.Warnings, all)
+			return err
 		}),
 	}
 }
@@ -76,7 +111,8 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Aliases: []string{"get"},
 		Short:   "Show a job and its recent runs",
-		Long:    `Shows the state of the job NAME and its recent runs, the newest first. Times are local.`,
+		Long: `Shows the state of the job NAME, its next three times and its recent runs, the
+newest first. Times are local.`,
 		Example: "  raftlease jobs show nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
@@ -84,8 +120,45 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.show(job, func(w io.Writer) { writeJob(w, job, time.Now()) })
+			result := struct {
+				jobs.Status
+				Warnings []cluster.Warning `json:"warnings,omitempty"`
+			}{job, fetchDataLoss(ctx, backend)}
+			err = c.showWrapped(result, func(w io.Writer) { writeJob(w, job, time.Now()) })
+			c.warnAboutJobs(result.Warnings, nil)
+			return err
 		}),
+	}
+}
+
+// fetchDataLoss returns the cluster's warning that lease data was lost, if it has one. The records of the jobs are then
+// new, and look healthy although pauses and checkpoints are gone.
+func fetchDataLoss(ctx context.Context, backend store) []cluster.Warning {
+	members, ok := backend.(*client.Client)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	status, _ := members.Status(ctx, "") // the jobs are worth printing without it
+	return slices.DeleteFunc(status.Warnings, func(w cluster.Warning) bool { return w.Kind != cluster.WarningDataLost })
+}
+
+// warnAboutJobs prints the warnings and the jobs' conflicts on stderr, unless the output is JSON, which contains them.
+func (c *cli) warnAboutJobs(warnings []cluster.Warning, all []jobs.Status) {
+	if c.output == "json" {
+		return
+	}
+	warn := func(text string) {
+		fmt.Fprintln(c.err, strings.Join(wrapText("warning: ", text, "  ", terminalColumns(c.err)), "\n"))
+	}
+	for _, w := range warnings {
+		warn(escapeLine(w.Text))
+	}
+	for _, job := range all {
+		if job.Conflict != "" {
+			warn(describeConflict(job))
+		}
 	}
 }
 
@@ -101,8 +174,10 @@ func jobsAdvice(cmd *cobra.Command, err error, storeFlag string) string {
 	case !isJobsCommand(cmd):
 	case code == exitHeld:
 		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
-	case code == exitOutcomeUnknown && cmd.Name() == "trigger":
+	case code == exitOutcomeUnknown && (cmd.Name() == "trigger" || cmd.Name() == "rerun"):
 		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + storeFlag
+	case code == exitOutcomeUnknown && cmd.Name() == "cancel":
+		return "The run may have been canceled, and a retry can cancel the next one. Check with: raftlease jobs show NAME" + storeFlag
 	case code == exitLost: // the command lost its internal grant on the job's record, which the operator never sees
 		return "The job's record was not changed in time. It is safe to retry the same command."
 	case errors.Is(err, lease.ErrNotFound):

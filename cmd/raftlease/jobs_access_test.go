@@ -43,7 +43,7 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 		t.Errorf("a client without rules sees:\n%s", got)
 	}
 	before := runJobsCommand(t, reader, "show", "billing/report", "-o", "json").want(t, exitOK).out
-	changes := []string{"pause", "resume", "trigger", "forget"}
+	changes := []string{"pause", "resume", "trigger", "cancel", "rerun", "forget"}
 	for _, verb := range changes {
 		runJobsCommand(t, reader, verb, "billing/report").want(t, exitDenied, "access rule")
 		runJobsCommand(t, oncall, verb, "billing/poller").want(t, exitDenied, "access rule")
@@ -55,6 +55,10 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 		t.Errorf("denied commands changed the job from\n%s\nto\n%s", before, after)
 	}
 	for _, verb := range changes {
-		runJobsCommand(t, oncall, verb, "billing/report").want(t, exitOK)
+		args := []string{verb, "billing/report"}
+		if verb == "rerun" {
+			args = append(args, "2020-01-01 00:00")
+		}
+		runJobsCommand(t, oncall, args...).want(t, exitOK)
 	}
 }

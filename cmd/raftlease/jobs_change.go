@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,7 @@ func (c *cli) changeJob(change func(ctx context.Context, backend store, job jobs
 		if err != nil {
 			return err
 		}
-		return c.show(map[string]string{"name": job.Name, "message": message}, func(w io.Writer) { fmt.Fprintln(w, message) })
+		return c.showWrapped(map[string]string{"name": job.Name, "message": message}, func(w io.Writer) { fmt.Fprintln(w, message) })
 	})
 }
 
@@ -34,12 +35,12 @@ func (c *cli) jobsPauseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pause NAME",
 		Short: "Pause a job on all replicas",
-		Long: `Pauses the job NAME until "raftlease jobs resume", or for the time in --for. The pause
-survives restarts. Pausing again replaces the time limit.
+		Long: `Pauses the job NAME until "raftlease jobs resume", or for the time in --for. The
+pause survives restarts. Pausing again replaces the time limit.
 
-Loops and shards are stopped, but the command does not wait for that. A run of a cron
-job or a start-up task may finish. Scheduled times during the pause are recorded as
-skipped, and do not run later.`,
+Loops and shards are stopped, but the command does not wait for that. A run of a
+cron job or a start-up task may finish. Scheduled times during the pause are
+recorded as skipped, and run later only through "raftlease jobs rerun".`,
 		Example: "  raftlease jobs pause nightly --for 2h",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -59,7 +60,7 @@ skipped, and do not run later.`,
 		case job.ShardsHeld > 0 || job.Kind == jobrecord.KindLoop && job.Holder != "":
 			message += ` It has stopped when "raftlease jobs" shows no holder.`
 		case job.Current != nil:
-			message += fmt.Sprintf(" The run in progress on %s is not stopped.", escapeLine(job.Current.Replica))
+			message += fmt.Sprintf(" The run in progress on %s is not stopped; \"raftlease jobs cancel\" does that.", escapeLine(job.Current.Replica))
 		case job.Kind == jobrecord.KindStartup:
 			message += " Replicas with a new version of this start-up task wait until then."
 		}
@@ -70,14 +71,15 @@ skipped, and do not run later.`,
 
 func (c *cli) jobsResumeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:     "resume NAME",
-		Short:   "End the pause of a job",
-		Long:    `Ends the pause of the job NAME, if it has one. A cron job continues with its next time.`,
+		Use:   "resume NAME",
+		Short: "End the pause of a job",
+		Long: `Ends the pause of the job NAME, if it has one. A cron job continues with its
+next time.`,
 		Example: "  raftlease jobs resume nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Resumed job %q.", job.Name)
-			if job.State != jobrecord.StatePaused {
+			if job.PausedSince.IsZero() {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
 			}
 			return message, jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
@@ -89,9 +91,13 @@ func (c *cli) jobsTriggerCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "trigger NAME",
 		Short: "Run a cron job now",
-		Long: `Requests one extra run of the cron job NAME, even during a pause, and does not wait for
-it. A replica starts it as soon as no other run is in progress. Requests that arrive
-before it starts share one run. "raftlease jobs show NAME" shows the outcome.`,
+		Long: `Requests one extra run of the cron job NAME, even during a pause, and does not
+wait for it. A replica starts it as soon as no other run is in progress.
+Requests that arrive before it starts share one run. "raftlease jobs show NAME"
+shows the outcome.
+
+The run's scheduled time is the time of the request. To repeat the work of a
+past time, use "raftlease jobs rerun".`,
 		Example: "  raftlease jobs trigger nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
@@ -99,24 +105,90 @@ before it starts share one run. "raftlease jobs show NAME" shows the outcome.`,
 			if job.Triggered {
 				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
 			}
-			switch {
-			case job.Current != nil:
-				message += fmt.Sprintf(" It starts after the run in progress on %s.", escapeLine(job.Current.Replica))
-			case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
-				message += fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
-			}
-			return message, jobs.Trigger(ctx, backend, job.Name)
+			return message + describeStartDelay(job), jobs.Trigger(ctx, backend, job.Name)
 		}),
 	}
+}
+
+// describeStartDelay returns a sentence, with a leading space, about what delays a requested run, or "".
+func describeStartDelay(job jobs.Status) string {
+	switch {
+	case job.Current != nil:
+		return fmt.Sprintf(" It starts after the run in progress on %s.", escapeLine(job.Current.Replica))
+	case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
+		return fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
+	}
+	return ""
+}
+
+func (c *cli) jobsCancelCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "cancel NAME",
+		Short: "Stop the run in progress",
+		Long: `Cancels the run in progress of the cron job or start-up task NAME, wherever it
+runs, and does not wait for it to end. Its outcome is "canceled", and it is not
+retried. With no run in progress, the command drops the attempts and requested
+runs that are waiting. Later scheduled times run as usual.
+
+To stop a loop or shards, use "raftlease jobs pause". The command fails if the
+run is on a replica whose version cannot cancel it.`,
+		Example: "  raftlease jobs cancel nightly",
+		Args:    cobra.ExactArgs(1),
+		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
+			// The job may have changed since it was read, so the message says how to check the result.
+			message := fmt.Sprintf("Canceled the waiting runs of job %q.", job.Name)
+			if job.Current != nil {
+				message = fmt.Sprintf("Asked %s to cancel the run of job %q.", escapeLine(job.Current.Replica), job.Name)
+			}
+			if job.State == jobrecord.StateHung {
+				message += " The run has already ignored a request to stop, so restart that replica."
+			}
+			return message + ` "raftlease jobs show" shows the result.`, jobs.Cancel(ctx, backend, job.Name)
+		}),
+	}
+}
+
+func (c *cli) jobsRerunCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rerun NAME [TIME]",
+		Short: "Run a past scheduled time again",
+		Long: `Requests a run of the cron job NAME for a past time of its schedule, even during
+a pause, and does not wait for it. The run gets that scheduled time and its own
+attempts. The default is the latest recent time that did not succeed.
+
+TIME is in the job's time zone, unless it ends with a zone, as the times in
+"raftlease jobs show" do. A time of day alone means its latest occurrence. A day
+alone is enough for a job that runs at most once a day.
+
+The command fails if the replicas' version cannot rerun a time.`,
+		Example: `  raftlease jobs rerun nightly
+  raftlease jobs rerun nightly yesterday
+  raftlease jobs rerun nightly "2026-12-24 02:30"
+  raftlease jobs rerun nightly 2026-12-24T01:30:00Z`,
+		Args: cobra.MinimumNArgs(1), // TIME may have spaces, and people do not quote it
+	}
+	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (_ string, err error) {
+		var at time.Time
+		if words := cmd.Flags().Args()[1:]; len(words) > 0 && job.Kind == jobrecord.KindCron {
+			at, err = parseScheduledTime(strings.Join(words, " "), job, time.Now(), time.Local)
+			if err != nil {
+				return "", err
+			}
+		}
+		at, err = jobs.Rerun(ctx, backend, job.Name, at)
+		return fmt.Sprintf("Requested a rerun of job %q for %s.%s", job.Name, localTime(at), describeStartDelay(job)), err
+	})
+	return cmd
 }
 
 func (c *cli) jobsForgetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Delete a job that was removed from the service",
-		Long: `Deletes the record, the pause and the checkpoints of the job NAME, which ends its alerts.
-This cannot be undone. A replica that still has the job registers it as a new one, so a
-start-up task then runs again. Exit code 75 means that the job is running.`,
+		Long: `Deletes the record, the pause and the checkpoints of the job NAME, which ends
+its alerts. This cannot be undone. A replica that still has the job registers it
+as a new one, so a start-up task then runs again. Exit code 75 means that the
+job is running.`,
 		Example: "  raftlease jobs forget old-report",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {

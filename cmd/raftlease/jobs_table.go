@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,18 +28,28 @@ func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) 
 		fmt.Fprintln(w, `No jobs found. Jobs come from the Go package jobs and from "raftlease run --cron"; "raftlease ls" lists all leases.`)
 	}
 	for _, job := range all {
-		success, failure := "-", "-"
+		success := "-"
 		if r := job.LastSuccess; r != nil {
 			success = relativeTime(r.Ended, now)
 		}
-		if r := job.LastFailure; r != nil {
-			failure = escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
-			if !r.Ended.IsZero() {
-				failure = relativeTime(r.Ended, now) + ": " + failure
-			}
-		}
-		writeRow(w, escapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), failure)
+		writeRow(w, escapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
 	}
+}
+
+func describeLastError(job jobs.Status, now time.Time) string {
+	r := job.LastFailure
+	if r == nil {
+		return "-"
+	}
+	text := escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
+	if r.Ended.IsZero() {
+		return text
+	}
+	return relativeTime(r.Ended, now) + ": " + text
+}
+
+func describeConflict(job jobs.Status) string {
+	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, escapeLine(job.Conflict))
 }
 
 func describeJobHolder(job jobs.Status) string {
@@ -60,7 +71,7 @@ func describeNextRun(job jobs.Status, now time.Time) string {
 		return "triggered"
 	case !job.PausedUntil.IsZero():
 		return "resumes " + relativeTime(job.PausedUntil, now)
-	case job.State == jobrecord.StatePaused || next.IsZero():
+	case job.State == jobrecord.StatePaused || !job.PausedSince.IsZero() || next.IsZero():
 		return "-"
 	case next.Before(now):
 		return roughDuration(now.Sub(next)) + " late"
@@ -84,7 +95,10 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	field("Name", escapeLine(job.Name))
 	field("Kind", escapeLine(job.Kind))
 	field("State", job.State)
-	if job.State == jobrecord.StatePaused {
+	if job.Conflict != "" {
+		field("Conflict", "other replicas have "+escapeLine(job.Conflict))
+	}
+	if !job.PausedSince.IsZero() {
 		field("Paused since", when(job.PausedSince))
 		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
 	}
@@ -93,6 +107,10 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	field("Schedule", escapeLine(job.Schedule))
 	field("Time zone", escapeLine(job.Zone))
 	field("Next time", when(job.Next))
+	later := slices.DeleteFunc(slices.Clone(job.Upcoming), job.Next.Equal)
+	for _, t := range later {
+		field("Then", when(t))
+	}
 	field("Next attempt", when(job.RetryAt))
 	if job.Triggered {
 		field("Triggered", "a requested run has not started yet")
@@ -107,7 +125,11 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Last error", escapeLine(cmp.Or(r.Error, r.Outcome)))
 	}
 	n := job.Counts
-	field("Totals", fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped))
+	totals := fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped)
+	if n.Canceled > 0 {
+		totals += fmt.Sprintf(", %d canceled", n.Canceled)
+	}
+	field("Totals", totals)
 	runs := job.Recent
 	if job.Current != nil {
 		runs = append([]jobs.Result{*job.Current}, runs...)
@@ -151,7 +173,10 @@ func runLabel(r jobs.Result) string {
 	return localTime(cmp.Or(r.ScheduledAt, r.Started))
 }
 
-func localTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 MST") }
+// localTimeLayout names the zone, so that "jobs rerun" can read the time back.
+const localTimeLayout = "2006-01-02 15:04:05 MST"
+
+func localTime(t time.Time) string { return t.Local().Format(localTimeLayout) }
 
 // relativeTime returns t as "5m ago" or "in 5m".
 func relativeTime(t, now time.Time) string {
@@ -169,12 +194,16 @@ func roughDuration(d time.Duration) string {
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
 
-// firstLine returns the first line of text, cut after limit characters.
+// firstLine returns the first line of text, cut to limit characters, and between words if possible.
 func firstLine(text string, limit int) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	runes := []rune(first)
 	if len(runes) <= limit && rest == "" {
 		return first
 	}
-	return string(runes[:min(len(runes), limit)]) + "…"
+	cut := string(runes[:min(len(runes), limit)])
+	if end := strings.LastIndexByte(cut, ' '); len(runes) > limit && end > len(cut)/2 {
+		cut = cut[:end+1]
+	}
+	return cut + "…"
 }

@@ -17,7 +17,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -32,14 +34,16 @@ func (c *cli) topCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "top [PREFIX]",
-		Short: "Show the cluster's health, leases and recent problems live",
-		Long: `Refreshes every second. It shows the cluster's health, the leases whose names begin with
-PREFIX with their holders and next waiters, and the grants of the last hour that
-expired, failed, or were broken, handed over or interrupted. Leases whose holders are
-not renewing come first. It also works without a leader. Internal leases
-(NAME/replica/…) appear only with --all and in JSON.
+		Short: "Show the cluster's health, jobs and leases live",
+		Long: `Refreshes every second. It shows the cluster's health, and the jobs and leases
+whose names begin with PREFIX. Jobs with a problem and leases whose holders are
+not renewing come first. Below them are the grants of the last hour that
+expired, were broken or handed over, or whose run did not succeed. It also works
+without a leader. Internal leases (NAME/replica/…, NAME/.job) appear only with
+--all and in JSON.
 
-Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prints once.`,
+Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it
+prints once.`,
 		Example: `  raftlease top
   raftlease top reports/ | head -1`,
 		Args: cobra.MaximumNArgs(1),
@@ -65,7 +69,7 @@ Press q or Ctrl-C to quit. If stdout is not a terminal, or with -o json, it prin
 			return c.runTop(ctx, backend, scope, screen)
 		}),
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "include the internal leases with which replicas of a sharded job announce themselves")
+	cmd.Flags().BoolVar(&all, "all", false, "include the internal leases, which store job records and announce replicas")
 	return cmd
 }
 
@@ -130,6 +134,7 @@ const unlimitedHeight = 1 << 30
 // topFrame is what top shows at one moment.
 type topFrame struct {
 	members          memberSurvey
+	jobs             []jobs.Status
 	leases           []lease.Record             // leases whose renewal is overdue come first
 	waiters          map[string][]lease.Waiting // by name, only for the leases that fit on the screen
 	startTimeByToken map[uint64]time.Time       // when each grant began, by token
@@ -152,10 +157,15 @@ func (c *cli) fetchFrame(ctx context.Context, backend *client.Client, scope topS
 	} else {
 		p.leases, _, p.err = backend.ListStale(ctx, scope.prefix)
 	}
+	p.jobs = jobrecord.Statuses(p.leases, time.Now())
 	p.leases = slices.DeleteFunc(p.leases, func(r lease.Record) bool { return !r.Held() || !scope.includes(r.Name) })
 	slices.SortStableFunc(p.leases, func(a, b lease.Record) int { return cmp.Compare(renewalRank(a), renewalRank(b)) })
 	history, err := backend.History(ctx, "", topHistoryWindow)
 	p.err = errors.Join(p.err, err)
+	applyJobOutcomes(history, p.jobs)
+	for i := range p.jobs {
+		p.jobs[i].Recent = nil // as in "jobs list"
+	}
 	for _, h := range history {
 		if h.End == "" {
 			p.startTimeByToken[h.Token] = h.Since
@@ -196,8 +206,8 @@ func (p *topFrame) fetchWaiters(ctx context.Context, backend *client.Client, n i
 	all.Wait()
 }
 
-// toJSON encodes the frame. Leases have the same format as in "raftlease ls", and ended grants the same as in
-// "raftlease history".
+// toJSON encodes the frame. Jobs, leases and ended grants have the same formats as in "raftlease jobs", "raftlease ls"
+// and "raftlease history".
 func (p topFrame) toJSON() (json.RawMessage, error) {
 	leases, err := marshalJSON(&pb.ListResponse{Leases: wire.Leases(p.leases)})
 	ended, err2 := marshalJSON(&pb.HistoryResponse{Holdings: wire.HoldingMessages(p.endedGrants)})
@@ -205,7 +215,8 @@ func (p topFrame) toJSON() (json.RawMessage, error) {
 		return nil, err
 	}
 	best := p.members.bestStatus()
-	return mergeJSON(map[string]string{"headline": summarizeHealth(best), "leaderId": best.Leader}, assessHealth(best), json.RawMessage(leases), json.RawMessage(ended))
+	head := map[string]any{"headline": summarizeHealth(best), "leaderId": best.Leader, "jobs": append([]jobs.Status{}, p.jobs...)}
+	return mergeJSON(head, assessHealth(best), json.RawMessage(leases), json.RawMessage(ended))
 }
 
 // render returns the frame for a terminal of the given size.
@@ -232,6 +243,8 @@ func (p topFrame) write(w io.Writer, height int) {
 	if len(p.endedGrants) > 0 {
 		availableRows -= len(p.endedGrants) + 2
 	}
+	// The jobs get half of the rows, or more if the leases need fewer.
+	availableRows -= writeTopJobs(w, p.jobs, max(availableRows/2-1, availableRows-len(p.leases)-3, 1), time.Now())
 	shown := p.leases
 	if len(shown) > max(availableRows, 1) {
 		shown = shown[:max(availableRows, 1)]
@@ -263,10 +276,10 @@ func (p topFrame) write(w io.Writer, height int) {
 	}
 }
 
-// describeEnd returns the run's outcome if the holder released the lease after an unsuccessful run. Otherwise it
-// returns how the grant ended, such as "expired".
+// describeEnd returns the run's outcome if it is known and is not success. Otherwise it returns how the grant ended,
+// such as "expired".
 func describeEnd(h lease.Holding) string {
-	if h.End == "released" && h.Outcome != "" && h.Outcome != lease.OutcomeSucceeded {
+	if h.End == "released" && h.Outcome != "" && h.Outcome != lease.OutcomeSucceeded || h.Outcome == jobrecord.Crashed {
 		return escapeLine(string(h.Outcome))
 	}
 	return h.End

@@ -53,7 +53,7 @@ func fitTable(rows []string, width int) {
 	for ; total > width; total-- {
 		widest := -1
 		for i, h := range headings {
-			if slices.Contains([]string{"NAME", "OWNER", "NEXT"}, h) && widths[i] > minColumnWidth && (widest < 0 || widths[i] >= widths[widest]) {
+			if slices.Contains([]string{"NAME", "OWNER", "NEXT", "JOB", "LAST ERROR"}, h) && widths[i] > minColumnWidth && (widest < 0 || widths[i] >= widths[widest]) {
 				widest = i
 			}
 		}

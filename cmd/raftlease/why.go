@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -19,13 +20,14 @@ func (c *cli) whyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "why NAME",
 		Short: "Explain why a lease is held or free",
-		Long: `Explains the state of the lease NAME. For a held lease it shows the holder, the previous
-holder and the waiters. For a free lease it shows how the last grant ended, or why the
-cluster cannot grant it. It also reports the outcome of the last run, and the holders of
-a job's shards or permits. It queries all members, and needs neither a leader nor a
-majority.
+		Long: `Explains the state of the lease NAME. For a held lease it shows the holder, the
+previous holder and the waiters. For a free lease it shows how the last grant
+ended, or why the cluster cannot grant it. It also reports the state of the job
+with that name, the outcome of the last run, and the holders of a job's shards
+or permits. It queries all members, and needs neither a leader nor a majority.
 
-See also "raftlease history NAME" and "raftlease cluster status".`,
+See also "raftlease jobs show NAME", "raftlease history NAME" and
+"raftlease cluster status".`,
 		Example: "  raftlease why nightly-report",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withCluster(func(ctx context.Context, backend *client.Client, args []string) error {
@@ -42,7 +44,10 @@ See also "raftlease history NAME" and "raftlease cluster status".`,
 			}
 			text := report.explain()
 			v := map[string]any{"name": report.name, "owner": report.currentRecord.Owner, "token": report.currentRecord.Token, "why": text}
-			return c.show(v, func(w io.Writer) { fmt.Fprintln(w, text) })
+			if report.job != nil {
+				v["job"] = report.job
+			}
+			return c.showWrapped(v, func(w io.Writer) { fmt.Fprintln(w, text) })
 		}),
 	}
 }
@@ -55,6 +60,7 @@ type leaseReport struct {
 	waiters       []lease.Waiting
 	history       []lease.Holding // the most recent last
 	parts         jobParts        // fetched only if the lease itself is free
+	job           *jobs.Status    // nil unless the lease belongs to a job of package jobs
 	now           time.Time
 }
 
@@ -77,6 +83,10 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 			return err
 		}
 	}
+	r.job, err = fetchJob(ctx, backend, r.name, r.canGrant())
+	if err != nil {
+		return err
+	}
 	r.history, err = backend.History(ctx, r.name, 0)
 	if err != nil || r.currentRecord.Held() {
 		return err
@@ -90,15 +100,22 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 
 // explain returns the explanation that why prints.
 func (r leaseReport) explain() string {
+	if r.job != nil {
+		return explainJob(*r.job) + "\n" + r.explainLease("")
+	}
+	return r.explainLease(describeLastRun(r.history))
+}
+
+func (r leaseReport) explainLease(lastRun string) string {
 	switch {
 	case !r.canGrant():
 		return r.describeOutage()
 	case r.currentRecord.Held():
-		return r.describeHeld() + describeLastRun(r.history)
+		return r.describeHeld() + lastRun
 	case r.parts.active() || len(r.history) == 0 && len(r.parts.history) > 0:
 		return r.parts.explain(r.name)
 	}
-	return r.describeFree() + describeLastRun(r.history)
+	return r.describeFree() + lastRun
 }
 
 // describeLastRun returns a sentence, with a leading space, about the latest run in history that has an outcome. It

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -16,7 +17,9 @@ import (
 var presenceLeasePattern = regexp.MustCompile(`^(.+)/replica/[0-9a-f]{16}/\d+/[^/]+$`)
 
 // isInternalLease reports whether raftlease uses the named lease for its own bookkeeping.
-func isInternalLease(name string) bool { return presenceLeasePattern.MatchString(name) }
+func isInternalLease(name string) bool {
+	return strings.HasSuffix(name, jobrecord.Suffix) || presenceLeasePattern.MatchString(name)
+}
 
 // jobParts are the leases of a job that is split into shards or permits. Such a job never holds the lease with
 // its own name.
@@ -48,7 +51,7 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 			p.shards = append(p.shards, r)
 		case strings.HasPrefix(r.Name, name+"/slot/"):
 			p.permits = append(p.permits, r)
-		case strings.HasPrefix(r.Name, name+"/replica/") && isInternalLease(r.Name):
+		case strings.HasPrefix(r.Name, name+"/replica/") && presenceLeasePattern.MatchString(r.Name):
 			p.replicas = append(p.replicas, ownerProcess(r.Owner))
 		}
 	}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// writeTopJobs writes a table of at most limit jobs, those with a problem and the paused ones first. It returns the
+// number of lines that it wrote.
+func writeTopJobs(w io.Writer, all []jobs.Status, limit int, now time.Time) (lines int) {
+	if len(all) == 0 {
+		return 0
+	}
+	rank := func(job jobs.Status) int {
+		switch {
+		case len(job.Problems) > 0:
+			return 0
+		case job.State == jobrecord.StatePaused:
+			return 1
+		}
+		return 2
+	}
+	sorted := slices.SortedStableFunc(slices.Values(all), func(a, b jobs.Status) int { return cmp.Compare(rank(a), rank(b)) })
+	shown := sorted[:min(len(sorted), limit)]
+	writeRow(w, "JOB", "STATE", "NEXT RUN", "LAST ERROR")
+	for _, job := range shown {
+		state := job.State
+		if job.Conflict != "" {
+			state += ", " + jobrecord.ProblemConflict
+		}
+		writeRow(w, escapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, now))
+	}
+	if hidden := sorted[len(shown):]; len(hidden) > 0 {
+		troubled := slices.DeleteFunc(slices.Clone(hidden), func(job jobs.Status) bool { return len(job.Problems) == 0 })
+		fmt.Fprintf(w, "and %d more, %d with a problem\n", len(hidden), len(troubled))
+		lines++
+	}
+	fmt.Fprintln(w)
+	return lines + len(shown) + 2
+}
