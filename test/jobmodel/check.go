@@ -1,6 +1,7 @@
 package jobmodel
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -102,22 +103,42 @@ func (w *world) faultOverlaps(from, until time.Time) bool {
 	return slices.ContainsFunc(w.faults, func(f interval) bool { return !f.from.After(until) && f.until.Add(2*ttl).After(from) })
 }
 
-func (w *world) check(end time.Time) {
-	h := w.readHistory(end)
-	w.checkCalls(h, end)
+func (w *world) check(minCalls int) {
+	h := w.readHistory(w.end)
+	w.checkCalls(h)
+	w.checkRequests(h)
+	w.checkCancels(h)
+	w.checkAttempts(h)
 	w.checkReports(h)
 	for _, e := range h.epochs {
 		for _, t := range e.scheduledTimes() {
 			w.checkScheduledTime(h, t)
 		}
 	}
-	if len(w.calls) < 20 {
+	if len(w.calls) < minCalls {
 		w.t.Errorf("only %d calls: the run has tested too little", len(w.calls))
 	}
 	if w.t.Failed() {
-		for _, f := range w.faults {
-			w.t.Logf("%s to %s: %s", f.from.Format(time.StampMilli), f.until.Format(time.StampMilli), f.what)
-		}
+		w.logTimeline(h)
+	}
+}
+
+func (w *world) logTimeline(h history) {
+	events := slices.Clone(w.faults)
+	for _, c := range slices.Concat(w.cancels, w.reruns) {
+		events = append(events, c.interval)
+	}
+	for _, t := range w.triggers {
+		events = append(events, interval{t, t, "trigger"})
+	}
+	for _, c := range w.calls {
+		what := fmt.Sprintf("  attempt %d of %s, manual: %t, token %d: %s",
+			c.attempt, c.scheduledAt.Format(time.StampMilli), c.manual, c.token, h.runs[c.token].Outcome)
+		events = append(events, interval{c.start, c.end, what})
+	}
+	slices.SortStableFunc(events, func(a, b interval) int { return a.from.Compare(b.from) })
+	for _, e := range events {
+		w.t.Logf("%s to %s: %s", e.from.Format(time.StampMilli), e.until.Format(time.StampMilli), e.what)
 	}
 }
 
@@ -144,14 +165,14 @@ func (w *world) checkScheduledTime(h history, t time.Time) {
 }
 
 // checkCalls checks each call of the job's function. A call must match its recorded outcome, stay within the limit of
-// attempts, and neither overlap nor repeat another call. Every acknowledged trigger must be followed by a run.
-func (w *world) checkCalls(h history, end time.Time) {
-	manual := 0
+// attempts, and neither overlap another call nor repeat one, unless it is a rerun.
+func (w *world) checkCalls(h history) {
 	for i, c := range w.calls {
 		recorded := h.runs[c.token]
 		unreachable := c.replica.dead.Load() || w.faultOverlaps(c.start, c.end.Add(ttl))
-		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(end)
-		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce {
+		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(w.end)
+		canceled := recorded.Outcome == jobrecord.Canceled && overlapsAny(w.cancels, c.start.Add(-ttl), c.end.Add(2*ttl))
+		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce && !canceled {
 			w.t.Errorf("the call %+v is recorded as %+v", *c, recorded)
 		}
 		if c.attempt > w.maxAttempts {
@@ -162,25 +183,13 @@ func (w *world) checkCalls(h history, end time.Time) {
 				w.t.Errorf("the calls %+v and %+v overlap", *earlier, *c)
 			}
 			same := earlier.scheduledAt.Equal(c.scheduledAt) && earlier.manual == c.manual
-			if same && (earlier.attempt >= c.attempt || h.runs[earlier.token].Outcome == jobrecord.Succeeded) {
+			repeats := earlier.attempt >= c.attempt || h.runs[earlier.token].Outcome == jobrecord.Succeeded
+			if same && repeats && !(c.manual && w.rerunSince(earlier, c)) {
 				w.t.Errorf("the call %+v repeats %+v", *c, *earlier)
 			}
 		}
-		if c.manual && c.attempt == 1 {
-			manual++
-		}
 		if !c.manual && c.attempt == 1 && !w.wrongClocks {
 			w.checkFirstAttempt(h, c)
-		}
-	}
-	if manual > w.triggerAttempts {
-		w.t.Errorf("%d manual runs after %d triggers", manual, w.triggerAttempts)
-	}
-	results := slices.Collect(maps.Values(h.runs))
-	for _, requested := range w.triggers {
-		served := slices.ContainsFunc(results, func(r jobrecord.Result) bool { return r.Manual && (w.wrongClocks || r.Ended.After(requested)) })
-		if !served {
-			w.t.Errorf("no run follows the trigger at %v", requested)
 		}
 	}
 }
@@ -225,7 +234,7 @@ func (w *world) checkReports(h history) {
 	}
 	want := jobrecord.Counts{
 		Succeeded: counts[jobrecord.Succeeded], Failed: counts[jobrecord.Failed], Interrupted: counts[jobrecord.Interrupted],
-		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped],
+		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped], Canceled: counts[jobrecord.Canceled],
 	}
 	if w.wrongClocks { // a scheduled time can be skipped twice, which the history shows as one skip
 		want.Skipped = max(want.Skipped, h.finalRecord.Counts.Skipped)

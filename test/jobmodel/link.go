@@ -17,12 +17,14 @@ import (
 // preceded by a read.
 type link struct {
 	store jobs.Store
-	world *world
+	world *world // nil if the link only injects faults
 
 	dead, cut, lossy atomic.Bool
 	callsUntilDeath  atomic.Int64 // the number of calls until the process dies; 0 for never
 	callCount        atomic.Int64
 	clockSkew        atomic.Int64
+
+	watches, mostWatches atomic.Int64 // the open watches, now and at most
 }
 
 // recordVersion is one version of the job record.
@@ -79,7 +81,7 @@ func (l *link) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 	return callWithFaults(l, func() (lease.Record, error) {
 		r, err := l.store.Get(ctx, name)
-		if err == nil && name != jobName && r.DataToken != 0 {
+		if err == nil && l.world != nil && name != jobName && r.DataToken != 0 {
 			l.world.withLock(func() { l.world.versions[r.DataToken].stored = true })
 		}
 		return r, err
@@ -88,7 +90,7 @@ func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 
 func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	_, err := callWithFaults(l, func() (any, error) {
-		if g.Name != jobName {
+		if l.world != nil && g.Name != jobName {
 			l.world.withLock(func() {
 				l.world.versions[g.Token] = &recordVersion{data: data, writtenAt: time.Now(), writerTime: l.now()}
 			})
@@ -112,6 +114,8 @@ type watchingLink struct {
 }
 
 func (l watchingLink) Watch(ctx context.Context, prefix string, after uint64, fn func(lease.Event) error) error {
+	l.mostWatches.Store(max(l.mostWatches.Load(), l.watches.Add(1)))
+	defer l.watches.Add(-1)
 	return l.watcher.Watch(ctx, prefix, after, func(e lease.Event) error {
 		if l.dead.Load() || l.cut.Load() {
 			return lease.ErrUnavailable

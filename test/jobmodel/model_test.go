@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
 func TestMain(m *testing.M) { nodetest.Main(m) }
 
-func TestOutcomes_Memory(t *testing.T) {
-	seeds := 8
+// onMemory calls f for the given number of seeds, or for two under -short, each time with a new store in a new bubble.
+func onMemory(t *testing.T, seeds int, f func(t *testing.T, seed uint64, store jobs.Store)) {
 	if testing.Short() {
 		seeds = 2
 	}
@@ -23,26 +24,88 @@ func TestOutcomes_Memory(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := memstore.New()
 			defer store.Close()
-			Run(t, seed, 30, store, nil)
+			f(t, seed, store)
 		})
 	})
 }
 
-func TestOutcomes_Raft(t *testing.T) {
+// onRaft calls f for the given number of seeds, each time with a client of a new cluster in a new bubble.
+func onRaft(t *testing.T, seeds int, f func(t *testing.T, seed uint64, store jobs.Store, c *nodetest.Cluster)) {
 	if testing.Short() {
 		t.Skip("slow: runs three nodes with disks")
 	}
-	ForSeeds(t, 2, func(t *testing.T, seed uint64) {
+	ForSeeds(t, seeds, func(t *testing.T, seed uint64) {
 		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 			store := c.Client(client.Config{Addrs: slices.Sorted(maps.Values(c.Peers))})
 			defer store.Close()
-			Run(t, seed, 12, store, func() {
-				leader := c.Leader()
-				c.Crash(c.Network, leader)
-				time.Sleep(5 * time.Second)
-				c.Start(leader.ID())
-				c.Ready()
-			})
+			f(t, seed, store, c)
 		})
+	})
+}
+
+// withoutWatchIf hides the Watch method of a store, so that the runners poll it as they poll a SQL store.
+func withoutWatchIf(hide bool, store jobs.Store) jobs.Store {
+	if hide {
+		return struct{ jobs.Store }{store}
+	}
+	return store
+}
+
+func TestOutcomes_Memory(t *testing.T) {
+	onMemory(t, 8, func(t *testing.T, seed uint64, store jobs.Store) { Run(t, seed, 35, store, nil) })
+}
+
+func TestOutcomes_Raft(t *testing.T) {
+	onRaft(t, 2, func(t *testing.T, seed uint64, store jobs.Store, c *nodetest.Cluster) {
+		Run(t, seed, 14, store, func() {
+			leader := c.Leader()
+			c.Crash(c.Network, leader)
+			time.Sleep(5 * time.Second)
+			c.Start(leader.ID())
+			c.Ready()
+		})
+	})
+}
+
+func TestCommands_Memory(t *testing.T) {
+	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+		RunCommands(t, seed, 10, withoutWatchIf(seed%3 == 0, store))
+	})
+}
+
+func TestDeployments_Memory(t *testing.T) {
+	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+		RunDeployments(t, seed, 8, withoutWatchIf(seed%3 == 0, store))
+	})
+}
+
+func TestDeployments_Raft(t *testing.T) {
+	onRaft(t, 1, func(t *testing.T, seed uint64, store jobs.Store, _ *nodetest.Cluster) {
+		RunDeployments(t, seed, 2, store)
+	})
+}
+
+func TestTenants_Memory(t *testing.T) {
+	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+		RunTenants(t, seed, 25, withoutWatchIf(seed%3 == 0, store), true)
+	})
+}
+
+func TestTenants_Raft(t *testing.T) {
+	onRaft(t, 1, func(t *testing.T, seed uint64, store jobs.Store, _ *nodetest.Cluster) {
+		RunTenants(t, seed, 8, store, false)
+	})
+}
+
+// The replica whose clock is ahead also runs on the leader, where calls are fastest.
+func TestShares_Raft(t *testing.T) {
+	onRaft(t, 1, func(t *testing.T, _ uint64, _ jobs.Store, c *nodetest.Cluster) {
+		stores := []jobs.Store{c.Leader()}
+		for _, n := range c.Nodes {
+			if n != c.Leader() {
+				stores = append(stores, n)
+			}
+		}
+		CheckShares(t, [3]jobs.Store(stores))
 	})
 }

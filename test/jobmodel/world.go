@@ -1,8 +1,14 @@
-// Package jobmodel checks the outcome guarantee of package jobs on any store. It runs replicas of a cron
-// job through seeded faults in virtual time, and compares what they did, logged and recorded with a
-// reference model that knows the schedules only as periods.
+// Package jobmodel checks the guarantees of package jobs on any store. It runs replicas through seeded
+// events in virtual time, and compares what they did, logged and recorded with a reference model that
+// knows the schedules only as periods:
 //
-// A seed determines the faults but not Go's scheduling. Run more seeds with -jobmodel.seeds.
+//   - [Run] checks the outcome guarantee under faults, and [RunCommands] under an operator's commands.
+//   - [RunDeployments] checks the deployment guarantee.
+//   - [RunTenants] checks jobs that are added, changed and removed at run time.
+//   - [CheckShares] checks that runs are spread over the replicas.
+//
+// A seed determines the events, but not Go's scheduling or the runners' random delays. Run more seeds
+// with -jobmodel.seeds.
 package jobmodel
 
 import (
@@ -24,11 +30,13 @@ import (
 const (
 	jobName       = "report"
 	ttl           = 3 * time.Second
-	longestPeriod = 15 * time.Second
+	longestPeriod = 15 * time.Second // of the schedules that a rollout may choose
 )
 
-// periods maps each schedule that a rollout may choose to its period.
-var periods = map[string]time.Duration{"@every 7s": 7 * time.Second, "@every 10s": 10 * time.Second, "*/15 * * * * *": longestPeriod}
+// periods maps each schedule to its period.
+var periods = map[string]time.Duration{
+	"@every 7s": 7 * time.Second, "@every 10s": 10 * time.Second, "*/15 * * * * *": longestPeriod, slowSchedule: 3 * time.Minute,
+}
 
 var seeds = flag.Int("jobmodel.seeds", 0, "number of seeds to run, instead of the test's default")
 
@@ -48,8 +56,11 @@ type world struct {
 	store       jobs.Store
 	seed        uint64
 	maxAttempts int
+	backoff     time.Duration
 	wrongClocks bool
-	expression  string // the schedule of replicas that start from now on
+	expression  string   // the schedule of replicas that start from now on
+	expressions []string // the schedules of all replicas that were started
+	end         time.Time
 	replicas    [3]*replica
 	work        sync.WaitGroup
 
@@ -61,8 +72,10 @@ type world struct {
 	pauses          []interval
 	triggers        []time.Time // the request times of acknowledged triggers
 	triggerAttempts int         // the number of triggers, acknowledged or not
-	savedCheckpoint uint64      // the highest token whose checkpoint was acknowledged
-	noOverruns      bool        // from now on, runs stay within their timeout
+	cancels, reruns []command
+	behavior        behavior // of the calls that start from now on
+	savedCheckpoint uint64   // the highest token whose checkpoint was acknowledged
+	noOverruns      bool     // from now on, runs stay within their timeout
 }
 
 type interval struct {
@@ -95,19 +108,23 @@ type replica struct {
 // recovered.
 func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()) {
 	w := &world{
-		t: t, store: store, seed: seed, maxAttempts: 1 + int(seed%3), wrongClocks: seed%4 == 2,
+		t: t, store: store, seed: seed, maxAttempts: 1 + int(seed%3), backoff: time.Second, wrongClocks: seed%4 == 2,
 		expression: "@every 10s", versions: map[uint64]*recordVersion{},
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
-	w.recordFault("start", func() {
-		for i := range w.replicas {
-			w.start(i)
+	w.run(20, func() {
+		for range faults {
+			time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
+			w.injectFault(random, disturb)
 		}
 	})
-	for range faults {
-		time.Sleep(time.Duration(random.Int64N(int64(25 * time.Second))))
-		w.injectFault(random, disturb)
-	}
+}
+
+// run starts the replicas, calls events, lets the job recover and checks it. The job must be called at least minCalls
+// times.
+func (w *world) run(minCalls int, events func()) {
+	w.recordFault("start", func() { w.eachReplica(w.start) })
+	events()
 	w.recordFault("repair", func() {
 		for _, r := range w.replicas {
 			r.clockSkew.Store(0)
@@ -115,15 +132,15 @@ func Run(t *testing.T, seed uint64, faults int, store jobs.Store, disturb func()
 		w.withLock(func() { w.noOverruns = true })
 	})
 	time.Sleep(2 * time.Minute)
-	end := time.Now()
+	w.end = time.Now()
 	for i := range w.replicas {
 		w.shutDown(i)
 	}
 	w.work.Wait()
-	if _, err := (&link{store: store, world: w}).Get(t.Context(), jobName+jobrecord.Suffix); err != nil {
-		t.Fatal(err)
+	if _, err := (&link{store: w.store, world: w}).Get(w.t.Context(), jobName+jobrecord.Suffix); err != nil {
+		w.t.Fatal(err)
 	}
-	w.check(end)
+	w.check(minCalls)
 }
 
 func (w *world) injectFault(random *rand.Rand, disturb func()) {
@@ -131,7 +148,7 @@ func (w *world) injectFault(random *rand.Rand, disturb func()) {
 	if random.IntN(2) == 0 {
 		i = w.awaitHolder(i)
 	}
-	switch kind := random.IntN(12); {
+	switch kind := random.IntN(14); {
 	case kind == 0:
 		w.recordFault("crash", func() {
 			w.kill(i)
@@ -186,6 +203,8 @@ func (w *world) injectFault(random *rand.Rand, disturb func()) {
 		w.pause(d, random.IntN(2) == 0)
 	case kind == 9:
 		w.trigger()
+	case kind == 10 || kind == 11:
+		w.operate(random, 3*time.Second)
 	case w.wrongClocks:
 		skew := []time.Duration{d, -d, time.Hour, -time.Hour}[random.IntN(4)]
 		w.recordFault(fmt.Sprint("clock off by ", skew), func() {
@@ -242,9 +261,10 @@ func (w *world) start(i int) {
 	}
 	ctx, stop := context.WithCancel(jobrecord.WithClock(context.Background(), r.now))
 	r.stop, w.replicas[i] = stop, r
+	w.expressions = append(w.expressions, r.expression)
 	runner := jobs.New(r.asStore(), jobs.Config{Replica: fmt.Sprint("r", i), TTL: ttl, Logger: slog.New(r.link)})
 	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.jobFunc(ctx, r, run) },
-		jobs.Options{Attempts: w.maxAttempts, Timeout: 35 * time.Second})
+		jobs.Options{Attempts: w.maxAttempts, Backoff: w.backoff, Timeout: 35 * time.Second})
 	w.work.Go(func() {
 		defer close(r.done)
 		if err := runner.Run(ctx); err != nil {
@@ -271,40 +291,6 @@ func (w *world) cut(d time.Duration, replicas ...*replica) {
 	time.Sleep(d)
 }
 
-// runOperatorCommand retries an operator's command until it is acknowledged.
-func (w *world) runOperatorCommand(command func(context.Context, jobs.Store) error) {
-	for command(context.Background(), &link{store: w.store, world: w}) != nil {
-		time.Sleep(time.Second)
-	}
-}
-
-func (w *world) pause(d time.Duration, limited bool) {
-	w.recordFault("pause", func() {
-		limit := time.Duration(0)
-		if limited {
-			limit = d + ttl + time.Second
-		}
-		w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error { return jobs.Pause(ctx, s, jobName, limit) })
-		from := time.Now()
-		time.Sleep(d)
-		w.pauses = append(w.pauses, interval{from: from, until: time.Now()})
-		if limited {
-			time.Sleep(limit - d)
-		} else {
-			w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error { return jobs.Resume(ctx, s, jobName) })
-		}
-	})
-}
-
-func (w *world) trigger() {
-	requested := time.Now()
-	w.runOperatorCommand(func(ctx context.Context, s jobs.Store) error {
-		w.triggerAttempts++
-		return jobs.Trigger(ctx, s, jobName)
-	})
-	w.triggers = append(w.triggers, requested)
-}
-
 // jobFunc is the job. It saves a checkpoint, and then succeeds, fails, panics or overruns.
 func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	if r.dead.Load() {
@@ -314,8 +300,9 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	random := rand.New(rand.NewPCG(w.seed, uint64(run.ScheduledAt.Unix())*8+uint64(run.Attempt)))
 	length := time.Duration(random.Int64N(int64(2 * time.Second)))
 	checkpoint, _ := strconv.ParseUint(string(run.LastCheckpoint()), 10, 64)
+	var forced behavior
 	w.withLock(func() {
-		w.calls = append(w.calls, c)
+		w.calls, forced = append(w.calls, c), w.behavior
 		if checkpoint < w.savedCheckpoint {
 			w.t.Errorf("the run with token %d starts from checkpoint %d, but %d was saved", c.token, checkpoint, w.savedCheckpoint)
 		}
@@ -323,6 +310,9 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 			length *= 25
 		}
 	})
+	if forced == stalling {
+		length = 30 * time.Second
+	}
 	finish := func(outcome string) {
 		w.withLock(func() { c.end, c.outcome = time.Now(), outcome })
 	}
@@ -344,7 +334,7 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	case kind == 0:
 		finish(jobrecord.Failed)
 		panic("bad row")
-	case kind == 1:
+	case kind == 1 || forced == failing:
 		finish(jobrecord.Failed)
 		return errors.New("gateway is down")
 	default:

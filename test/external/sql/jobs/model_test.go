@@ -1,4 +1,4 @@
-// Package jobs runs the model test of package jobs on SQLite. It is separate from the other SQL tests
+// Package jobs runs the model tests of package jobs on SQLite. It is separate from the other SQL tests
 // because it replaces SQLite's clock in the whole process.
 package jobs
 
@@ -11,6 +11,7 @@ import (
 
 	"modernc.org/sqlite"
 
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/jobmodel"
@@ -23,11 +24,12 @@ func init() {
 	})
 }
 
-func TestOutcomes_SQLite(t *testing.T) {
+// onSQLite calls f for the given number of seeds, each time with a new database in a new bubble.
+func onSQLite(t *testing.T, seeds int, f func(t *testing.T, seed uint64, store jobs.Store)) {
 	if testing.Short() {
 		t.Skip("slow: makes thousands of transactions")
 	}
-	jobmodel.ForSeeds(t, 2, func(t *testing.T, seed uint64) {
+	jobmodel.ForSeeds(t, seeds, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(off)"
 			store, err := sqlstore.Config{}.Connect(t.Context(), "sqlite", dsn)
@@ -38,7 +40,25 @@ func TestOutcomes_SQLite(t *testing.T) {
 			if err := store.Migrate(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			jobmodel.Run(t, seed, 20, store, nil)
+			f(t, seed, store)
 		})
+	})
+}
+
+func TestOutcomes_SQLite(t *testing.T) {
+	onSQLite(t, 2, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.Run(t, seed, 23, store, nil) })
+}
+
+func TestDeployments_SQLite(t *testing.T) {
+	onSQLite(t, 1, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.RunDeployments(t, seed, 2, store) })
+}
+
+func TestTenants_SQLite(t *testing.T) {
+	onSQLite(t, 1, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.RunTenants(t, seed, 8, store, false) })
+}
+
+func TestShares_SQLite(t *testing.T) {
+	onSQLite(t, 1, func(t *testing.T, _ uint64, store jobs.Store) {
+		jobmodel.CheckShares(t, [3]jobs.Store{store, store, store})
 	})
 }

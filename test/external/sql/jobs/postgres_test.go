@@ -1,0 +1,90 @@
+package jobs
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/servers"
+)
+
+// refusalCounter is a log that counts the lines with PostgreSQL's error code for too many connections.
+type refusalCounter struct{ atomic.Int64 }
+
+func (c *refusalCounter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "SQLSTATE 53300") {
+		c.Add(1)
+	}
+	return len(line), nil
+}
+
+// Three replicas run 1,000 jobs that are due together. PostgreSQL, with its default limit of 100 connections, refuses
+// neither them nor another client.
+func TestPostgres_ThousandJobsLeaveConnectionsFree(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a server")
+	}
+	const jobCount, replicaCount, poolSize = 1000, 3, 16
+	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	defer server.Close()
+	other, err := sql.Open(server.Driver, server.DSN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	other.SetMaxIdleConns(0) // so that every query connects
+
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+	var replicas sync.WaitGroup
+	defer replicas.Wait()
+	defer stop()
+	var refusals refusalCounter
+	var ran [jobCount]atomic.Bool
+	var jobsThatRan atomic.Int64
+	for i := range replicaCount {
+		store, err := sqlstore.Connect(ctx, server.Driver, server.DSN)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := jobs.New(store, jobs.Config{Replica: fmt.Sprint("r", i), Logger: slog.New(slog.NewTextHandler(&refusals, nil))})
+		for n := range jobCount {
+			r.Cron(fmt.Sprint("tenant/", n), "@every 5s", func(context.Context, *jobs.Run) error {
+				if !ran[n].Swap(true) {
+					jobsThatRan.Add(1)
+				}
+				return nil
+			})
+		}
+		replicas.Go(func() {
+			defer store.Close()
+			if err := r.Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+
+	var peak, sessions int
+	for probe := time.Tick(200 * time.Millisecond); jobsThatRan.Load() < jobCount; <-probe {
+		var connections int
+		const query = "SELECT numbackends, sessions FROM pg_stat_database WHERE datname = current_database()"
+		if err := other.QueryRowContext(ctx, query).Scan(&connections, &sessions); err != nil {
+			t.Fatalf("another client, after %d jobs have run: %v", jobsThatRan.Load(), err)
+		}
+		peak = max(peak, connections)
+	}
+	t.Logf("at most %d connections at once, and %d in all", peak, sessions)
+	// The server also counts this client, its own workers and the connections that are closing.
+	if refusals.Load() > 0 || peak > (replicaCount+1)*poolSize {
+		t.Errorf("%d log lines report a refused connection, and %d connections were open at once", refusals.Load(), peak)
+	}
+}
