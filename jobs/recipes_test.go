@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -21,14 +22,14 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// This file has the code of README.md and docs/RECIPES.md.
+// This file has the code of README.md, docs/getting-started.md and docs/RECIPES.md.
 
 type jobFunc = func(context.Context, *jobs.Run) error
 
 func readme(ctx context.Context, node jobs.Store, migrate, report, poll, consume jobFunc) error {
-	r := jobs.New(node, jobs.Config{})
-	r.Startup("migrate", "v7", migrate) // once per version, while the other replicas wait
-	r.Cron("nightly", "30 2 * * *", report, jobs.Options{Attempts: 3, Timeout: time.Hour})
+	r := jobs.New(node, jobs.Config{ShutdownTimeout: 20 * time.Second}) // lets a run finish during a deployment
+	r.Startup("migrate", "v7", migrate)                                 // once per version, while the other replicas wait
+	r.Cron("nightly", "30 2 * * *", report, jobs.Options{Attempts: 3, Timeout: time.Hour, Restartable: true})
 	r.Loop("poller", poll)        // always, on one replica
 	r.Shards("mail", 16, consume) // spread evenly over the replicas
 	return r.Run(ctx)             // each function is a func(context.Context, *jobs.Run) error
@@ -51,10 +52,10 @@ func TestReadme(t *testing.T) {
 }
 
 func nightly(ctx context.Context, store jobs.Store, report func(context.Context, time.Time) error) error {
-	r := jobs.New(store, jobs.Config{})
+	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
 	r.Cron("nightly-report", "CRON_TZ=Europe/Berlin 30 2 * * *", func(ctx context.Context, run *jobs.Run) error {
 		return report(ctx, run.ScheduledAt)
-	}, jobs.Options{Attempts: 3, Backoff: time.Minute, Timeout: time.Hour})
+	}, jobs.Options{Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Restartable: true})
 	return r.Run(ctx)
 }
 
@@ -79,6 +80,126 @@ func TestNightly_ReportsOnceANight(t *testing.T) {
 		if got := reports.Load(); got != 7 {
 			t.Errorf("%d reports in a week, want 7", got)
 		}
+	})
+}
+
+// A replica is replaced every two minutes, so a report that takes three minutes is interrupted again and again. That is
+// more often than the recipe's Attempts allow. Each replica exits within Kubernetes' default grace period.
+func TestNightly_SurvivesDeployments(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		report := func(ctx context.Context, _ time.Time) error {
+			select {
+			case <-time.After(3 * time.Minute):
+				s.recordEvent("reported")
+			case <-ctx.Done():
+				s.recordEvent("interrupted")
+			}
+			return ctx.Err()
+		}
+		time.Sleep(89 * time.Minute) // until 02:29 in Berlin
+		for _, minutes := range []time.Duration{2, 2, 2, 2, 60} {
+			ctx, stop := context.WithTimeout(t.Context(), minutes*time.Minute)
+			s.must(nightly(ctx, s.store, report))
+			if deadline, _ := ctx.Deadline(); time.Since(deadline) > 30*time.Second {
+				t.Errorf("the replica took %v to stop", time.Since(deadline))
+			}
+			stop()
+		}
+		s.wantEvents("interrupted", "interrupted", "interrupted", "interrupted", "reported")
+	})
+}
+
+// tenantUpdater returns the function that makes r follow a table of tenants.
+func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Context) (map[string]string, error), invoice jobFunc) func(context.Context) error {
+	var known map[string]string // the expression of each job that may exist, by name
+	update := func(ctx context.Context) error {
+		if known == nil { // finds the tenants that were deleted while no replica ran
+			stored, err := jobs.List(ctx, store, "invoices/")
+			if err != nil {
+				return err
+			}
+			known = map[string]string{}
+			for _, job := range stored {
+				known[job.Name] = ""
+			}
+		}
+		wanted, err := readTable(ctx) // such as {"invoices/acme": "0 3 * * *"}
+		if err != nil {
+			return err
+		}
+		var errs []error
+		for name, expression := range wanted {
+			if known[name] == expression {
+				continue
+			}
+			options := jobs.Options{Attempts: 3, Restartable: true, Jitter: 10 * time.Minute}
+			if err := r.SetCron(name, expression, invoice, options); err != nil {
+				errs = append(errs, err) // one bad expression must not stop the other tenants
+				continue
+			}
+			known[name] = expression
+		}
+		for name := range known {
+			if _, ok := wanted[name]; ok {
+				continue
+			}
+			known[name] = ""
+			if err := r.Remove(ctx, name); err != nil {
+				return errors.Join(append(errs, err)...) // the next update tries again
+			}
+			delete(known, name)
+		}
+		return errors.Join(errs...)
+	}
+	return update
+}
+
+func TestTenants_JobsFollowTheTable(t *testing.T) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		var table map[string]string
+		readTable := func(context.Context) (map[string]string, error) { return table, nil }
+		invoice := func(_ context.Context, run *jobs.Run) error {
+			s.recordEvent("%s %s", run.ScheduledAt.Format("15:04"), run.Name)
+			return nil
+		}
+		var updates []func(context.Context) error
+		start := func() {
+			updates = nil
+			s.startReplicas(2, func(r *jobs.Runner, _ string) {
+				updates = append(updates, tenantUpdater(s.store, r, readTable, invoice))
+			})
+		}
+		// followForAnHour lets the replicas read the table 30 s apart. It then checks which jobs exist.
+		followForAnHour := func(wantErr error, wantJobs ...string) {
+			t.Helper()
+			for _, update := range updates {
+				if err := update(t.Context()); !errors.Is(err, wantErr) {
+					t.Errorf("update: error %v, want %v", err, wantErr)
+				}
+				time.Sleep(30 * time.Second)
+			}
+			time.Sleep(59 * time.Minute)
+			stored, err := jobs.List(t.Context(), s.store, "")
+			s.must(err)
+			if !slices.EqualFunc(stored, wantJobs, func(job jobs.Status, want string) bool { return job.Name == want && job.State == "idle" }) {
+				t.Errorf("the jobs are %+v, want %q", stored, wantJobs)
+			}
+		}
+
+		start()
+		table = map[string]string{"invoices/acme": "15 * * * *", "invoices/bolt": "30 * * * *"}
+		followForAnHour(nil, "invoices/acme", "invoices/bolt")
+		s.wantEvents("00:15 invoices/acme", "00:30 invoices/bolt")
+
+		table = map[string]string{"invoices/acme": "45 * * * *", "invoices/core": "15 * * * *", "invoices/typo": "61 * * * *"}
+		followForAnHour(lease.ErrInvalid, "invoices/acme", "invoices/core")
+		s.wantEvents("01:15 invoices/core", "01:45 invoices/acme")
+
+		s.stopAll()
+		table = map[string]string{"invoices/core": "15 * * * *"}
+		start()
+		followForAnHour(nil, "invoices/core")
+		s.wantEvents("02:15 invoices/core")
 	})
 }
 
@@ -122,7 +243,7 @@ func TestPartitions_ResumeAtTheirOffsets(t *testing.T) {
 }
 
 func migrateThenServe(ctx context.Context, r *jobs.Runner, migrate jobFunc, serve func(context.Context)) error {
-	r.Startup("migrate", "v7", migrate, jobs.Options{Attempts: 3})
+	r.Startup("migrate", "v7", migrate, jobs.Options{Attempts: 3, Restartable: true})
 	failed := make(chan error, 1)
 	go func() { failed <- r.Run(ctx) }()
 	select {

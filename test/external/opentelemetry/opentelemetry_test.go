@@ -1,4 +1,4 @@
-// Package opentelemetry tests the OpenTelemetry bridge that docs/operations/monitoring.md shows.
+// Package opentelemetry tests the OpenTelemetry code that docs/operations/monitoring.md and docs/RECIPES.md show.
 package opentelemetry
 
 import (
