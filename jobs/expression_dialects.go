@@ -70,6 +70,9 @@ func checkMisreading(fields []string) error {
 			}
 		}
 	}
+	if weekday := all[weekdayField]; strings.HasSuffix(weekday, "l") && !strings.HasSuffix(weekday, "#l") {
+		return errors.New("# before L in the weekday, such as FRI#L for the last Friday of the month")
+	}
 	if all[dayField] == "?" && strings.Contains(all[weekdayField], "#") && numericWeekday.MatchString(all[weekdayField]) {
 		return errors.New("the name of a weekday before #, such as FRI#3, because 1 is Sunday in Quartz and Monday in cron")
 	}

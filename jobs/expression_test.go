@@ -72,7 +72,7 @@ func TestParseSchedule_Errors(t *testing.T) {
 		"0 0 30 2 *":                "a date that exists",
 		", * * * * *":               "a date that exists",
 		"0 0 * * MON#6":             "1-5",
-		"0 0 * * L":                 "minute hour day month weekday",
+		"0 0 * * 5L":                "FRI#L",
 		"H * * * *":                 "minute hour day month weekday",
 		"0 0 12 * * ? *":            "found 7",
 		"@triggered":                "descriptor",
