@@ -1,22 +1,53 @@
 package jobs
 
 import (
+	"cmp"
+	"container/heap"
 	"context"
-	"slices"
 	"sync"
 	"time"
 )
 
 // gate is a semaphore that admits its waiters in the order of their times. A nil gate admits every caller.
 type gate struct {
-	mu      sync.Mutex
-	free    int
-	waiters []waiter // the earliest first
+	mu       sync.Mutex
+	free     int
+	waiters  waiterHeap
+	arrivals uint64
 }
 
 type waiter struct {
 	since    time.Time
+	arrival  uint64 // orders the waiters that have the same since
+	index    int    // in the heap; -1 once the waiter has left it
 	admitted chan struct{}
+}
+
+// waiterHeap is a heap.Interface with the earliest waiter on top. Thousands of jobs can wait at once, and in a sorted slice
+// each would move all the others.
+type waiterHeap []*waiter
+
+func (h waiterHeap) Len() int { return len(h) }
+
+func (h waiterHeap) Less(i, j int) bool {
+	return cmp.Or(h[i].since.Compare(h[j].since), cmp.Compare(h[i].arrival, h[j].arrival)) < 0
+}
+
+func (h waiterHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *waiterHeap) Push(x any) {
+	w := x.(*waiter)
+	w.index, *h = len(*h), append(*h, w)
+}
+
+func (h *waiterHeap) Pop() any {
+	last := len(*h) - 1
+	w := (*h)[last]
+	w.index, (*h)[last], *h = -1, nil, (*h)[:last]
+	return w
 }
 
 func newGate(size int) *gate {
@@ -38,14 +69,9 @@ func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{})
 		g.mu.Unlock()
 		return sync.OnceFunc(g.leave)
 	}
-	w := waiter{since, make(chan struct{})}
-	i, _ := slices.BinarySearchFunc(g.waiters, since, func(w waiter, since time.Time) int {
-		if w.since.After(since) {
-			return 1
-		}
-		return -1
-	})
-	g.waiters = slices.Insert(g.waiters, i, w)
+	g.arrivals++
+	w := &waiter{since: since, arrival: g.arrivals, admitted: make(chan struct{})}
+	heap.Push(&g.waiters, w)
 	g.mu.Unlock()
 	select {
 	case <-w.admitted:
@@ -54,9 +80,9 @@ func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{})
 	case <-wake:
 	}
 	g.mu.Lock()
-	i = slices.Index(g.waiters, w)
+	i := w.index
 	if i >= 0 {
-		g.waiters = slices.Delete(g.waiters, i, i+1)
+		heap.Remove(&g.waiters, i)
 	}
 	g.mu.Unlock()
 	if i < 0 { // admitted in the meantime
@@ -72,6 +98,5 @@ func (g *gate) leave() {
 		g.free++
 		return
 	}
-	close(g.waiters[0].admitted)
-	g.waiters = g.waiters[1:]
+	close(heap.Pop(&g.waiters).(*waiter).admitted)
 }

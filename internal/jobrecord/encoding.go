@@ -24,7 +24,7 @@ func Decode(data []byte) (*Record, error) {
 	if len(data) == 0 {
 		return r, nil
 	}
-	err := json.Unmarshal(data, r)
+	err := json.Unmarshal(bytes.TrimRight(data, " "), r) // the parser would scan the padding twice
 	switch {
 	case r.Format > Format:
 		return nil, fmt.Errorf("%w: format is %d, want %d; upgrade raftlease", ErrUnreadable, r.Format, Format)
@@ -46,7 +46,7 @@ func (r Record) Encode(previous []byte) ([]byte, error) {
 	r.Format = Format
 	var unknown map[string]json.RawMessage
 	if len(previous) > 0 {
-		if err := json.Unmarshal(previous, &unknown); err != nil {
+		if err := json.Unmarshal(bytes.TrimRight(previous, " "), &unknown); err != nil {
 			return nil, err
 		}
 	}

@@ -7,7 +7,7 @@ import "time"
 func LatestDue(s func(time.Time) time.Time, slot, now time.Time) time.Time {
 	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
 	slot = s(slot)
-	if !passed(slot) {
+	if !passed(slot) || !passed(s(slot)) { // the search below evaluates s about 30 times
 		return slot
 	}
 	for step := now.Sub(slot) / 2; step > 0; step /= 2 { // take large steps first, because millions of slots may have passed
