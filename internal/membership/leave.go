@@ -67,8 +67,8 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	self := d.ids.serverID()
 	_, wasVoter := r.Members().Has(self)
 	leaving := !wasVoter
-	// Until the registry responds, a volume that ends with its replica counts as lost. Saving the data needlessly costs
-	// one write, whereas a single failed request would otherwise lose it. A node that has failed saves nothing.
+	// A volume that ends with its replica counts as lost whatever the registry says, because the registry may not respond,
+	// and may not know of an eviction yet. Saving the data needlessly costs two writes. A node that has failed saves nothing.
 	presumedLost := ctx.Err() == nil && d.local.isEphemeral()
 	d.local.setGraceDeadline(time.Now().Add(leaveTimeout(restartUnknown, drainTimeout)))
 	d.announceLeaving(leaving, presumedLost)
@@ -103,7 +103,7 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 			}
 			restart, polled = result, true
 			leaving = leaving || restart == leavesPermanently || d.hasReplacement(ctx, r)
-			d.announceLeaving(leaving, restart == leavesPermanently || restart == restartUnknown && presumedLost)
+			d.announceLeaving(leaving, restart == leavesPermanently || presumedLost)
 			if !leaving && restart == restartsWithDisk {
 				return
 			}

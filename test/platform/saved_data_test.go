@@ -96,7 +96,9 @@ func TestSavedData_SurvivesAPodThatNeverServes(t *testing.T) {
 		held, began := p.acquire("held", 5*time.Minute), time.Now()
 		one := p.pods[0]
 		p.dropFromRunning(one)
+		one.denyRegistry()
 		one.Close()
+		one.allowRegistry()
 		p.removePods(atOnce, p.openNode(one))
 		p.addPods(1, inDeployment)
 		p.removePods(atOnce, p.pods...)
@@ -106,6 +108,18 @@ func TestSavedData_SurvivesAPodThatNeverServes(t *testing.T) {
 		}
 		p.assertData("checkpoint", "1")
 		p.assertNoWarnings()
+	})
+}
+
+// A machine that shuts down stops its pods before the registry knows that they will not return.
+func TestSavedData_SurvivesAnUnannouncedEviction(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		one := p.startPod(inDeployment)
+		p.put("checkpoint", []byte("1"))
+		p.closePods(one)
+		one.End()
+		p.addPods(1, inDeployment)
+		p.assertData("checkpoint", "1")
 	})
 }
 
