@@ -12,6 +12,9 @@ import (
 // maxConnections bounds the pool that Connect opens, so that a burst of calls cannot use up the database's connections.
 // It is twice the number of calls that a jobs.Runner makes at once, which leaves connections for renewals. The bound
 // cannot cause a deadlock, because no call asks for a connection while it has one.
+//
+// The pool keeps the default of two idle connections, although a burst then reconnects often. After a silent failover,
+// each idle connection costs a call its whole timeout, and sixteen of them could outlast a lease.
 const maxConnections = 16
 
 // Connect opens a database and returns a Store with the default configuration. See
