@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -12,27 +11,60 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
 
 const (
 	dueJobCount = 5000
-	duePeriod   = 20 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
+	duePeriod   = 15 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
 )
 
-var dueWarmUp = flag.Int("due.warmup", 0, "scheduled times that pass before BenchmarkDueTogether measures one; 8 fill the job records")
-
 // BenchmarkDueTogether reports how late the last of 5,000 empty jobs starts when all are due in the same second. Each
-// of three nodes has all jobs. An iteration measures package jobs and then lease.RunSchedule, each on a new cluster.
-// Run it with -benchtime 1x -count 3.
+// of three nodes has all jobs. An iteration measures new jobs, lease.RunSchedule and jobs with full records, each on a new
+// cluster. The ratios are to lease.RunSchedule. Run it with -benchtime 1x -count 3.
 func BenchmarkDueTogether(b *testing.B) {
 	for b.Loop() {
-		runner := measureDue(b, "jobs", scheduleWithRunner)
-		plain := measureDue(b, "RunSchedule", scheduleWithRunSchedule)
-		b.ReportMetric(runner.Seconds()/plain.Seconds(), "ratio")
+		fresh := measureDue(b, openCluster(b), "new", scheduleWithRunner)
+		plain := measureDue(b, openCluster(b), "RunSchedule", scheduleWithRunSchedule)
+		c := openCluster(b)
+		storeFullRecords(c)
+		full := measureDue(b, c, "full", scheduleWithRunner)
+		b.ReportMetric(fresh.Seconds()/plain.Seconds(), "new-ratio")
+		b.ReportMetric(full.Seconds()/plain.Seconds(), "full-ratio")
 	}
 	b.ReportMetric(0, "ns/op")
+}
+
+// storeFullRecords gives each job as many recent results as a record keeps. A job that has run for a while has them, and
+// they make its record more expensive to read and write.
+func storeFullRecords(c *cluster) {
+	record := jobrecord.Record{Kind: jobrecord.KindCron, TTLMillis: lease.DefaultTTL.Milliseconds()}
+	for i := range jobrecord.MaxRecent {
+		at := jobrecord.Now(c.Context()).Add(time.Duration(i-jobrecord.MaxRecent) * time.Hour)
+		record.Add(jobs.Result{
+			Outcome: jobrecord.Succeeded, ScheduledAt: at.Truncate(time.Hour), Attempt: 1,
+			Replica: "orders-6d4b75cb6d-x7k2p", Token: uint64(i + 1), Started: at, Ended: at,
+		})
+	}
+	data, err := record.Encode(nil)
+	c.must(err)
+	leader, _ := c.leaderAndFollowers()
+	const writerCount = 50
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for first := range writerCount {
+		writers.Go(func() {
+			for i := first; i < dueJobCount && !c.Failed(); i += writerCount {
+				job := lease.Job{Name: fmt.Sprint("tenant/", i, jobrecord.Suffix)}
+				err := lease.Run(c.Context(), leader, job, func(ctx context.Context, g lease.Grant) error { return leader.Put(ctx, g, data) })
+				if err != nil {
+					c.Error(err)
+				}
+			}
+		})
+	}
 }
 
 // scheduler runs dueJobCount jobs on one node until ctx ends. They are due at first, and then once per duePeriod. Each
@@ -74,9 +106,8 @@ func scheduleWithRunSchedule(ctx context.Context, node *countingNode, first time
 }
 
 // measureDue returns how late the last run of one scheduled time starts. It reports that, the largest share of the runs
-// that one node got, and the writes that the cluster accepted per run.
-func measureDue(b *testing.B, name string, schedule scheduler) time.Duration {
-	c := openCluster(b)
+// that one node got, and the writes that the cluster accepted per run. It closes the cluster.
+func measureDue(b *testing.B, c *cluster, name string, schedule scheduler) time.Duration {
 	ctx, cancel := context.WithCancel(b.Context())
 	var replicas sync.WaitGroup
 	defer func() {
@@ -87,8 +118,7 @@ func measureDue(b *testing.B, name string, schedule scheduler) time.Duration {
 		}
 	}()
 
-	first := time.Now().Truncate(time.Second).Add(duePeriod)
-	due := first.Add(time.Duration(*dueWarmUp) * duePeriod)
+	due := time.Now().Truncate(time.Second).Add(duePeriod)
 	var (
 		writes atomic.Int64
 		mu     sync.Mutex
@@ -97,7 +127,7 @@ func measureDue(b *testing.B, name string, schedule scheduler) time.Duration {
 	)
 	for i, n := range c.nodes {
 		replicas.Go(func() {
-			schedule(ctx, &countingNode{n, b, &writes}, first, func(scheduled time.Time) {
+			schedule(ctx, &countingNode{n, b, &writes}, due, func(scheduled time.Time) {
 				if scheduled.Equal(due) {
 					mu.Lock()
 					defer mu.Unlock()
