@@ -51,6 +51,21 @@ groups:
       description: >-
         Leases continue, but votes cannot move, so a rollout or a scale-down can lose the cluster. "raftlease cluster health"
         gives the error. Restore the replicas' access to the API server or the database before you replace any of them.
+  - alert: RaftleaseDataLost
+    expr: max by (job) (raftlease_data_lost_timestamp_seconds and on (job, instance) raftlease_warning{kind="data-lost"} > 0)
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: lease data was lost at {{ $value | humanizeTimestamp }}"
+      description: >-
+        A new cluster replaced a lost one without its data. Pauses, checkpoints and earlier outcomes of jobs are unknown. Pause
+        jobs again and check for repeated or missed runs, or restore a backup. The alert ends after 24 hours.
+  - alert: RaftleaseDataTooLarge
+    expr: max by (job) (raftlease_warning{kind="data-too-large"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: lease data would be lost if all replicas stopped"
+      description: The data is too large to be saved in the cluster record. Delete unused data, or use persistent volumes.
   - alert: RaftleaseSettingsDiffer
     expr: max by (job) (raftlease_warning{kind="settings"}) > 0
     for: 15m
@@ -91,8 +106,9 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} has no reachable leader or is lagging"
       description: The response of /readyz gives the reason. If the other nodes are healthy, check this node's network and disk.
+  # The term would also count the transfers of a rollout. floor removes what increase extrapolates.
   - alert: RaftleaseElections
-    expr: max by (job) (delta(raftlease_term[15m])) > 3
+    expr: sum by (job) (floor(increase(raftlease_forced_elections_total[15m]))) > 3
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.job }}: frequent leader elections"

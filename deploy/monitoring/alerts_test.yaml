@@ -19,7 +19,7 @@ tests:
   - {series: 'raftlease_warning{job="o",instance="a",kind="rules"}', values: 0x120}
   - {series: 'raftlease_certificate_expiry_timestamp_seconds{job="o",instance="a"}', values: 9000000x120}
   - {series: 'raftlease_certificate_expiry_timestamp_seconds{job="without TLS",instance="z"}', values: 0x120}
-  - {series: 'raftlease_term{job="o",instance="a"}', values: 4x20 5x99}
+  - {series: 'raftlease_forced_elections_total{job="o",instance="a"}', values: 0x70 1 2 3x47}
   - {series: 'raftlease_write_seconds_bucket{job="o",instance="a",le="0.1"}', values: 0+100x120}
   - {series: 'raftlease_write_seconds_bucket{job="o",instance="a",le="+Inf"}', values: 0+100x120}
   - {series: 'raftlease_renewal_left_ratio_bucket{job="o",instance="a",le="0.3"}', values: 0+1x120}
@@ -65,6 +65,28 @@ tests:
     eval_time: 3m
     exp_samples:
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseRegistryUnavailable",alertstate="firing",severity="warning",job="o"}'}
+
+- name: data is lost, and the warning ends
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="data-lost"}', values: 0x4 1x10 0x10}
+  - {series: 'raftlease_data_lost_timestamp_seconds{job="o",instance="a"}', values: 0x4 300x21}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 5m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseDataLost",alertstate="firing",severity="warning",job="o"}'}
+  - {expr: 'ALERTS', eval_time: 20m, exp_samples: []}
+
+- name: the data is too large to be saved
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="data-too-large"}', values: 1x10}
+  promql_expr_test:
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 6m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseDataTooLarge",alertstate="firing",severity="warning",job="o"}'}
 
 - name: a member keeps other settings
   interval: 15s
@@ -138,7 +160,8 @@ tests:
 - name: frequent elections
   interval: 15s
   input_series:
-  - {series: 'raftlease_term{job="o",instance="a"}', values: 1+1x20}
+  - {series: 'raftlease_forced_elections_total{job="o",instance="a"}', values: 1x4 2 3x14}
+  - {series: 'raftlease_forced_elections_total{job="o",instance="b"}', values: 0x8 1 2x10}
   promql_expr_test:
   - expr: ALERTS{alertstate="firing"}
     eval_time: 5m

@@ -15,7 +15,9 @@ import (
 
 const monitoringDir = "../../deploy/monitoring/"
 
-func TestAlerts_PassTheirRuleTests(t *testing.T) {
+// findPromtool returns the path of promtool, or skips the test.
+func findPromtool(t *testing.T) string {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("slow: runs promtool")
 	}
@@ -26,7 +28,11 @@ func TestAlerts_PassTheirRuleTests(t *testing.T) {
 		}
 		t.Skip("promtool is missing")
 	}
-	if out, err := exec.Command(promtool, "test", "rules", monitoringDir+"alerts_test.yaml", monitoringDir+"jobs_test.yaml").CombinedOutput(); err != nil {
+	return promtool
+}
+
+func TestAlerts_PassTheirRuleTests(t *testing.T) {
+	if out, err := exec.Command(findPromtool(t), "test", "rules", monitoringDir+"alerts_test.yaml", monitoringDir+"jobs_test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }

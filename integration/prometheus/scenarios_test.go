@@ -1,0 +1,334 @@
+package prometheus_test
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// scenarios lists events in the life of a service, with all alerts that each must fire, without the prefix "Raftlease".
+var scenarios = []struct {
+	name   string
+	run    func(*service)
+	alerts []string
+}{
+	{"rollouts", rollOutTwice, nil},
+	{"scaling and an orderly restart of all replicas", scaleAndRecreate, nil},
+	{"all nodes are down", allNodesCrash, []string{"AllNodesDown"}},
+	{"new replicas wait for lost voters", replicasWaitForVoters, []string{"NoLeader", "NodeUnhealthy", "JobStatusUnknown"}},
+	{"all volumes are lost", volumesAreLost, []string{"DataLost", "NoLeader", "NodeUnhealthy"}},
+	{"a voter is cut off", voterIsCutOff, []string{"NoMoreMayFail", "NodeUnhealthy"}},
+	{"the leaders keep stalling", leadersStall, []string{"Elections"}},
+	{"misconfigured replicas", replicasAreMisconfigured, []string{"VotersColocated", "SettingsDiffer"}},
+	{"the registry is unreachable", registryIsUnreachable, []string{"RegistryUnavailable"}},
+	{"the rules file is invalid", rulesAreInvalid, []string{"RulesInvalid"}},
+	{"a certificate expires", certificateExpires, []string{"CertificateExpiring", "CertificateExpired"}},
+	{"a slow disk", diskIsSlow, []string{"SlowDisk"}},
+	{"late renewals", renewalsAreLate, []string{"LateRenewals"}},
+	{"much data", dataGrows, []string{"NearLimit", "DataTooLarge"}},
+	{"a job fails", jobFails, []string{"JobFailing"}},
+	{"a job's lease is broken", leaseIsBroken, []string{"JobLostItsLease"}},
+	{"a run overruns its schedule", runOverruns, []string{"ScheduledRunMissed"}},
+	{"a release's migration fails", migrationFails, []string{"JobRunFailed"}},
+	{"a replica crashes during a run", replicaCrashesInARun, []string{"JobCrashed", "JobRunFailed"}},
+	{"no replica runs a job", jobIsDropped, []string{"JobOverdue"}},
+}
+
+// The shipped rules are evaluated over the series that real nodes and job runners export.
+func TestAlerts_OnRecordedSeries(t *testing.T) {
+	promtool := findPromtool(t)
+	for _, c := range scenarios {
+		t.Run(c.name, func(t *testing.T) {
+			var s *service
+			var end time.Duration
+			synctest.Test(t, func(t *testing.T) {
+				s = newService(t)
+				c.run(s)
+				end = time.Since(s.began)
+			})
+			s.checkAlerts(t, promtool, end, c.alerts)
+		})
+	}
+}
+
+func TestAlerts_EachNodeRuleHasAScenario(t *testing.T) {
+	rules, err := os.ReadFile(monitoringDir + "alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var covered []string
+	for _, c := range scenarios {
+		covered = append(covered, c.alerts...)
+	}
+	for _, m := range regexp.MustCompile(`alert: Raftlease(\w+)`).FindAllStringSubmatch(string(rules), -1) {
+		if !slices.Contains(covered, m[1]) {
+			t.Errorf("no scenario fires Raftlease%s", m[1])
+		}
+	}
+}
+
+// workFor returns a job function that takes d.
+func workFor(d time.Duration) func(context.Context, *jobs.Run) error {
+	return func(ctx context.Context, _ *jobs.Run) error {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+}
+
+// addOrdinaryJobs adds one job of each kind. A run of the cron job outlasts the ShutdownTimeout.
+func addOrdinaryJobs(r *replica, runner *jobs.Runner) {
+	runner.Startup("migrate", "v1", workFor(time.Second), jobs.Options{Events: r.jobMetrics.Events("migrate")})
+	runner.Loop("poller", workFor(time.Hour), jobs.Options{Events: r.jobMetrics.Events("poller")})
+	runner.Shards("shipping", 2, workFor(time.Hour), jobs.Options{Events: r.jobMetrics.Events("shipping")})
+	runner.Cron("invoices", "*/3 * * * *", workFor(40*time.Second), jobs.Options{Restartable: true, Events: r.jobMetrics.Events("invoices")})
+}
+
+// Every replica that stops is the leader, which makes the most leader changes.
+func rollOutTwice(s *service) {
+	s.addJobs = addOrdinaryJobs
+	s.deploy(3)
+	for range 6 {
+		s.deploy(1)
+		s.remove(s.leader())
+	}
+	time.Sleep(6 * time.Minute)
+}
+
+func scaleAndRecreate(s *service) {
+	s.addJobs = addOrdinaryJobs
+	s.deploy(5)
+	s.remove(s.replicas[:4]...)
+	s.deploy(2)
+	s.remove(s.replicas...)
+	s.deploy(3)
+	time.Sleep(3 * time.Minute)
+}
+
+func allNodesCrash(s *service) {
+	s.deploy(3)
+	s.crash(s.replicas...)
+	time.Sleep(2 * time.Minute)
+}
+
+func replicasWaitForVoters(s *service) {
+	s.deploy(3)
+	s.crash(s.replicas...)
+	s.add(1)
+	time.Sleep(7 * time.Minute)
+}
+
+// The next cluster has no leader until the old grants have expired.
+func volumesAreLost(s *service) {
+	old := s.deploy(1)
+	_, err := old.Acquire(old.ctx, "report", "owner", 2*time.Minute)
+	s.must(err)
+	s.crash(old)
+	old.volume.End()
+	s.add(1)
+	time.Sleep(4 * time.Minute)
+}
+
+func voterIsCutOff(s *service) {
+	s.deploy(3)
+	leader := s.leader()
+	s.isolate(s.replicas[slices.IndexFunc(s.replicas, func(r *replica) bool { return r != leader })], true)
+	time.Sleep(3 * time.Minute)
+}
+
+func leadersStall(s *service) {
+	s.deploy(3)
+	for range 4 {
+		leader := s.leader()
+		s.isolate(leader, true)
+		time.Sleep(4 * time.Second)
+		s.isolate(leader, false)
+		time.Sleep(20 * time.Second)
+	}
+	time.Sleep(time.Minute)
+}
+
+// The replicas share a machine, and the last one wants another number of voters.
+func replicasAreMisconfigured(s *service) {
+	s.configure = func(r *replica) {
+		r.volume.machine = "the only machine"
+		if s.started == 3 {
+			r.config.Voters = 5
+		}
+	}
+	s.deploy(3)
+	time.Sleep(16 * time.Minute)
+}
+
+func registryIsUnreachable(s *service) {
+	s.deploy(1).volume.SetLink(clustertest.Link{Cut: true})
+	time.Sleep(4 * time.Minute)
+}
+
+func rulesAreInvalid(s *service) {
+	file := filepath.Join(s.harness.Dir, "rules")
+	s.must(os.WriteFile(file, []byte("billing hold invoices\n"), 0o600))
+	s.configure = func(r *replica) { r.config.Rules = file }
+	s.deploy(1)
+	s.must(os.WriteFile(file, []byte("billing may hold the invoices\n"), 0o600))
+	time.Sleep(4 * time.Minute)
+}
+
+func certificateExpires(s *service) {
+	public, private, err := ed25519.GenerateKey(nil)
+	s.must(err)
+	template := &x509.Certificate{
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(4 * time.Minute),
+		DNSNames: []string{"leases.example"}, IsCA: true, BasicConstraintsValid: true,
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	s.must(err)
+	leaf, err := x509.ParseCertificate(der)
+	s.must(err)
+	config := &tls.Config{
+		ServerName: "leases.example", RootCAs: x509.NewCertPool(),
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}},
+	}
+	config.RootCAs.AddCert(leaf)
+	s.configure = func(r *replica) {
+		r.config.Secret, r.config.TLS = "", func() (*tls.Config, error) { return config, nil }
+	}
+	s.deploy(1)
+	time.Sleep(5 * time.Minute)
+}
+
+type slowDisk struct{ raftstore.Disk }
+
+func (d slowDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.Records, error) {
+	v, records, err := d.Disk.Open(fresh)
+	return slowVolume{v}, records, err
+}
+
+type slowVolume struct{ raftstore.Volume }
+
+func (v slowVolume) Write(r raftstore.Records) error {
+	time.Sleep(300 * time.Millisecond)
+	return v.Volume.Write(r)
+}
+
+func diskIsSlow(s *service) {
+	s.configure = func(r *replica) { r.host.Disk = slowDisk{r.host.Disk} }
+	r := s.deploy(1)
+	for i := range 24 {
+		_, err := r.Acquire(r.ctx, fmt.Sprint("report ", i), "owner", 10*time.Second)
+		s.must(err)
+		time.Sleep(30 * time.Second)
+	}
+}
+
+func renewalsAreLate(s *service) {
+	r := s.deploy(1)
+	grant, err := r.Acquire(r.ctx, "report", "owner", 20*time.Second)
+	s.must(err)
+	for range 25 {
+		time.Sleep(16 * time.Second)
+		_, err := r.Renew(r.ctx, grant, grant.TTL)
+		s.must(err)
+	}
+}
+
+// The data is random, so it stays too large after compression.
+func dataGrows(s *service) {
+	s.configure = func(r *replica) { r.config.Quota.Data = 1 << 20 }
+	r := s.deploy(1)
+	for i := range 15 {
+		grant, err := r.Acquire(r.ctx, fmt.Sprint("report ", i), "owner", 10*time.Second)
+		s.must(err)
+		data := make([]byte, 60<<10)
+		rand.Read(data)
+		s.must(r.Put(r.ctx, grant, data))
+	}
+	time.Sleep(8 * time.Minute)
+}
+
+// startLeaseJob deploys one replica, and passes it a job of package lease whose counters have been scraped at zero.
+func startLeaseJob(s *service) (*replica, lease.Job) {
+	r := s.add(1)
+	job := lease.Job{Name: "report", Events: r.jobMetrics.Events("report"), Logger: slog.New(slog.DiscardHandler)}
+	s.deploy(0)
+	return r, job
+}
+
+func jobFails(s *service) {
+	r, job := startLeaseJob(s)
+	_ = lease.Run(r.ctx, r, job, func(context.Context, lease.Grant) error { return errors.New("the database is down") })
+	time.Sleep(time.Minute)
+}
+
+func leaseIsBroken(s *service) {
+	r, job := startLeaseJob(s)
+	_ = lease.Run(r.ctx, r, job, func(ctx context.Context, _ lease.Grant) error {
+		_, err := r.Break(ctx, job.Name)
+		if err == nil {
+			<-ctx.Done()
+		}
+		return err
+	})
+	time.Sleep(time.Minute)
+}
+
+func runOverruns(s *service) {
+	r, job := startLeaseJob(s)
+	r.work.Go(func() {
+		_ = lease.RunSchedule(r.ctx, r, job, lease.Every(20*time.Second), func(ctx context.Context, _ time.Time, _ lease.Grant) error {
+			return workFor(time.Minute)(ctx, nil)
+		})
+	})
+	time.Sleep(3 * time.Minute)
+}
+
+func migrationFails(s *service) {
+	s.addJobs = addOrdinaryJobs
+	s.deploy(1)
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Startup("migrate", "v2", func(context.Context, *jobs.Run) error { return errors.New("the column already exists") })
+	}
+	s.deploy(1)
+	time.Sleep(2 * time.Minute)
+}
+
+func replicaCrashesInARun(s *service) {
+	running := make(chan *replica, 1)
+	s.addJobs = func(r *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "1 0 * * *", func(ctx context.Context, run *jobs.Run) error {
+			running <- r
+			return workFor(time.Hour)(ctx, run)
+		})
+	}
+	s.deploy(4)
+	s.crash(<-running)
+	time.Sleep(3 * time.Minute)
+}
+
+func jobIsDropped(s *service) {
+	s.addJobs = addOrdinaryJobs
+	old := s.deploy(1)
+	s.addJobs = nil
+	s.deploy(1)
+	s.remove(old)
+	time.Sleep(7 * time.Minute)
+}
