@@ -9,6 +9,7 @@ require (
 )
 
 require (
+	github.com/netresearch/go-cron v0.19.0 // indirect
 	github.com/pandatix/go-abnf v0.5.5 // indirect
 	go.uber.org/goleak v1.3.0 // indirect
 )
@@ -32,7 +33,6 @@ require (
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.74.0 // indirect
 	github.com/prometheus/procfs v0.23.0 // indirect
-	github.com/robfig/cron/v3 v3.0.1 // indirect
 	go.etcd.io/bbolt v1.5.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
