@@ -34,14 +34,19 @@ type deployment struct {
 	nodes       []*raftlease.Node // the oldest first; the ID is the pod's name and address
 	deadPods    []string
 	faults      apiFaults
+	secret      string
 }
 
 // withDeployment calls f in virtual time, with three pods that vote. The API server runs outside the synctest
 // bubble, so time stands still during a request.
 func withDeployment(t *testing.T, f func(t *testing.T, d *deployment)) {
+	withDeploymentAndSecret(t, "", f)
+}
+
+func withDeploymentAndSecret(t *testing.T, secret string, f func(t *testing.T, d *deployment)) {
 	api := apitest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		d := &deployment{t: t, api: api, network: memnet.New()}
+		d := &deployment{t: t, api: api, network: memnet.New(), secret: secret}
 		d.addPods(3)
 		d.awaitVoters(3)
 		f(t, d)
@@ -113,7 +118,8 @@ func (d *deployment) startPods(pods int) {
 		registry.api.keepAlive = 0 // a goroutine that reads from an idle socket would stop virtual time
 		registry.api.getenv = d.faults.withLatency(registry.api.getenv)
 		n, err := raftlease.OpenOn(raftlease.Config{
-			ID: name, Dir: dataDir, Listen: ":7400", Cluster: cluster.Recorded(faultyRegistry{registry, &d.faults}), Logger: hclog.NewNullLogger(),
+			ID: name, Dir: dataDir, Listen: ":7400", Secret: d.secret,
+			Cluster: cluster.Recorded(faultyRegistry{registry, &d.faults}), Logger: hclog.NewNullLogger(),
 		}, on)
 		if err != nil {
 			d.t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -32,6 +33,7 @@ var imageArgs = map[string][]string{
 
 type container struct {
 	Name, Image string
+	Args        []string
 	Ports       []struct {
 		Name          string
 		ContainerPort int
@@ -97,7 +99,7 @@ func (w *worker) start() error {
 			return err
 		}
 	}
-	cmd := exec.Command(lab.program, imageArgs[c.Image]...)
+	cmd := exec.Command(lab.program, slices.Concat(imageArgs[c.Image], c.Args)...)
 	user := w.pod.Spec.SecurityContext
 	cmd.Env, cmd.Dir = env, "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user.RunAsUser, Gid: user.RunAsGroup}}

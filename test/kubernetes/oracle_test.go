@@ -18,6 +18,9 @@ type logLine struct {
 	Time, From, Until time.Time
 	Msg, Lease        string
 	Token             uint64
+
+	Replica, Night string // of "invoice written"
+	Number         int
 }
 
 // tenure is the time in which one process considered itself the holder of a lease. If the process was killed, the
@@ -34,6 +37,8 @@ type oracle struct {
 	tenures         map[string]*tenure
 	lastPollAt      time.Time // when the example's poller job last did work
 	lastPollProcess string    // the process in which the poller last did work
+	invoices        []logLine
+	migrations      int
 }
 
 // recordLine updates the tenures from one log line of a process. It reports whether the line merely continues a known
@@ -54,6 +59,10 @@ func (o *oracle) recordLine(process string, l logLine) (continues bool) {
 		if l.Lease == "poller" && l.From.After(o.lastPollAt) {
 			o.lastPollAt, o.lastPollProcess = l.From, process
 		}
+	case l.Msg == "invoice written":
+		o.invoices = append(o.invoices, l)
+	case l.Msg == "migrating":
+		o.migrations++
 	case l.Msg == "stopped" && t != nil && l.Time.Before(t.until):
 		t.until = l.Time
 	}
@@ -66,6 +75,13 @@ func (o *oracle) lastPoll() (at time.Time, pod string) {
 	defer o.mu.Unlock()
 	pod, _, _ = strings.Cut(o.lastPollProcess, "/")
 	return o.lastPollAt, pod
+}
+
+// work returns the invoices that the pods have written, and the number of their migrations.
+func (o *oracle) work() (invoices []logLine, migrations int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.invoices), o.migrations
 }
 
 // verdict returns the number of tenures and the violations: overlapping tenures, and tokens that do not increase.

@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 )
@@ -63,8 +64,8 @@ func rolloutWithSidecar(s *site) {
 	s.assertSameCluster(s.install(), s.rollout())
 }
 
-// A released lease with a TTL of an hour must not delay the next cluster. The oracle checks that tokens increase from
-// each generation to the next, and after the cluster record is lost.
+// A released lease with a TTL of an hour must not delay the next cluster, which starts with the lease data. The oracle checks
+// that tokens increase from each generation to the next, and after the cluster record is lost.
 func scaleToZeroAndReinstall(s *site) {
 	s.install()
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
@@ -74,6 +75,7 @@ func scaleToZeroAndReinstall(s *site) {
 	s.must(err)
 	s.must(c.Release(ctx, grant))
 	s.must(c.Close())
+	checkStateKept := s.markState()
 	for range 2 {
 		s.scale(0)
 		began := time.Now()
@@ -81,11 +83,13 @@ func scaleToZeroAndReinstall(s *site) {
 		s.awaitPoller()
 		s.t.Logf("the first grant came %v after the scale-up", time.Since(began).Round(100*time.Millisecond))
 		s.settle()
+		checkStateKept()
 	}
 	s.recreateNamespace()
 	s.install()
 }
 
+// Two of three machines reboot. Each other replica may restart once, to leave the lost cluster.
 func kubeletsRejectPods(s *site) {
 	voters := s.install().voters[:2]
 	for _, p := range voters {
@@ -95,7 +99,18 @@ func kubeletsRejectPods(s *site) {
 	s.powerOn(s.machines...)
 	s.awaitTermination(voters[0])
 	s.awaitTermination(voters[1])
+	rejected := time.Now()
+	s.awaitPoller()
+	s.t.Logf("the first grant came %v after the rejections", time.Since(rejected).Round(time.Second))
 	s.settle()
+	for _, p := range s.runningPods() {
+		if n := p.Status.ContainerStatuses[0].RestartCount; n > 1 {
+			s.t.Errorf("pod %s has restarted %d times", p.Metadata.Name, n)
+		}
+	}
+	if st, err := fetchStatus(s.runningPods()[0]); err != nil || !slices.ContainsFunc(st.Warnings, isDataLoss) {
+		s.t.Errorf("warnings %+v, error %v, want one of lost data", st.Warnings, err)
+	}
 }
 
 // The old pods' tokens become invalid before the first new pod starts.

@@ -194,7 +194,9 @@ func (s *site) client() *client.Client {
 	s.t.Helper()
 	var addrs []string
 	for _, p := range s.runningPods() {
-		addrs = append(addrs, net.JoinHostPort(p.Status.PodIP, nodePort))
+		if p.Status.PodIP != "" {
+			addrs = append(addrs, net.JoinHostPort(p.Status.PodIP, nodePort))
+		}
 	}
 	c, err := client.Open(client.Config{Addrs: addrs, Secret: s.secret})
 	s.must(err)

@@ -1,5 +1,5 @@
-# Replicas without persistent volumes. Leases survive the loss of any one pod, but not the
-# deletion of all pods at once. To survive that too, use ../statefulset.
+# Replicas without persistent volumes. Leases survive the loss of any one pod, and their data also an orderly
+# stop of all pods. To survive the sudden loss of most pods too, use ../statefulset.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: orders}
