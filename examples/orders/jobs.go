@@ -39,6 +39,7 @@ type worker struct {
 // newRunner returns a runner with the jobs of the service.
 func (w *worker) newRunner(store jobs.Store) *jobs.Runner {
 	r := jobs.New(store, jobs.Config{TTL: w.ttl, Require: lease.Exclusive, ShutdownTimeout: shutdownTimeout})
+	r.OnResult(w.metrics.ObserveResult)
 
 	// One replica migrates the database. This release starts no other job before that has succeeded.
 	r.Startup("migrate", w.schema, w.migrate, jobs.Options{Restartable: true, Events: w.metrics.Events("migrate")})
