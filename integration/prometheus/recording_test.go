@@ -1,3 +1,5 @@
+//go:build !race
+
 package prometheus_test
 
 import (
@@ -34,6 +36,8 @@ type recording struct {
 	ruleFiles []string
 	usedNames map[string]bool // the metrics that the rules use
 	began     time.Time
+	// ignoreUntil is the time before which checkAlerts disregards alerts.
+	ignoreUntil time.Duration
 
 	mu        sync.Mutex
 	instances int
@@ -146,7 +150,7 @@ func (r *recording) checkAlerts(t *testing.T, promtool string, end time.Duration
 	text, err := json.Marshal(object{ // JSON is YAML
 		"rule_files": r.ruleFiles, "evaluation_interval": seconds(evaluationInterval),
 		"tests": []object{{"interval": seconds(step), "input_series": input, "promql_expr_test": []object{{
-			"expr":      `group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[` + seconds(end) + `]))`,
+			"expr":      `group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[` + seconds(end-r.ignoreUntil) + `]))`,
 			"eval_time": seconds(end), "exp_samples": fired,
 		}}}},
 	})

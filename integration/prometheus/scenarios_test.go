@@ -1,3 +1,5 @@
+//go:build !race
+
 package prometheus_test
 
 import (
@@ -48,10 +50,16 @@ var scenarios = []struct {
 	{"a run overruns its schedule", runOverruns, []string{"ScheduledRunMissed"}},
 	{"a release's migration fails", migrationFails, []string{"JobRunFailed"}},
 	{"a replica crashes during a run", replicaCrashesInARun, []string{"JobCrashed", "JobRunFailed"}},
+	{"five minutes after the rollback of that release", migrationIsRolledBack, nil},
 	{"no replica runs a job", jobIsDropped, []string{"JobOverdue"}},
+	{"a run ignores its timeout", runHangs, []string{"JobHung"}},
+	{"the service is down at a scheduled time", timeIsMissed, []string{"JobSkipped"}},
+	{"replicas have different schedules", schedulesDiffer, []string{"JobConflict"}},
+	{"a pause is forgotten", pauseIsForgotten, []string{"JobPausedTooLong"}},
 }
 
 // The shipped rules are evaluated over the series that real nodes and job runners export.
+// The race detector would make these hours of virtual time six times slower, so tools/test-all runs them without it.
 func TestAlerts_OnRecordedSeries(t *testing.T) {
 	promtool := findPromtool(t)
 	for _, c := range scenarios {
@@ -68,18 +76,20 @@ func TestAlerts_OnRecordedSeries(t *testing.T) {
 	}
 }
 
-func TestAlerts_EachNodeRuleHasAScenario(t *testing.T) {
-	rules, err := os.ReadFile(monitoringDir + "alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestAlerts_EachRuleHasAScenario(t *testing.T) {
 	var covered []string
 	for _, c := range scenarios {
 		covered = append(covered, c.alerts...)
 	}
-	for _, m := range regexp.MustCompile(`alert: Raftlease(\w+)`).FindAllStringSubmatch(string(rules), -1) {
-		if !slices.Contains(covered, m[1]) {
-			t.Errorf("no scenario fires Raftlease%s", m[1])
+	for _, file := range []string{"alerts.yaml", "jobs.yaml"} {
+		rules, err := os.ReadFile(monitoringDir + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`alert: Raftlease(\w+)`).FindAllStringSubmatch(string(rules), -1) {
+			if !slices.Contains(covered, m[1]) {
+				t.Errorf("no scenario fires Raftlease%s", m[1])
+			}
 		}
 	}
 }
@@ -304,11 +314,20 @@ func runOverruns(s *service) {
 func migrationFails(s *service) {
 	s.addJobs = addOrdinaryJobs
 	s.deploy(1)
-	s.addJobs = func(_ *replica, runner *jobs.Runner) {
-		runner.Startup("migrate", "v2", func(context.Context, *jobs.Run) error { return errors.New("the column already exists") })
+	s.addJobs = func(r *replica, runner *jobs.Runner) {
+		runner.Startup("migrate", "v2", func(context.Context, *jobs.Run) error { return errors.New("the column already exists") },
+			jobs.Options{Events: r.jobMetrics.Events("migrate")})
 	}
 	s.deploy(1)
 	time.Sleep(2 * time.Minute)
+}
+
+func migrationIsRolledBack(s *service) {
+	migrationFails(s)
+	s.remove(s.replicas[1])
+	time.Sleep(5 * time.Minute)
+	s.ignoreUntil = time.Since(s.began)
+	time.Sleep(time.Minute)
 }
 
 func replicaCrashesInARun(s *service) {
@@ -331,4 +350,47 @@ func jobIsDropped(s *service) {
 	s.deploy(1)
 	s.remove(old)
 	time.Sleep(7 * time.Minute)
+}
+
+func runHangs(s *service) {
+	s.addJobs = func(r *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "1 0 * * *", func(_ context.Context, run *jobs.Run) error {
+			return workFor(time.Hour)(r.ctx, run)
+		}, jobs.Options{Timeout: time.Second})
+	}
+	s.deploy(1)
+	time.Sleep(4 * time.Minute)
+}
+
+// restartAfter stops all replicas in order, and starts one after d with a new recording. Its cluster has the saved data.
+func (s *service) restartAfter(d time.Duration) {
+	s.remove(s.replicas...)
+	time.Sleep(d)
+	s.recording = newRecording(s.t)
+	s.deploy(1)
+}
+
+func timeIsMissed(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "0 3 * * *", workFor(time.Second), jobs.Options{CatchUp: 30 * time.Minute})
+	}
+	s.deploy(1)
+	s.restartAfter(4 * time.Hour)
+	time.Sleep(2 * time.Minute)
+}
+
+func schedulesDiffer(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", fmt.Sprintf("0 %d * * *", s.started), workFor(time.Second))
+	}
+	s.deploy(2)
+	time.Sleep(13 * time.Minute)
+}
+
+func pauseIsForgotten(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) { runner.Loop("poller", workFor(time.Hour)) }
+	r := s.deploy(1)
+	s.must(jobs.Pause(r.ctx, r, "poller", 0))
+	s.restartAfter(25 * time.Hour)
+	time.Sleep(time.Minute)
 }
