@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-random vuln model release pin compat install-check
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -38,6 +38,9 @@ busy: ## three replicas whose jobs use all CPU, for 5 minutes in each of four wa
 
 kubernetes: ## the manifests and examples/orders on a real control plane, as root; about 5 minutes
 	go test ./test/kubernetes -v -count=1 -timeout 30m -lab
+
+kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
+	go test ./test/kubernetes -v -count=1 -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6
 
 OPERATIONS ?= 200
 kubernetes-random: ## OPERATIONS random operations on a real control plane, as root
