@@ -110,6 +110,7 @@ func (w *world) check(minCalls int) {
 	w.checkCancels(h)
 	w.checkAttempts(h)
 	w.checkReports(h)
+	w.checkHook(h)
 	for _, e := range h.epochs {
 		for _, t := range e.scheduledTimes() {
 			w.checkScheduledTime(h, t)
@@ -210,6 +211,32 @@ func (w *world) checkFirstAttempt(h history, c *call) {
 	})
 	if !deployed || newlyDeployed {
 		w.t.Errorf("the call %+v is for a time before its schedule was deployed", *c)
+	}
+}
+
+// checkHook checks that OnResult receives each recorded outcome once, and nothing else. It may miss one only if a fault
+// hid the response to its write.
+func (w *world) checkHook(h history) {
+	received := map[uint64]int{}
+	var skipped uint64
+	for _, r := range w.hookCalls {
+		if r.Outcome == jobrecord.Skipped {
+			skipped += uint64(r.Times)
+			continue
+		}
+		received[r.Token]++
+		if h.runs[r.Token].Outcome != r.Outcome {
+			w.t.Errorf("the hook received %+v, but the record has %+v", r, h.runs[r.Token])
+		}
+	}
+	for token, r := range h.runs {
+		mayMiss := w.wrongClocks || w.faultOverlaps(r.Ended, r.Ended.Add(ttl))
+		if n := received[token]; n > 1 || n == 0 && !mayMiss {
+			w.t.Errorf("the hook received %+v %d times", r, n)
+		}
+	}
+	if skipped > h.finalRecord.Counts.Skipped {
+		w.t.Errorf("the hook received %d skipped times, but the record counts %d", skipped, h.finalRecord.Counts.Skipped)
 	}
 }
 

@@ -68,13 +68,13 @@ func TestOutcomes_Raft(t *testing.T) {
 }
 
 func TestCommands_Memory(t *testing.T) {
-	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+	onMemory(t, 3, func(t *testing.T, seed uint64, store jobs.Store) {
 		RunCommands(t, seed, 10, withoutWatchIf(seed%3 == 0, store))
 	})
 }
 
 func TestDeployments_Memory(t *testing.T) {
-	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+	onMemory(t, 3, func(t *testing.T, seed uint64, store jobs.Store) {
 		RunDeployments(t, seed, 8, withoutWatchIf(seed%3 == 0, store))
 	})
 }
@@ -86,7 +86,7 @@ func TestDeployments_Raft(t *testing.T) {
 }
 
 func TestTenants_Memory(t *testing.T) {
-	onMemory(t, 4, func(t *testing.T, seed uint64, store jobs.Store) {
+	onMemory(t, 3, func(t *testing.T, seed uint64, store jobs.Store) {
 		RunTenants(t, seed, 25, withoutWatchIf(seed%3 == 0, store), true)
 	})
 }

@@ -67,6 +67,7 @@ type world struct {
 	mu              sync.Mutex
 	calls           []*call
 	versions        map[uint64]*recordVersion // the versions of the job record, by the token that wrote each
+	hookCalls       []jobs.Result             // what OnResult has received
 	logLines        []logLine
 	faults          []interval // the intervals in which a scheduled time need not run on time
 	pauses          []interval
@@ -265,6 +266,12 @@ func (w *world) start(i int) {
 	runner := jobs.New(r.asStore(), jobs.Config{Replica: fmt.Sprint("r", i), TTL: ttl, Logger: slog.New(r.link)})
 	runner.Cron(jobName, r.expression, func(ctx context.Context, run *jobs.Run) error { return w.jobFunc(ctx, r, run) },
 		jobs.Options{Attempts: w.maxAttempts, Backoff: w.backoff, Timeout: 35 * time.Second})
+	runner.OnResult(func(_, _ string, result jobs.Result, err error) {
+		if (err == nil) != (result.Outcome == jobrecord.Succeeded) {
+			w.t.Errorf("the hook receives %+v with the error %v", result, err)
+		}
+		w.withLock(func() { w.hookCalls = append(w.hookCalls, result) })
+	})
 	w.work.Go(func() {
 		defer close(r.done)
 		if err := runner.Run(ctx); err != nil {
