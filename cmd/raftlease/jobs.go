@@ -53,9 +53,9 @@ func (c *cli) jobsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "jobs",
 		Short: "List, pause, trigger, cancel and rerun jobs",
-		Long: `Operates the jobs of the Go package jobs and of "raftlease run --cron", on a
-cluster or a SQL store. Without a command, it lists them. A job's state is the
-first that applies:
+		Long: `Operates the jobs of the Go package jobs and of "raftlease run" with --cron or
+--shards, on a cluster or a SQL store. Without a command, it lists them. A job's
+state is the first that applies:
 
 ` + states.String() + `
 With access rules, list and show need the right to read the job's name, and the

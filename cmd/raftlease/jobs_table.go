@@ -25,7 +25,7 @@ func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) 
 	case prefix != "":
 		fmt.Fprintf(w, "No jobs found with the prefix %q.\n", prefix)
 	default:
-		fmt.Fprintln(w, `No jobs found. Jobs come from the Go package jobs and from "raftlease run --cron"; "raftlease ls" lists all leases.`)
+		fmt.Fprintln(w, `No jobs found. Jobs come from the Go package jobs and from "raftlease run" with --cron or --shards; "raftlease ls" lists all leases.`)
 	}
 	for _, job := range all {
 		success := "-"

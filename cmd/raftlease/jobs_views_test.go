@@ -6,8 +6,10 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +18,8 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/jobrecord"
@@ -86,6 +90,7 @@ func TestJobs_AllViewsAgree(t *testing.T) {
 	}
 	var recorded metricRecording
 	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+		c.open("a", raftlease.Alone())
 		all, seen := map[string]*scriptedJob{}, map[string]bool{}
 		for kind := range jobScripts {
 			all[kind] = &scriptedJob{virtualCluster: c, name: kind, expression: "22 1 * * *", version: "1", unblock: make(chan bool)}
@@ -117,6 +122,37 @@ func TestJobs_AllViewsAgree(t *testing.T) {
 	recorded.evaluate(t)
 }
 
+func TestJobs_ReportsLostData(t *testing.T) {
+	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+		registry := clustertest.NewMemory(1)
+		first := registry.Start("a")
+		c.open("a", cluster.Recorded(first))
+		if got := runCLI(t, nil, "jobs").want(t, exitOK); got.err != "" {
+			t.Errorf("a new cluster warns: %s", got.err)
+		}
+		c.network.Crash(virtualHost)
+		c.node.Close()
+		first.End()
+		c.open("b", cluster.Recorded(registry.Start("b")))
+		job := &scriptedJob{virtualCluster: c, name: "loop"}
+		job.start("work")
+		defer job.stop()
+		for _, args := range [][]string{{"jobs"}, {"jobs", "show", "loop"}} {
+			runCLI(t, nil, args...).want(t, exitOK, "warning: lease data was lost at 2000-01-01T")
+			if got := runCLI(t, nil, append(args, "-o", "json")...).want(t, exitOK); got.err != "" || !strings.Contains(got.out, `"kind": "data-lost"`) {
+				t.Errorf("%v as JSON:\n%s%s", args, got.out, got.err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		stream := httptest.NewRecorder()
+		c.handler.ServeHTTP(stream, httptest.NewRequestWithContext(ctx, "GET", "/stream", nil))
+		if !strings.Contains(stream.Body.String(), `"kind":"data-lost"`) {
+			t.Errorf("the status page gets no warning:\n%s", stream.Body)
+		}
+	})
+}
+
 // virtualCluster is one node in virtual time, which runCLI reaches at its default address.
 type virtualCluster struct {
 	t       *testing.T
@@ -137,21 +173,27 @@ func inVirtualCluster(t *testing.T, f func(*testing.T, *virtualCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &virtualCluster{t: t, network: memnet.New()}
 		dialMember = c.network.Host("operator").Dial
-		cfg := raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: virtualAddr, Cluster: raftlease.Alone(), Logger: slog.New(slog.DiscardHandler)}
-		machine := host.Machine(cfg.Dir)
-		machine.Network, machine.Holder = c.network.Host(virtualHost), virtualClock{}
-		var err error
-		c.node, err = raftlease.OpenOn(cfg, machine)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.node.Close()
-		if err := c.node.Ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		c.handler = newStatusHandler(c.node, false, false)
 		f(t, c)
 	})
+}
+
+// open starts the node with an empty disk, and waits until it is ready.
+func (c *virtualCluster) open(id string, in raftlease.Cluster) {
+	c.t.Helper()
+	cfg := raftlease.Config{ID: id, Dir: c.t.TempDir(), Listen: virtualAddr, Cluster: in, Logger: slog.New(slog.DiscardHandler)}
+	machine := host.Machine(cfg.Dir)
+	machine.Network, machine.Holder = c.network.Host(virtualHost), virtualClock{}
+	node, err := raftlease.OpenOn(cfg, machine)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { node.Close() })
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Hour)
+	defer cancel()
+	if err := node.Ready(ctx); err != nil {
+		c.t.Fatal(err)
+	}
+	c.node, c.handler = node, newStatusHandler(node, false, false)
 }
 
 // virtualClock is a holder's clock for a synctest bubble.

@@ -73,6 +73,16 @@ function go(number) {
   wake()
 }
 
+// goToJob moves the focus from an element to the next or previous job. It returns false where the leases come next.
+function goToJob(from, step) {
+  const buttons = [...document.querySelectorAll('#jobrows button')]
+  const to = from === list ? (step < 0 && at <= 0 ? buttons.at(-1) : null) : buttons[max(0, buttons.indexOf(from) + step)]
+  if (!to) return false
+  at = -1
+  to.focus()
+  return true
+}
+
 const KEYS = {
   '/': () => $('#q').focus(),
   ArrowDown: () => go(at + 1), ArrowUp: () => go(at - 1), Home: () => go(0), End: () => go(shown.length - 1),
@@ -86,15 +96,18 @@ addEventListener('keydown', e => {
     if (!searching) return pick('')
     e.target.value = ''
     e.target.oninput(e)
+    e.target.blur() // the list may be hidden
     return list.focus()
   }
+  const step = { ArrowDown: 1, ArrowUp: searching ? 0 : -1, Enter: searching ? 1 : 0 }[e.key]
+  if (step && goToJob(e.target, step)) return e.preventDefault()
   if (searching) {
     if (e.key !== 'ArrowDown' && e.key !== 'Enter') return
     e.preventDefault()
     list.focus()
     return go(0)
   }
-  if (!Object.hasOwn(KEYS, e.key) || e.key === 'Enter' && e.target !== list) return
+  if (!Object.hasOwn(KEYS, e.key) || e.key === 'Enter' && e.target !== list || !shown.length && /Home|End|Page/.test(e.key)) return
   e.preventDefault()
   if (/^Arrow|Home|End/.test(e.key)) list.focus({ preventScroll: true })
   KEYS[e.key]()

@@ -24,7 +24,7 @@ const PRESENCE = /^(.+)\/replica\/[0-9a-f]{16}\/\d+\/[^/]+$/
 // That lease and the one that stores the record of a job are internal.
 function classify(name) {
   if (name.endsWith('/.job') || name.includes('/replica/') && PRESENCE.test(name)) S.internal.add(name)
-  else if (jobOf(name)) S.jobLeases.add(name)
+  else if (S.jobs.size && jobOf(name)) S.jobLeases.add(name)
 }
 
 // jobOf returns the name of the job that holds a lease as its own or as a shard, or ''.

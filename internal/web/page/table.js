@@ -7,15 +7,19 @@ let shown = [], query = '', only = '' // the leases in the list, and why just th
 let pool = [], first = 0 // elements for the rows on screen, and the number of the first one
 let at = -1, selected = '' // the row that the keys are on; the lease in the panel
 
-// work returns the leases that are neither bookkeeping nor shown as a job.
-const work = () => S.internal.size || S.jobLeases.size ? S.order.filter(l => standsAlone(l.name)) : S.order
+// work returns the leases that are neither bookkeeping nor shown as a job. The search q finds a job by its name and
+// holder, so a search for a token or for the holder of a shard lists the lease instead.
+function work(q) {
+  const foundAsJob = l => jobOf(l.name).toLowerCase().includes(q) || S.jobs.has(l.name) && l.owner.toLowerCase().includes(q)
+  return S.internal.size || S.jobLeases.size ? S.order.filter(l => S.jobLeases.has(l.name) ? !foundAsJob(l) : !S.internal.has(l.name)) : S.order
+}
 
 // namesIn returns the names of the leases that a filter selects.
 const namesIn = set => set === 'internal' ? [...S.internal, ...S.jobLeases] : set === 'waited' ? [...S.waited].filter(name => !S.jobLeases.has(name)) : [...S[set]]
 
 function refilter(narrower) {
   stirred = false
-  const from = only ? namesIn(only).sort().map(lease) : narrower ? shown : work(), q = query.toLowerCase()
+  const q = query.toLowerCase(), from = only ? namesIn(only).sort().map(lease) : narrower && !S.jobs.size ? shown : work(q)
   shown = q ? from.filter(l => l.text.includes(q)) : from
   list.style.height = shown.length * rowHeight + 'px'
   attribute(list, 'aria-rowcount', shown.length)
@@ -115,7 +119,8 @@ function role(m) {
 
 function filters() {
   put($('#sets'), SETS.map(([set, name]) => {
-    const n = set === 'failed' ? needAttention() : set ? namesIn(set).length : S.order.length - S.internal.size - S.jobLeases.size + jobList.total
+    const internal = S.internal.size + S.jobLeases.size
+    const n = { '': S.order.length - internal + jobList.total, failed: needAttention(), internal }[set] ?? namesIn(set).length
     if (!S.order.length && !jobList.total || set && !n && only !== set) return ''
     const part = query && only === set ? count(shown.length + (set ? matchingJobs().length : jobList.matching)) + ' of ' : ''
     return `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>`

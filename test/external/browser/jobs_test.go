@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,7 +14,9 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
+	"github.com/raftlease/raftlease/internal/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -95,8 +98,9 @@ func TestPage_Jobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.awaitText("#jobs", "purge canceled")
+	b.eval(`document.querySelector('#last').click()`)
+	b.awaitText("#side .ev", "canceled, billing-")
 	b.eval(`document.querySelector('#x').click()`)
-	b.awaitText("#last", "purge canceled")
 	b.pressKeys("-----") // the runs stay in view on a slow machine
 	for job, class := range map[string]string{"report": "r-bad", "migrate": "r-ok", "purge": "r-warn", "mail": "s"} {
 		b.awaitElement(fmt.Sprintf("[data-job=%s] .lane .%s", job, class))
@@ -137,6 +141,14 @@ func TestPage_Jobs(t *testing.T) {
 	b.eval(`document.querySelector('[data-k=""]').click()`)
 	b.pressKeys("/invoices/7")
 	b.awaitText("#jobs .row:only-child", "invoices/7")
+	b.pressKeys(kb.Enter + kb.Enter)
+	b.awaitText("#side h2", "invoices/7")
+	shard, err := n.Get(ctx, "mail/shard/1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.pressKeys(fmt.Sprintf("/%s/%d", kb.Escape, shard.Token))
+	b.awaitText("#rows .row", "mail/shard/1")
 }
 
 var readmePicture = flag.String("picture", "", "write the screenshot for README.md to this file, which takes a minute")
@@ -158,6 +170,7 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 		}
 	}
 	healthy := func(*jobs.Run) error { return nil }
+	nightly := fmt.Sprintf("30 %d * * *", time.Now().UTC().Add(12*time.Hour).Hour()) // not due during the test
 	for _, pod := range pods {
 		startRunner(t, c.client, pod, func(runner *jobs.Runner) {
 			runner.Startup("migrate", "v42", work(time.Second, healthy))
@@ -170,13 +183,13 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 				}
 				return nil
 			}))
-			runner.Cron("invoices", "30 2 29 2 *", work(2*time.Second, func(*jobs.Run) error {
+			runner.Cron("invoices", nightly, work(2*time.Second, func(*jobs.Run) error {
 				return errors.New("upload invoices-2026-12.csv: warehouse.internal returned 502 Bad Gateway")
 			}), jobs.Options{Attempts: 4, Backoff: 4 * time.Second})
-			runner.Cron("purge", "0 4 * * 0", succeed)
+			runner.Cron("purge", nightly, succeed)
 		})
 	}
-	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 660)
+	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 730)
 	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "purge")
 	if err := errors.Join(jobs.Trigger(t.Context(), c.client, "invoices"), jobs.Pause(t.Context(), c.client, "purge", 48*time.Hour)); err != nil {
 		t.Fatal(err)
@@ -198,4 +211,45 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 		b.awaitText("#side", "Recent runs")
 		b.screenshot(filepath.Join(*screenshotDir, "replicas-panel-390.png"))
 	}
+}
+
+// The records are written directly, because a runner takes minutes to reach these states.
+func TestPage_JobProblems(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	ctx, now := t.Context(), time.Now()
+	ago := func(d time.Duration) time.Time { return now.Add(-d) }
+	run, err := n.Acquire(ctx, "stuck", "web-1/ABCDEFGH", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, record := range map[string]jobrecord.Record{
+		"stuck": {
+			Current: &jobs.Result{ScheduledAt: ago(time.Hour), Started: ago(time.Hour), Token: run.Token},
+			Control: &jobrecord.Control{Token: run.Token, Deadline: ago(30 * time.Minute)},
+		},
+		"late":  {Recent: []jobs.Result{{Outcome: jobrecord.Skipped, Error: jobrecord.ReasonLate + "1h late", ScheduledAt: ago(7 * time.Hour), Ended: now}}},
+		"split": {Conflict: &jobrecord.Conflict{Since: ago(time.Hour), Last: now.Add(2 * time.Minute), Other: "cron @daily Asia/Tokyo"}},
+	} {
+		record.Kind = jobrecord.KindCron
+		data, _ := record.Encode(nil) // a failure shows as a missing job
+		g, err := n.Acquire(ctx, name+jobrecord.Suffix, "test", time.Hour)
+		if err = cmp.Or(err, n.Put(ctx, g, data)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := openTab(t, url, 1280, 600)
+	b.awaitText("h1", "3 jobs need attention")
+	b.awaitText("#sets", "Need attention 3")
+	b.awaitText("#jobs", "stuck hung web-1", "late skipped", "more than 1h late", "← skipped 7 h ago", "split idle, conflict", "Other replicas have cron @daily Asia/Tokyo")
+	b.awaitElement("[data-job=stuck] .lane .r-bad")
+	b.eval(`document.querySelector('[data-s="86400000"]').click()`)
+	b.awaitElement("[data-job=late] .lane .skip")
+	if *screenshotDir != "" {
+		b.screenshot(filepath.Join(*screenshotDir, "problems.png"))
+	}
+	b.eval(`document.querySelector('[data-job=late]').click()`)
+	b.awaitText("#side", "raftlease jobs rerun late")
 }
