@@ -135,6 +135,14 @@ tests:
     exp_samples:
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseNoLeader",alertstate="firing",severity="critical",job="o"}'}
 
+- name: leadership moves between the scrapes
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_leader{job="o",instance="a"}', values: 1x4 0x4 1x10}
+  - {series: 'raftlease_healthy{job="o",instance="a"}', values: 1x20}
+  promql_expr_test:
+  - {expr: 'count_over_time(ALERTS[5m])', eval_time: 5m, exp_samples: []}
+
 - name: one of three voters is down
   interval: 15s
   input_series:
