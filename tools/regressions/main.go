@@ -1,6 +1,9 @@
 // Command regressions compares failover with that of the released commits. It runs the same seeded network scenarios
 // (package test/cluster/scenario) on the working tree and on each release. It lists every scenario in which the working
-// tree loses a lease that a release keeps, or needs over a second more to serve again, and then fails.
+// tree loses a lease that a release keeps, or needs over a second more to serve again.
+//
+// The command fails if it lists a scenario for the latest release. For earlier releases it also lists the trade-offs
+// that have been accepted since, which docs/design/failover.md describes.
 //
 // Timers are random, so a scenario that looks worse is repeated, and the medians decide. The command needs the git
 // history.
@@ -26,7 +29,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the first scenario")
 	runs      = flag.Uint64("runs", 500, "number of scenarios")
-	releases  = flag.String("releases", "fafea46,16d2c6d", "comma-separated commits to compare with")
+	releases  = flag.String("releases", "fafea46,16d2c6d", "comma-separated commits to compare with, the latest first")
 	cacheDir  = flag.String("cache", "", "directory that keeps the results of the releases between calls")
 )
 
@@ -50,19 +53,26 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for name := range strings.SplitSeq(*releases, ",") {
+	var verdict error
+	for i, name := range strings.Split(*releases, ",") {
 		release, err := buildRelease(ctx, dir, name, *cacheDir)
 		if err != nil {
 			return err
 		}
-		errs = append(errs, compareAll(ctx, current, release))
+		total, err := compareAll(ctx, current, release)
+		if err != nil {
+			return err
+		}
+		fmt.Printf("against %s: %v\n", name, total)
+		if i == 0 && total.regressions > 0 {
+			verdict = fmt.Errorf("%d scenarios are worse than on %s", total.regressions, name)
+		}
 	}
-	return errors.Join(errs...)
+	return verdict
 }
 
 // compareAll compares two builds in all scenarios, as many at a time as there are processors.
-func compareAll(ctx context.Context, current, release *build) error {
+func compareAll(ctx context.Context, current, release *build) (summary, error) {
 	var (
 		workers sync.WaitGroup
 		started atomic.Uint64
@@ -90,9 +100,5 @@ func compareAll(ctx context.Context, current, release *build) error {
 		})
 	}
 	workers.Wait()
-	fmt.Printf("against %s: %v\n", release.name, total)
-	if total.regressions > 0 {
-		errs = append(errs, fmt.Errorf("%d scenarios are worse than on %s", total.regressions, release.name))
-	}
-	return errors.Join(append(errs, ctx.Err())...)
+	return total, errors.Join(append(errs, ctx.Err())...)
 }
