@@ -11,7 +11,7 @@ import (
 const (
 	// tolerance is how much longer an outage may be than on a release.
 	tolerance = time.Second
-	// repetitions is how often a scenario runs on each build if its first run looks worse.
+	// repetitions is how often a scenario runs on each build while the medians look worse. It is odd.
 	repetitions = 7
 )
 
@@ -43,11 +43,14 @@ func compare(current, release func(repetition int) (result, error)) (c compariso
 		}
 		ours, theirs = append(ours, a), append(theirs, b)
 		c.current, c.release = ours[0], theirs[0]
-		if describeRegression(c.current, c.release) == "" {
-			return c, nil
+		if len(ours)%2 == 0 {
+			continue
+		}
+		c.regression = describeRegression(median(ours), median(theirs))
+		if c.regression == "" {
+			break
 		}
 	}
-	c.regression = describeRegression(median(ours), median(theirs))
 	return c, nil
 }
 

@@ -25,8 +25,8 @@ func TestCompare(t *testing.T) {
 		"better":              {[]result{fast}, []result{slow}, "", 1},
 		"a second slower":     {[]result{{Outage: 2 * time.Second}}, []result{fast}, "", 1},
 		"neither recovers":    {[]result{{Outage: time.Minute, Stuck: true}}, []result{{Outage: 20 * time.Second, Stuck: true}}, "", 1},
-		"slower by chance":    {[]result{slow, fast, fast}, []result{fast}, "", repetitions},
-		"a loss by chance":    {[]result{lost(1), fast, fast}, []result{fast}, "", repetitions},
+		"slower by chance":    {[]result{slow, fast, fast}, []result{fast}, "", 3},
+		"a loss by chance":    {[]result{lost(1), fast, fast}, []result{fast}, "", 3},
 		"mostly slower":       {[]result{slow, fast}, []result{fast}, "no grant for 2.1 s instead of 1.0 s", repetitions},
 		"another node's loss": {[]result{lost(1), lost(1, 2), fast}, []result{lost(0)}, "nodes [1] lose their leases instead of [0]", repetitions},
 	} {
