@@ -101,6 +101,13 @@ func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err er
 // readRecord returns a copy of the latest version of the record that this replica has seen, and reads the store only if
 // there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered.
 func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
+	// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
+	// the processor time that they need, and a later version often replaces it in the meantime.
+	leave := j.runner.calls.enter(ctx, time.Now(), nil)
+	if leave == nil {
+		return nil, context.Cause(ctx)
+	}
+	leave()
 	err = j.retry(ctx, func() error {
 		data := j.feed.data.Load()
 		if data == nil {

@@ -116,8 +116,13 @@ func (j *job) compete(ctx context.Context, preview *plan, planner func(*plan)) e
 		return nil
 	}
 	defer leaveCalls()
-	if changed, err := j.recordChangedSince(ctx, j.lastRead); changed || err != nil {
-		return err
+	if data := j.feed.data.Load(); data == nil || !bytes.Equal(*data, j.lastRead) {
+		return nil
+	}
+	if j.runner.shardWatch == nil {
+		if changed, err := j.recordHasChanged(ctx); changed || err != nil {
+			return err
+		}
 	}
 	settings := j.leaseJob()
 	settings.NoWait = true
@@ -129,9 +134,9 @@ func (j *job) compete(ctx context.Context, preview *plan, planner func(*plan)) e
 	})
 }
 
-// recordChangedSince reads the record, and reports whether it differs from previewed. Another replica has then usually
-// done the work, and one read has saved five writes.
-func (j *job) recordChangedSince(ctx context.Context, previewed []byte) (bool, error) {
+// recordHasChanged reads a polled record, and reports whether it differs from the preview's. Another replica has then
+// usually done the work, and one read has saved four writes.
+func (j *job) recordHasChanged(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	seen := j.feed.data.Load()
@@ -140,7 +145,7 @@ func (j *job) recordChangedSince(ctx context.Context, previewed []byte) (bool, e
 		return false, err
 	}
 	j.feed.replace(seen, companion.Data)
-	return !bytes.Equal(companion.Data, previewed), nil
+	return !bytes.Equal(companion.Data, j.lastRead), nil
 }
 
 // execute makes one run under the grant g: it plans and starts the run, calls the function and records the outcome. A

@@ -24,7 +24,15 @@ func Decode(data []byte) (*Record, error) {
 	if len(data) == 0 {
 		return r, nil
 	}
-	err := json.Unmarshal(bytes.TrimRight(data, " "), r) // the parser would scan the padding twice
+	data = bytes.TrimRight(data, " ") // the parser would scan the padding twice
+	strict := json.NewDecoder(bytes.NewReader(data))
+	strict.DisallowUnknownFields()
+	err := strict.Decode(r)
+	r.complete = err == nil && strict.InputOffset() == int64(len(data))
+	if !r.complete {
+		*r = Record{}
+		err = json.Unmarshal(data, r)
+	}
 	switch {
 	case r.Format > Format:
 		return nil, fmt.Errorf("%w: format is %d, want %d; upgrade raftlease", ErrUnreadable, r.Format, Format)
@@ -45,14 +53,14 @@ func (r Record) Encode(previous []byte) ([]byte, error) {
 	}
 	r.Format = Format
 	var unknown map[string]json.RawMessage
-	if len(previous) > 0 {
+	if len(previous) > 0 && !r.complete {
 		if err := json.Unmarshal(bytes.TrimRight(previous, " "), &unknown); err != nil {
 			return nil, err
 		}
-	}
-	for field := range reflect.TypeFor[Record]().Fields() {
-		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		delete(unknown, key)
+		for field := range reflect.TypeFor[Record]().Fields() {
+			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			delete(unknown, key)
+		}
 	}
 	for {
 		data, err := json.Marshal(r)

@@ -92,6 +92,8 @@ type Record struct {
 	Restart      uint64    `json:"restart,omitempty"`   // the token of LastFailure, if that run starts again as the same attempt
 	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if no replica has its version any more
 	HadShards    bool      `json:"hadShards,omitempty"` // an earlier definition may have left checkpoints of shards
+
+	complete bool // Decode has found no unknown field, so Encode need not parse the data again
 }
 
 // Definition describes the job as the record has it, such as "8 shards".
