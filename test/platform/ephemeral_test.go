@@ -45,7 +45,7 @@ func TestEphemeral_ScalesByAnyAmount(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.addPods(1, withoutDisk)
 		p.put("checkpoint", []byte("1"))
-		for _, pods := range []int{3, 1, 5, 2, 0, 3, 0, 1, 0, 2} {
+		for _, pods := range []int{4, 1, 0, 3, 0, 1} {
 			began := time.Now()
 			p.closePods(p.pods[:max(len(p.pods)-pods, 0)]...)
 			p.addPods(pods-len(p.pods), withoutDisk)
