@@ -23,6 +23,7 @@ import (
 	"github.com/raftlease/raftlease/internal/clock"
 	"github.com/raftlease/raftlease/internal/host"
 	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/raftstore"
 	"github.com/raftlease/raftlease/jobs"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
@@ -183,6 +184,7 @@ func (c *virtualCluster) open(id string, in raftlease.Cluster) {
 	cfg := raftlease.Config{ID: id, Dir: c.t.TempDir(), Listen: virtualAddr, Cluster: in, Logger: slog.New(slog.DiscardHandler)}
 	machine := host.Machine(cfg.Dir)
 	machine.Network, machine.Holder = c.network.Host(virtualHost), virtualClock{}
+	machine.Disk = volatileDisk{machine.Disk}
 	node, err := raftlease.OpenOn(cfg, machine)
 	if err != nil {
 		c.t.Fatal(err)
@@ -195,6 +197,19 @@ func (c *virtualCluster) open(id string, in raftlease.Cluster) {
 	}
 	c.node, c.handler = node, newStatusHandler(node, false, false)
 }
+
+// volatileDisk drops the writes to its table, which a node reads only when it starts. Two virtual hours would otherwise
+// wait for thousands of real flushes.
+type volatileDisk struct{ raftstore.Disk }
+
+func (d volatileDisk) Open(fresh raftstore.Records) (raftstore.Volume, raftstore.Records, error) {
+	volume, records, err := d.Disk.Open(fresh)
+	return volatileVolume{volume}, records, err
+}
+
+type volatileVolume struct{ raftstore.Volume }
+
+func (volatileVolume) Write(raftstore.Records) error { return nil }
 
 // virtualClock is a holder's clock for a synctest bubble.
 type virtualClock struct{}
