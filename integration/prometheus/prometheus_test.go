@@ -131,7 +131,9 @@ raftlease_job_losses_total{name="orders",reason="taken"} 0
 // This is the code that docs/operations/monitoring.md recommends for a service.
 func TestService(t *testing.T) {
 	node, registry, mux := openNode(t), upstream.NewRegistry(), http.NewServeMux()
-	registry.MustRegister(prometheus.New(node)) // github.com/raftlease/raftlease/integration/prometheus
+	store := node
+	registry.MustRegister(prometheus.NewJobStatus(store, "")) // github.com/raftlease/raftlease/integration/prometheus
+	registry.MustRegister(prometheus.New(node))
 	jobs := prometheus.NewJobs()
 	registry.MustRegister(jobs)
 	job := lease.Job{Name: "orders", Events: jobs.Events("orders")} // on any store
