@@ -86,10 +86,11 @@ func median(runs []result) (m result) {
 
 // summary counts the comparisons with one release.
 type summary struct {
-	scenarios, looksWorse, looksBetter, regressions int
+	scenarios, looksWorse, looksBetter int
+	worseSeeds                         []uint64 // the scenarios that are worse in the medians
 }
 
-func (s *summary) add(c comparison) {
+func (s *summary) add(seed uint64, c comparison) {
 	s.scenarios++
 	if describeRegression(c.current, c.release) != "" {
 		s.looksWorse++
@@ -98,11 +99,11 @@ func (s *summary) add(c comparison) {
 		s.looksBetter++
 	}
 	if c.regression != "" {
-		s.regressions++
+		s.worseSeeds = append(s.worseSeeds, seed)
 	}
 }
 
 func (s summary) String() string {
 	return fmt.Sprintf("%d scenarios; the first run was better in %d and worse in %d; %d stay worse in the median of %d runs",
-		s.scenarios, s.looksBetter, s.looksWorse, s.regressions, repetitions)
+		s.scenarios, s.looksBetter, s.looksWorse, len(s.worseSeeds), repetitions)
 }

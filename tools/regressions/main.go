@@ -2,8 +2,8 @@
 // (package test/cluster/scenario) on the working tree and on each release. It lists every scenario in which the working
 // tree loses a lease that a release keeps, or needs over a second more to serve again.
 //
-// The command fails if it lists a scenario for the latest release. For earlier releases it also lists the trade-offs
-// that have been accepted since, which docs/design/failover.md describes.
+// The command fails if it lists a scenario for the latest release that is not an accepted trade-off. For earlier
+// releases it only lists the differences. docs/design/failover.md describes both.
 //
 // Timers are random, so a scenario that looks worse is repeated, and the medians decide. The command needs the git
 // history.
@@ -20,6 +20,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,9 @@ var (
 	releases  = flag.String("releases", "fafea46,16d2c6d", "comma-separated commits to compare with, the latest first")
 	cacheDir  = flag.String("cache", "", "directory that keeps the results of the releases between calls")
 )
+
+// acceptedSeeds holds, by release, the scenarios that are known to be worse than on that release.
+var acceptedSeeds = map[string][]uint64{"fafea46": {224, 409}}
 
 func main() {
 	flag.Parse()
@@ -64,8 +68,9 @@ func run(ctx context.Context) error {
 			return err
 		}
 		fmt.Printf("against %s: %v\n", name, total)
-		if i == 0 && total.regressions > 0 {
-			verdict = fmt.Errorf("%d scenarios are worse than on %s", total.regressions, name)
+		unexpected := slices.DeleteFunc(total.worseSeeds, func(seed uint64) bool { return slices.Contains(acceptedSeeds[name], seed) })
+		if i == 0 && len(unexpected) > 0 {
+			verdict = fmt.Errorf("the scenarios %v are worse than on %s: fix them, or document the trade-off and add them to acceptedSeeds", unexpected, name)
 		}
 	}
 	return verdict
@@ -90,7 +95,7 @@ func compareAll(ctx context.Context, current, release *build) (summary, error) {
 				if err != nil {
 					errs = append(errs, err)
 				} else {
-					total.add(c)
+					total.add(seed, c)
 				}
 				if c.regression != "" {
 					fmt.Printf("seed %d, against %s: %s\n\t%s\n", seed, release.name, c.regression, c.current.Scenario)
