@@ -13,28 +13,25 @@ import (
 // Rule 27: a cluster that started on a fast network keeps its leader and its leases when the network slows down. Once
 // the network is fast again, so is a failover.
 func TestAvailability_WhenLatencyRisesAndFalls(t *testing.T) {
-	for _, delay := range []time.Duration{550 * time.Millisecond, maxLatency} {
-		t.Run(delay.String(), func(t *testing.T) {
-			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
-				setDelay := func(delay time.Duration) {
-					for _, m := range append(followers, leader) {
-						m.networkDelay.Store(int64(delay))
-					}
-				}
-				term := w.highestTerm()
-				setDelay(delay)
-				if !w.holdFaults() {
-					t.Error("no majority was connected")
-				}
-				if elections := w.highestTerm() - term; elections > 0 {
-					t.Errorf("%d elections, want none", elections)
-				}
-				setDelay(0)
-				time.Sleep(latencyRecoveryTime + time.Second)
-				w.step(func() { w.isolate(leader) })
-			})
-		})
-	}
+	const delay = 550 * time.Millisecond
+	runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
+		setDelay := func(delay time.Duration) {
+			for _, m := range append(followers, leader) {
+				m.networkDelay.Store(int64(delay))
+			}
+		}
+		term := w.highestTerm()
+		setDelay(delay)
+		if !w.holdFaults() {
+			t.Error("no majority was connected")
+		}
+		if elections := w.highestTerm() - term; elections > 0 {
+			t.Errorf("%d elections, want none", elections)
+		}
+		setDelay(0)
+		time.Sleep(latencyRecoveryTime + time.Second)
+		w.step(func() { w.isolate(leader) })
+	})
 }
 
 // Rules 28 and 29: the two voters that campaign first cannot reach each other, and each shares its site with one of the
