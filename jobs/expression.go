@@ -36,7 +36,7 @@ const (
 
 var (
 	// RobfigCompat gives an expression the times that it has in Kubernetes, and in the records of running clusters.
-	cronParser = cron.NewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow |
+	cronParser = cron.MustNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow |
 		cron.Descriptor | cron.Extended | cron.RobfigCompat).WithMaxSearchYears(searchYears)
 
 	zonePrefix = regexp.MustCompile(`^(?:CRON_)?TZ=(\S*)\s*`)
