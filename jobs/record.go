@@ -1,0 +1,149 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// readRecord returns a copy of the latest version of the record that this replica has seen, and reads the store only if
+// there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered.
+func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
+	// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
+	// the processor time that they need, and a later version often replaces it in the meantime.
+	leave := j.runner.calls.enter(ctx, time.Now(), nil)
+	if leave == nil {
+		return nil, context.Cause(ctx)
+	}
+	leave()
+	err = j.retry(ctx, func() error {
+		data := j.feed.data.Load()
+		if data == nil {
+			companion, err := j.getLease(ctx, j.name+jobrecord.Suffix)
+			if err != nil {
+				return err
+			}
+			data = &companion.Data
+			j.feed.data.CompareAndSwap(nil, data)
+		}
+		j.lastRead = *data
+		record, err = jobrecord.Decode(*data)
+		if err != nil {
+			j.feed.data.CompareAndSwap(data, nil)
+		}
+		return err
+	})
+	return record, err
+}
+
+// loadRecord is readRecord for a job that waits for work. If Forget has deleted the record, it registers the job again.
+func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
+	for {
+		record, err := j.readRecord(ctx)
+		if err != nil {
+			return nil, err
+		}
+		j.observeRival(ctx, record)
+		if record.Kind != "" || j.kind == jobrecord.KindStartup && j.hasSucceeded() {
+			return record, nil
+		}
+		if err := j.register(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// update makes one attempt to change the job's record, as updateRecord describes. It then passes the outcomes that change
+// has added with addOutcome to the hooks.
+func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecord.Record) error) error {
+	select {
+	case j.feed.writing <- struct{}{}:
+	case <-ctx.Done():
+		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
+	}
+	var recorded []outcome
+	var seen *[]byte
+	var stored []byte
+	store, unlock := j.store, func() { <-j.feed.writing }
+	if since.Equal(urgent) {
+		store, unlock = j.releaseInBackground(ctx, unlock)
+	}
+	err := awaitOtherWriters(ctx, func() error {
+		return j.runner.call(ctx, since, func(ctx context.Context) (err error) {
+			stored, err = updateRecord(ctx, store, j.name, j.config.TTL, func(r *jobrecord.Record) error {
+				for _, o := range j.unconfirmed { // the response to the previous write was lost
+					if r.Has(o.Result) {
+						recorded = append(recorded, o)
+					}
+				}
+				j.unconfirmed, seen = nil, j.feed.data.Load()
+				return change(r)
+			})
+			return err
+		})
+	})
+	if err == nil {
+		recorded, j.unconfirmed = append(recorded, j.unconfirmed...), nil
+		j.feed.replace(seen, stored)
+	}
+	unlock()
+	for _, o := range recorded {
+		for _, hook := range j.runner.hooks {
+			hook(j.name, j.kind, o.Result, o.err)
+		}
+	}
+	return err
+}
+
+// releaseInBackground returns a store that postpones the release of the companion lease, and a function that starts this
+// release and calls unlock after it. A run then need not wait for the release, and when many jobs are due, the release
+// waits behind their starts.
+func (j *job) releaseInBackground(ctx context.Context, unlock func()) (Store, func()) {
+	store := &postponedRelease{Store: j.store}
+	release := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, shutdownGrace) // after that, the lease is left to expire
+		defer cancel()
+		for {
+			err := j.store.Release(ctx, store.grant)
+			if err == nil || errors.Is(err, lease.ErrClosed) || !sleep(ctx, firstRetryDelay, nil) {
+				return err
+			}
+		}
+	}
+	return store, func() {
+		j.runner.jobsReturned.Go(func() {
+			defer unlock()
+			if store.grant.Token != 0 {
+				_ = j.runner.call(context.WithoutCancel(ctx), time.Now(), release)
+			}
+		})
+	}
+}
+
+// postponedRelease is a store that only notes the grant that it is asked to release.
+type postponedRelease struct {
+	Store
+	grant lease.Grant
+}
+
+func (s *postponedRelease) Release(_ context.Context, g lease.Grant) error {
+	s.grant = g
+	return nil
+}
+
+// checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
+// Calling it inside an update of the record fences that update, because any later holder can read the record only after
+// the update.
+func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	jobLease, err := getLease(ctx, j.store, g.Name)
+	if err == nil && jobLease.Token != g.Token {
+		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: jobLease.Owner, NewToken: jobLease.Token}
+	}
+	return jobLease, err
+}
