@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261226214248-3c20f080b1ae
+require github.com/raftlease/raftlease v0.0.0-20261227074404-e7564489cd9b
 
 require (
 	github.com/netresearch/go-cron v0.19.0 // indirect
