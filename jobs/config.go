@@ -40,7 +40,7 @@ type Config struct {
 
 	// ShutdownTimeout is how long runs of cron jobs and start-up tasks may go on after a shutdown has begun, before their
 	// context is canceled. They keep their leases, and their outcomes count as usual. No new run starts, and loops and
-	// shards move at once. Give the process at least 15 s more to exit. Defaults to 0, which cancels runs at once.
+	// shards move at once. Run can take 3 s more to record the outcomes. Defaults to 0, which cancels runs at once.
 	ShutdownTimeout time.Duration
 
 	// MaxRuns limits the runs of cron jobs that are in progress on this replica. Further runs go to other replicas, or

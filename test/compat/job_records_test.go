@@ -69,7 +69,7 @@ func saveJobs(t *testing.T, path string) {
 	must(t, err, os.WriteFile(path, append(text, '\n'), 0o644))
 }
 
-// restore returns a store with the saved data, and with the saved grants under their original tokens. Nobody renews them.
+// restore returns a store with the saved data, and with the saved grants under their original tokens. They are not renewed.
 func (s savedJobs) restore(t *testing.T) *memstore.Store {
 	store, ctx := memstore.New(), t.Context()
 	t.Cleanup(func() { store.Close() })

@@ -55,7 +55,7 @@ func (w *world) checkCancels(h history) {
 			continue
 		}
 		if !w.wrongClocks && !overlapsAny(w.cancels, r.Started, r.Ended.Add(time.Millisecond)) {
-			w.t.Errorf("nobody canceled %+v", r)
+			w.t.Errorf("no command canceled %+v", r)
 		}
 		w.checkNotRetried(h, r)
 	}
