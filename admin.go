@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/secure"
 )

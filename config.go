@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/lease"
 )
 

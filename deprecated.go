@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/raftlease/raftlease/internal/deprecated"
+	"github.com/raftlease/raftlease/internal/network/deprecated"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -1,8 +1,8 @@
 package raftlease
 
 import (
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/membership"
-	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
 // These errors say why [Open] failed or why a node stopped ([Node.Err]). Test for them with errors.Is; the full message

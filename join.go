@@ -3,8 +3,8 @@ package raftlease
 import (
 	"time"
 
-	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/transport"
 )
 

@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/renewal"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/raftlease/raftlease/internal/dispatch"
-	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/state"
+	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/internal/node/dispatch"
 	"github.com/raftlease/raftlease/lease"
 )
 

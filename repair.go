@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/membership"
-	"github.com/raftlease/raftlease/internal/raftstore"
 )
 
 // isRepairable reports whether err means a damaged data directory that the node may be able to rebuild from other

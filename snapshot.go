@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/backup"
-	"github.com/raftlease/raftlease/internal/dispatch"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/membership"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/node/backup"
+	"github.com/raftlease/raftlease/internal/node/dispatch"
 	"github.com/raftlease/raftlease/lease"
 )
 

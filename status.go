@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/granter"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/membership"
-	"github.com/raftlease/raftlease/internal/monitor"
-	"github.com/raftlease/raftlease/internal/web"
+	"github.com/raftlease/raftlease/internal/node/monitor"
+	"github.com/raftlease/raftlease/internal/node/web"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

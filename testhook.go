@@ -1,8 +1,8 @@
 package raftlease
 
 import (
-	"github.com/raftlease/raftlease/internal/replica"
-	"github.com/raftlease/raftlease/internal/testhook"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/node/testhook"
 )
 
 // Tests outside this package reach the components of a node through testhook.Of.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/node/access"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/secure"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlease/raftlease/internal/dispatch"
-	"github.com/raftlease/raftlease/internal/watch"
+	"github.com/raftlease/raftlease/internal/leases/watch"
+	"github.com/raftlease/raftlease/internal/node/dispatch"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/transport/memnet"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 )

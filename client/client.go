@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/dnscache"
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/renewal"
+	"github.com/raftlease/raftlease/internal/network/dnscache"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/secure"

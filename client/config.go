@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/secure"
 )

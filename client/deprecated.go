@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/deprecated"
+	"github.com/raftlease/raftlease/internal/network/deprecated"
 )
 
 // AddMember checks that a node with this ID can join at address. It does not change the cluster.

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"

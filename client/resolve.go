@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/dnscache"
+	"github.com/raftlease/raftlease/internal/network/dnscache"
 	"github.com/raftlease/raftlease/transport/rpc"
 	"github.com/raftlease/raftlease/transport/secure"
 )

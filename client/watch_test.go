@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"

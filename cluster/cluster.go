@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // Cluster tells a node how to form or find its cluster. Create one with [Founders], [Alone] or

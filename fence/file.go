@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/raftlease/raftlease/internal/fsync"
+	"github.com/raftlease/raftlease/internal/base/fsync"
 )
 
 // File implements [Marks] with a file, for a resource on the same disk. It is safe for concurrent

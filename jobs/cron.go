@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 

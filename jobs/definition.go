@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // A record has one definition of its job: the kind, the schedule and the number of shards. A replica writes its own when it

@@ -11,7 +11,7 @@ import (
 
 	"github.com/netresearch/go-cron"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/lease"
 )
 

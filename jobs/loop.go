@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 

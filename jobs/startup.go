@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // maxVersions is the number of versions of a start-up task that the record remembers.

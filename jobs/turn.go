@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // Replicas do not know each other. They decide who starts a run by how long each waits, its turn, before it competes for

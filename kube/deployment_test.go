@@ -14,8 +14,8 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/kube/internal/apitest"
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/bubble"

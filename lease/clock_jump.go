@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 )
 
 // clockJumpWatchers detects that the holder's clock has jumped ahead of Go's timers, and then wakes the registered

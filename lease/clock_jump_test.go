@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 )
 
 // suspendableClock is a holder's clock that shows the virtual time plus the duration of simulated suspends.

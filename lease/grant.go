@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 )
 
 // MaxDrift is the assumed maximum difference between the clock rates of two machines: 0.1%. To

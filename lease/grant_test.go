@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"pgregory.net/rapid"
 )
 

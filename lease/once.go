@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/renewal"
 )
 
 // renewer renews the grant of a tenure and ends the tenure at its deadline. It runs on timers and has no goroutine of

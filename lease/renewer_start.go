@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/renewal"
 )
 
 // starterFor returns the Starter that renews the grants of s. If the store has not registered a Starter, starterFor

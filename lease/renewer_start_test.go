@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/renewal"
 	"github.com/raftlease/raftlease/lease"
 )
 

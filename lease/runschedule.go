@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 )
 
 // maxRepeatDelay caps the growing delay before a replica repeats a slot (Job.UntilSuccess).

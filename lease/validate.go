@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 )
 
 // Limits on lease names, owners, tokens and TTLs. They are the same in all stores, so that stores

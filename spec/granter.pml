@@ -1,4 +1,4 @@
-/* The granter of a term: internal/granter. */
+/* The granter of a term: internal/leases/granter. */
 
 /* append appends an Acquire or a Renew of I by granter T. */
 inline append(T, L, I, D) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/memnet"
 )

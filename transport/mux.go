@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/network/admission"
 )
 
 // Mux is a node's listening port. It authenticates each connection and routes it by its first byte to

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/network/admission"
 )
 
 // Limits on open connections. Each connection takes about 20 kB. A client opens one to three connections, and a member

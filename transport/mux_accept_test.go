@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/network/admission"
 )
 
 // scriptedConn is a connection from an address, with fixed input.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/admission"
+	"github.com/raftlease/raftlease/internal/network/admission"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

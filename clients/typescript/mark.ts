@@ -1,7 +1,7 @@
 /**
  * The data that once stores with a lease: the set of slots that must not run again.
  *
- * The Go package internal/slotmark defines the format and the rules; clients/marks.json has test vectors.
+ * The Go package internal/jobstate/slotmark defines the format and the rules; clients/marks.json has test vectors.
  * Times are nanoseconds since the start of the year 1 in UTC.
  */
 import { RefusedError } from "./errors.js";

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftlease/raftlease/internal/access"
+	"github.com/raftlease/raftlease/internal/node/access"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/secure"
 )

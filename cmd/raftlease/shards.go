@@ -16,7 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/fsync"
+	"github.com/raftlease/raftlease/internal/base/fsync"
 )
 
 func (c *cli) saveCommand() *cobra.Command {

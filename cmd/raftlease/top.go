@@ -17,8 +17,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/jobrecord"
-	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"

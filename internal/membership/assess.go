@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/replica"
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 )
 
 // A node that has not started Raft cannot be promoted to voter, even if the log is short.

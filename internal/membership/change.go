@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/replica"
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 	"github.com/raftlease/raftlease/lease"
 )
 

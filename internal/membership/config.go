@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/lag"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/consensus/lag"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // Config identifies this node and its cluster.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // A founder that replaces a cluster without its lease data writes the time to the cluster record. Each server that

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // checkOtherClusters returns a fatal error if a node of another cluster shows that this server must not continue.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // G5: a deposed leader that still believes it leads may not know that this server is a member. So only the member list

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // ErrRemoved stops a node that is no longer a member of its cluster. At its next start, the node joins with an empty

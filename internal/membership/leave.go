@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // Membership tracks the cluster's servers and manages this node's joining, vote and departure. It is safe for

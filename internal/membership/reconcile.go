@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
-	"github.com/raftlease/raftlease/internal/replica"
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 )
 
 // maxServers limits the size of a cluster. Without this limit, a peer that reports a new server ID on every probe would

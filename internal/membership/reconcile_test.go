@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 func TestMayAdmit(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
-	"github.com/raftlease/raftlease/internal/granter"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 )
 
 func TestClassifyRecord(t *testing.T) {

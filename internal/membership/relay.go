@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // maxRelays is how many members a leader tries as relays. It bounds the extra load on a registry that is down.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // rejectingRegistry rejects this node's credentials.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // resolveFromFounders joins or forms the cluster of the founders. The node at the first address forms it when all

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 func emptyFounder(serverID string) ProbeResponse {

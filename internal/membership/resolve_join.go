@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // resolveFromJoinAddress joins the cluster of the member at Config.Join, which is deprecated. It never forms a cluster,

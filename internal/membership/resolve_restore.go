@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // restoreElectionWait is how long a restored server waits to see whether the previous cluster elects a leader. It is

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // maxLeaderRoundTrip is how long a leader waits for a member's Raft response before it considers the member silent.

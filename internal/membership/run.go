@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
 )
 
 const (

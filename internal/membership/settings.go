@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 )
 
 // Settings is the configuration that must be the same on all members, besides the founders.

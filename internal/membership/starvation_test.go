@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 func TestChooseSuccessor(t *testing.T) {

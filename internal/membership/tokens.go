@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
-	"github.com/raftlease/raftlease/internal/replica"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // Tokens increase across the loss of a cluster (G2) for two independent reasons.

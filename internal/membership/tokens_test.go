@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // G2: the first token is above every token of the previous cluster.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

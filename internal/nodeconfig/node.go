@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/kube"
 	"github.com/raftlease/raftlease/lease"
 )

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // Setting is one named value of a configuration.

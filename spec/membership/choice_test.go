@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlease/raftlease/internal/votes"
+	"github.com/raftlease/raftlease/internal/membership/votes"
 )
 
 // health is the state of a member, as its leader sees it.

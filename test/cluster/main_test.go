@@ -18,7 +18,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/boltstore"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 )
 

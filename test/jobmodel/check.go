@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
-	"github.com/raftlease/raftlease/internal/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 )
 
 // history is the combined content of all versions of the job record.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // reactionTime is how long a healthy replica may take to act on a change of the record: one poll, the delay that spreads

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // checkSettled checks that the listed jobs are those of the table, that none needs attention, and that exactly their

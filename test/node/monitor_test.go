@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/history"
+	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/nodetest"
 )

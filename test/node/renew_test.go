@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/wire"
+	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport"

@@ -15,8 +15,8 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/transport/memnet"

@@ -2,7 +2,7 @@ package nodetest
 
 import (
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/testhook"
+	"github.com/raftlease/raftlease/internal/node/testhook"
 )
 
 // Parts returns the components of n.

@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/node/host"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport"
 )

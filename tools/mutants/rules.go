@@ -28,24 +28,24 @@ func patch(file, old, new string) overlay.Patch { return overlay.Patch{File: fil
 
 var mutants = []mutant{
 	{rule: 1, faults: "transfer", patches: []overlay.Patch{
-		patch("internal/granter/quorum_check.go", "\t\tfor _, c := range calls {\n", "\t\tcalls, g.awaitingQuorum = append(calls, g.awaitingQuorum...), nil\n\t\tfor _, c := range calls {\n"),
+		patch("internal/leases/granter/quorum_check.go", "\t\tfor _, c := range calls {\n", "\t\tcalls, g.awaitingQuorum = append(calls, g.awaitingQuorum...), nil\n\t\tfor _, c := range calls {\n"),
 	}},
 	{rule: 2, patches: []overlay.Patch{
-		patch("internal/granter/takeover.go", "s.recordGrant(l, g.takeOverTime, l.TTL)", "s.recordGrant(l, g.takeOverTime, 0)"),
+		patch("internal/leases/granter/takeover.go", "s.recordGrant(l, g.takeOverTime, l.TTL)", "s.recordGrant(l, g.takeOverTime, 0)"),
 	}},
 	{rule: 3, patches: []overlay.Patch{
-		patch("internal/granter/granter.go", "if term != g.cfg.Term {", "if term > g.cfg.Term {"),
-		patch("internal/replica/term.go", "\tf := r.raft.Apply(", "\tif true {\n\t\treturn r.raft.CurrentTerm(), nil\n\t}\n\tf := r.raft.Apply("),
+		patch("internal/leases/granter/granter.go", "if term != g.cfg.Term {", "if term > g.cfg.Term {"),
+		patch("internal/consensus/replica/term.go", "\tf := r.raft.Apply(", "\tif true {\n\t\treturn r.raft.CurrentTerm(), nil\n\t}\n\tf := r.raft.Apply("),
 	}},
 	{rule: 4, faults: "slow disk,transfer", patches: []overlay.Patch{
-		patch("internal/granter/acquire.go", "s.live && !s.expiring //", "s.live //"),
-		patch("internal/granter/renew.go", "case s.expiring:", "case false:"),
-		patch("internal/granter/renew.go", " || s.expiring {", " {"),
+		patch("internal/leases/granter/acquire.go", "s.live && !s.expiring //", "s.live //"),
+		patch("internal/leases/granter/renew.go", "case s.expiring:", "case false:"),
+		patch("internal/leases/granter/renew.go", " || s.expiring {", " {"),
 	}},
 	// The code enforces this rule twice, because the deadline also moves before the quorum check.
 	{rule: 5, patches: []overlay.Patch{
-		patch("internal/granter/renew.go", "\tif c.TTL <= maxUnrecordedTTL {\n\t\ts.extend(g.cfg.Clock(), c.TTL)\n\t}\n", "\tsent := g.cfg.Clock()\n"),
-		patch("internal/granter/renew.go", "!s.hasGrant(c.Owner, token) || s.expiring {\n\t\t\tc.fail(errChanged) // it was released, broken or expired during the check (rule 5)\n\t\t\treturn\n", "s.hasGrant(c.Owner, token) {\n\t\t\ts.extend(sent, c.TTL)\n"),
+		patch("internal/leases/granter/renew.go", "\tif c.TTL <= maxUnrecordedTTL {\n\t\ts.extend(g.cfg.Clock(), c.TTL)\n\t}\n", "\tsent := g.cfg.Clock()\n"),
+		patch("internal/leases/granter/renew.go", "!s.hasGrant(c.Owner, token) || s.expiring {\n\t\t\tc.fail(errChanged) // it was released, broken or expired during the check (rule 5)\n\t\t\treturn\n", "s.hasGrant(c.Owner, token) {\n\t\t\ts.extend(sent, c.TTL)\n"),
 	}},
 	{rule: 6, patches: []overlay.Patch{
 		patch("lease/grant.go", "anchor: a, maxElapsed:", "anchor: AnchorOn(a.clock), maxElapsed:"),
@@ -55,81 +55,81 @@ var mutants = []mutant{
 	}},
 	// This simulates a system whose monotonic clock stops during a suspend.
 	{rule: 8, patches: []overlay.Patch{
-		patch("internal/clock/holder.go", "r.Boot-earlier.Boot, r.Wall-earlier.Wall,", "r.Boot-earlier.Boot,"),
+		patch("internal/base/clock/holder.go", "r.Boot-earlier.Boot, r.Wall-earlier.Wall,", "r.Boot-earlier.Boot,"),
 	}},
 	{rule: 9, faults: "slow disk", patches: []overlay.Patch{
-		patch("internal/state/apply.go", "if l.hasToken(e.Token) && l.Revision == e.Revision {", "if l.held() {"),
+		patch("internal/leases/state/apply.go", "if l.hasToken(e.Token) && l.Revision == e.Revision {", "if l.held() {"),
 	}},
 	{rule: 10, patches: []overlay.Patch{
-		patch("internal/state/apply.go", " && l.Revision == e.Revision {", " {"),
-		patch("internal/granter/renew.go", "if c.TTL <= maxUnrecordedTTL {", "if c.TTL <= s.recordedTTL {"),
+		patch("internal/leases/state/apply.go", " && l.Revision == e.Revision {", " {"),
+		patch("internal/leases/granter/renew.go", "if c.TTL <= maxUnrecordedTTL {", "if c.TTL <= s.recordedTTL {"),
 	}},
 	{rule: 11, test: "TestGrant_LossIsFinal", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/grant.go", "if now <= seen {", "if false {"),
 		patch("lease/tenure.go", "if t.endCause != nil {\n\t\treturn 0,", "if false {\n\t\treturn 0,"),
 		patch("lease/tenure.go", "case cause != nil:\n", "case false:\n"),
 	}},
-	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", pkg: "internal/granter", patches: []overlay.Patch{
-		patch("internal/granter/expire.go", "due = append(due, s)", "s.clearGrant()\n\t\t\tg.proposeNextWaiter(s)"),
+	{rule: 12, test: "TestGranter_DeposedLeaderExpiresNothing", pkg: "internal/leases/granter", patches: []overlay.Patch{
+		patch("internal/leases/granter/expire.go", "due = append(due, s)", "s.clearGrant()\n\t\t\tg.proposeNextWaiter(s)"),
 	}},
 	// The rule matters only when a goroutine is delayed between deciding and appending, as
 	// can happen on a busy machine. The mutant therefore adds such a delay.
 	{rule: 13, faults: "transfer", patches: []overlay.Patch{
-		patch("internal/state/apply.go", "c.Kind != KindEpoch {", "c.Kind != KindEpoch && c.Kind != KindExpire {"),
-		patch("internal/granter/granter.go", "if e.Term != term {", "if false {"),
-		patch("internal/granter/proposer.go", "\t\"sync\"\n", "\t\"math/rand/v2\"\n\t\"sync\"\n\t\"time\"\n"),
-		patch("internal/granter/proposer.go", "\t\t\tdata := state.EncodeEntry(", "\t\t\ttime.Sleep(rand.N(2 * time.Second))\n\t\t\tdata := state.EncodeEntry("),
+		patch("internal/leases/state/apply.go", "c.Kind != KindEpoch {", "c.Kind != KindEpoch && c.Kind != KindExpire {"),
+		patch("internal/leases/granter/granter.go", "if e.Term != term {", "if false {"),
+		patch("internal/leases/granter/proposer.go", "\t\"sync\"\n", "\t\"math/rand/v2\"\n\t\"sync\"\n\t\"time\"\n"),
+		patch("internal/leases/granter/proposer.go", "\t\t\tdata := state.EncodeEntry(", "\t\t\ttime.Sleep(rand.N(2 * time.Second))\n\t\t\tdata := state.EncodeEntry("),
 	}},
-	{rule: 14, test: "TestQuorumCheck_Confirm", pkg: "internal/replica", patches: []overlay.Patch{
-		patch("internal/replica/quorum_check.go", "case s.Suffrage != raft.Voter:", "case false:"),
+	{rule: 14, test: "TestQuorumCheck_Confirm", pkg: "internal/consensus/replica", patches: []overlay.Patch{
+		patch("internal/consensus/replica/quorum_check.go", "case s.Suffrage != raft.Voter:", "case false:"),
 	}},
 	{rule: 15, test: "TestRunLoop_LateReleaseSparesTheNextTenure", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/acquire.go", "case err == nil && g.Token == a.lastToken:", "case false:"),
 	}},
 	{rule: 16, patches: []overlay.Patch{
-		patch("internal/granter/renew.go", "if c.TTL > s.recordedTTL {", "if false {"),
+		patch("internal/leases/granter/renew.go", "if c.TTL > s.recordedTTL {", "if false {"),
 	}},
-	{rule: 17, test: "TestAcquire_SameOwnerKeepsTokenAndLongerTTL", pkg: "internal/state", patches: []overlay.Patch{
-		patch("internal/state/apply.go", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = c.TTL, index\n"),
-		patch("internal/state/apply.go", "\n\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\n\tl.TTL, l.Revision = c.TTL, index\n"),
+	{rule: 17, test: "TestAcquire_SameOwnerKeepsTokenAndLongerTTL", pkg: "internal/leases/state", patches: []overlay.Patch{
+		patch("internal/leases/state/apply.go", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\tcase old.held():\n\t\tl := *old\n\t\tl.TTL, l.Revision = c.TTL, index\n"),
+		patch("internal/leases/state/apply.go", "\n\tl.TTL, l.Revision = max(l.TTL, c.TTL), index\n", "\n\tl.TTL, l.Revision = c.TTL, index\n"),
 	}},
 	{rule: 18, test: "TestRun_LateReleaseSparesTheNextCall", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/job.go", "return name + \"/\" + rand.Text()[:8]", "return name + rand.Text()[:0]"),
 	}},
 	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/raftstore/claim.go", "if time.Now().Before(s.claim.notBefore) {", "if false {"),
+		patch("internal/disk/raftstore/claim.go", "if time.Now().Before(s.claim.notBefore) {", "if false {"),
 	}},
-	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", pkg: "internal/raftshim", patches: []overlay.Patch{
-		patch("internal/raftshim/idle.go", "if len(req.Entries) > 0 || t.lastStoredIndex", "if t.lastStoredIndex"),
+	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
+		patch("internal/consensus/raftshim/idle.go", "if len(req.Entries) > 0 || t.lastStoredIndex", "if t.lastStoredIndex"),
 	}},
-	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", pkg: "internal/raftshim", patches: []overlay.Patch{
-		patch("internal/raftshim/election.go", "anonymousHeader, Term: term}", "anonymousHeader, Term: term, LeaderCommitIndex: t.raft.LastIndex()}"),
+	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
+		patch("internal/consensus/raftshim/election.go", "anonymousHeader, Term: term}", "anonymousHeader, Term: term, LeaderCommitIndex: t.raft.LastIndex()}"),
 	}},
 	{rule: 22, test: "TestAvailability_AfterAStall", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
+		patch("internal/consensus/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
 	}},
-	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/failover", patches: []overlay.Patch{
-		patch("internal/failover/campaign.go", "if !sleep(ctx, pause) {", "if !sleep(ctx, pause) || !granted {"),
+	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/consensus/failover", patches: []overlay.Patch{
+		patch("internal/consensus/failover/campaign.go", "if !sleep(ctx, pause) {", "if !sleep(ctx, pause) || !granted {"),
 	}},
 	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
+		patch("internal/consensus/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
 	}},
 	{rule: 25, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
+		patch("internal/consensus/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
 	}},
 	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
+		patch("internal/consensus/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
 	}},
 	{rule: 27, test: "TestAvailability_WhenLatencyRisesAndFalls", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/failover/round_trip.go", "time.Now().Before(p.roundTrips.latestExpiry)", "false"),
+		patch("internal/consensus/failover/round_trip.go", "time.Now().Before(p.roundTrips.latestExpiry)", "false"),
 	}},
-	{rule: 28, test: "TestDetector_PrefersOneOfTwoRivals", pkg: "internal/failover", patches: []overlay.Patch{
-		patch("internal/failover/prevote.go", "case d.prefersFavorite(candidate, term, log):", "case false:"),
+	{rule: 28, test: "TestDetector_PrefersOneOfTwoRivals", pkg: "internal/consensus/failover", patches: []overlay.Patch{
+		patch("internal/consensus/failover/prevote.go", "case d.prefersFavorite(candidate, term, log):", "case false:"),
 	}},
-	{rule: 29, test: "TestDetector_CampaignsAfterTheTimeoutAndRetriesAtRandom", pkg: "internal/failover", patches: []overlay.Patch{
-		patch("internal/failover/silence.go", "d.backOffCampaign()", ""),
+	{rule: 29, test: "TestDetector_CampaignsAfterTheTimeoutAndRetriesAtRandom", pkg: "internal/consensus/failover", patches: []overlay.Patch{
+		patch("internal/consensus/failover/silence.go", "d.backOffCampaign()", ""),
 	}},
 	{rule: 30, test: "TestAvailability_AfterALongLossOfLargePackets", pkg: "test/cluster/sim", patches: []overlay.Patch{
-		patch("internal/raftshim/append.go", "failures.Add(1) <= maxReportedFailures", "true"),
+		patch("internal/consensus/raftshim/append.go", "failures.Add(1) <= maxReportedFailures", "true"),
 	}},
 }

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
 )
 
 // call is an outgoing call. Its ID is the byte offset of its request frame in the output stream. Comparing the ID with

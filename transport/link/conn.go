@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/admission"
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/network/admission"
 )
 
 // A frame consists of the payload's length (4 bytes), the kind (1), the call ID (8) and the payload. The numbers of

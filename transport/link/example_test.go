@@ -8,7 +8,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/transport/link"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
 )
 
 // Handler starts to serve one request. It runs on the goroutine that reads the connection, so it must not block. It

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
 )
 
 // writeCountingConn counts its writes. Like a socket, it has a buffer, so that a write does not block.

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping. It rejects a request that the

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"pgregory.net/rapid"
 
-	"github.com/raftlease/raftlease/internal/renewal"
+	"github.com/raftlease/raftlease/internal/base/renewal"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlease/raftlease/internal/admission/httplimit"
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/network/admission/httplimit"
 	"github.com/raftlease/raftlease/transport/link"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/raftlease/raftlease/internal/admission/httplimit"
-	"github.com/raftlease/raftlease/internal/async"
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/network/admission/httplimit"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"

@@ -16,7 +16,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/raftlease/raftlease/internal/admission/httplimit"
+	"github.com/raftlease/raftlease/internal/network/admission/httplimit"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"

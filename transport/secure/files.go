@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // Files returns a function that loads a TLS configuration from PEM files, for the TLS field of

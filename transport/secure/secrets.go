@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/input"
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // Secrets implements [Credentials] with one shared secret, or with two during a rotation. Create it

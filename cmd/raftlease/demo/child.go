@@ -17,7 +17,7 @@ import (
 	_ "modernc.org/sqlite" // driver "sqlite"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/host"
+	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // virtualClock is a holder's clock in virtual time. The system clock would count the real time that a run takes.

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 )
 
 // maxRateError is how much faster or slower than the reference clock a machine's clock may run. The rates of two

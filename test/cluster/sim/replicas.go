@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/raftlease/raftlease/internal/raftstore"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 // Installs counts the snapshots that replaced a follower's log.

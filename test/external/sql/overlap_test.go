@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/clock"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )

@@ -1,0 +1,174 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/metric"
+)
+
+const (
+	ticksPerTimeout    = 40                     // a timeout is counted in this many ticks; see waitTicks
+	slowWriteThreshold = 500 * time.Millisecond // a write that takes this long is slow
+	maxSlowWrites      = 2                      // number of consecutive slow writes that trigger Options.OnSlow
+)
+
+// writeWatchdog gives every write a deadline, and passes writes to the disk one at a time in arrival order. raft keeps
+// leading while its disk hangs (upstream issues 503, 614, 666), but steps down when a write returns an error. After the
+// first write that fails or times out, no further write is attempted: the disk's content is then unknown, so the node
+// must stop.
+type writeWatchdog struct {
+	timeout           time.Duration
+	extraTimeout      func() time.Duration // see Options.ExtraTimeout
+	writeSemaphore    chan struct{}        // semaphore held by the write in flight
+	pendingWrites     atomic.Int32         // number of writes in flight or queued
+	writeResult       chan error           // result of the write in flight
+	tick              *time.Ticker         // runs while a write is in flight
+	failed            chan struct{}        // closed when err is set
+	slowDiskSignal    chan struct{}        // signaled after maxSlowWrites consecutive slow writes
+	writeDurations    *metric.Histogram    // duration of each write, in seconds
+	snapshotBytesRead atomic.Int64         // shows Open that the disk is making progress
+
+	mu                    sync.Mutex
+	err                   error
+	consecutiveSlowWrites int // number of consecutive slow writes
+}
+
+func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeWatchdog {
+	if extra == nil {
+		extra = func() time.Duration { return 0 }
+	}
+	tick := time.NewTicker(timeout)
+	tick.Stop()
+	return &writeWatchdog{
+		timeout: timeout, extraTimeout: extra, writeSemaphore: make(chan struct{}, 1), writeResult: make(chan error, 1), tick: tick,
+		failed: make(chan struct{}), slowDiskSignal: make(chan struct{}, 1), writeDurations: metric.NewDurationHistogram(),
+	}
+}
+
+// write runs f, and fails the store if f returns an error. The measured duration includes the time in the queue,
+// because lease requests wait for both.
+func (w *writeWatchdog) write(operation string, f func() error) error {
+	begin := time.Now()
+	defer func() { w.writeDurations.ObserveSince(begin) }()
+	if err := w.runWithTimeout(operation, f); err != nil {
+		return w.fail(fmt.Errorf("%s: %w", operation, err))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if took := time.Since(begin); took >= slowWriteThreshold && took >= slowWriteThreshold+w.extraTimeout() {
+		w.consecutiveSlowWrites++
+	} else {
+		w.consecutiveSlowWrites = 0
+	}
+	if w.consecutiveSlowWrites == maxSlowWrites {
+		w.consecutiveSlowWrites = 0
+		select {
+		case w.slowDiskSignal <- struct{}{}:
+		default:
+		}
+	}
+	return nil
+}
+
+// runWithTimeout runs f after all earlier writes. It fails the store only if f hangs, not if f returns an error. The
+// timeout excludes the time in the queue, because a disk that completes each of several writes in time has not hung.
+//
+// f runs on its own goroutine, because a hung system call cannot be interrupted. That goroutine then holds the
+// semaphore until the call returns or the process exits.
+func (w *writeWatchdog) runWithTimeout(operation string, f func() error) error {
+	return w.runWithLongTimeout(1, operation, f)
+}
+
+// runWithLongTimeout is like runWithTimeout, but multiplies the timeout by timeouts as long as no other write is
+// queued.
+func (w *writeWatchdog) runWithLongTimeout(timeouts int, operation string, f func() error) error {
+	w.pendingWrites.Add(1)
+	defer w.pendingWrites.Add(-1)
+	select {
+	case w.writeSemaphore <- struct{}{}:
+	case <-w.failed:
+		return w.failure()
+	}
+	if err := w.failure(); err != nil {
+		<-w.writeSemaphore
+		return err
+	}
+	w.tick.Reset(w.timeout / ticksPerTimeout)
+	go func() { w.writeResult <- f() }()
+	err := waitTicks(w.writeResult, w.tick.C)
+	for ; err == errTimeout && timeouts > 1 && w.pendingWrites.Load() == 1; timeouts-- {
+		err = waitTicks(w.writeResult, w.tick.C)
+	}
+	for waited := time.Duration(0); err == errTimeout && waited < 2*w.extraTimeout(); waited += w.timeout {
+		err = waitTicks(w.writeResult, w.tick.C)
+	}
+	w.tick.Stop()
+	if err != errTimeout {
+		<-w.writeSemaphore
+		return err
+	}
+	err = w.fail(fmt.Errorf("%s: timed out after %v", operation, w.timeout))
+	go func() {
+		<-w.writeResult
+		<-w.writeSemaphore
+	}()
+	return err
+}
+
+// stopWritesAndRun waits for the write in flight, however long it hangs. It then rejects all later writes, and runs f.
+func (w *writeWatchdog) stopWritesAndRun(f func() error) error {
+	w.writeSemaphore <- struct{}{}
+	defer func() { <-w.writeSemaphore }()
+	_ = w.fail(errors.New("the store is closed"))
+	return f()
+}
+
+// failure returns the error that stopped all writes, or nil.
+func (w *writeWatchdog) failure() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.err
+}
+
+// fail stops all writes and returns the first error that did so.
+func (w *writeWatchdog) fail(err error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err == nil {
+		w.err = fmt.Errorf("%w: %w", ErrDisk, err)
+		close(w.failed)
+	}
+	return w.err
+}
+
+var errTimeout = errors.New("timed out")
+
+// waitWithTimeout returns the value from done, or errTimeout after timeout.
+func waitWithTimeout(done <-chan error, timeout time.Duration) error {
+	tick := time.NewTicker(timeout / ticksPerTimeout)
+	defer tick.Stop()
+	return waitTicks(done, tick.C)
+}
+
+// waitTicks returns the value from done, or errTimeout after ticksPerTimeout ticks. A ticker drops the ticks that are
+// not received. A process that was paused for a minute, by a debugger or with its whole machine, therefore counts one
+// tick and does not blame the disk for the delay.
+func waitTicks(done <-chan error, tick <-chan time.Time) error {
+	for range ticksPerTimeout {
+		select {
+		case err := <-done:
+			return err
+		case <-tick:
+		}
+	}
+	select {
+	case err := <-done: // arrived together with the last tick
+		return err
+	default:
+		return errTimeout
+	}
+}

@@ -1,0 +1,151 @@
+// Package watch keeps the recent changes of the leases for watchers, and the reasons why recent
+// grants ended.
+package watch
+
+import (
+	"iter"
+	"sync"
+
+	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/internal/leases/history"
+	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Limits of the events and end reasons that a node keeps.
+const (
+	maxEvents     = 4096
+	maxDataBytes  = 8 << 20 // bytes of data in the kept events
+	maxEndReasons = 8192
+)
+
+// Log holds the latest changes of the state, in the order in which this node applied them, and the reasons why the
+// latest grants ended. It is not replicated, and no decision depends on it. It is safe for concurrent use.
+type Log struct {
+	mu            sync.Mutex
+	events        history.Window[lease.Event]
+	dataBytes     int    // bytes of data in events
+	completeAfter uint64 // all changes after this index are in events
+	changed       chan struct{}
+
+	endReasons  map[uint64]lease.Reason // by token
+	endedTokens []uint64                // the keys of endReasons, the oldest first
+}
+
+// New returns an empty Log.
+func New() *Log {
+	return &Log{changed: make(chan struct{}), endReasons: map[uint64]lease.Reason{}}
+}
+
+// Record adds the changes that one log entry made.
+func (l *Log) Record(index uint64, cmds []state.Command, results []state.Result) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := len(l.events.All())
+	for i, c := range cmds {
+		r := results[i]
+		switch {
+		case r.Code != state.OK:
+		case c.Kind == state.KindAcquire && r.New:
+			l.add(index, lease.EventGranted, r.Lease)
+		case c.Kind == state.KindAcquire, c.Kind == state.KindRenew:
+			l.add(index, lease.EventExtended, r.Lease)
+		case c.Kind == state.KindPut:
+			l.add(index, lease.EventData, r.Lease)
+		}
+		for _, ended := range r.Ended {
+			kind, reason := classifyEnd(c.Kind)
+			l.add(index, kind, ended)
+			l.recordEnd(ended.Token, reason)
+		}
+	}
+	if len(l.events.All()) == before {
+		return
+	}
+	l.trim()
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+func classifyEnd(k state.Kind) (lease.EventKind, lease.Reason) {
+	switch k {
+	case state.KindExpire:
+		return lease.EventExpired, lease.ReasonExpired
+	case state.KindBreak:
+		return lease.EventBroken, lease.ReasonBroken
+	}
+	return lease.EventReleased, lease.ReasonReleased
+}
+
+func (l *Log) add(index uint64, kind lease.EventKind, changed state.Lease) {
+	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(changed)})
+	l.dataBytes += len(changed.Data)
+}
+
+func (l *Log) recordEnd(token uint64, reason lease.Reason) {
+	l.endReasons[token] = reason
+	l.endedTokens = append(l.endedTokens, token)
+	if len(l.endedTokens) > maxEndReasons {
+		delete(l.endReasons, l.endedTokens[0])
+		l.endedTokens = l.endedTokens[1:]
+	}
+}
+
+// trim drops the oldest events that exceed the limits. It drops all events of a log entry together, so that every
+// change after the index completeAfter is still present.
+func (l *Log) trim() {
+	n, all := 0, l.events.All()
+	for n < len(all) && (len(all)-n > maxEvents || l.dataBytes > maxDataBytes) {
+		l.completeAfter = all[n].Index
+		for n < len(all) && all[n].Index == l.completeAfter {
+			l.dataBytes -= len(all[n].Record.Data)
+			n++
+		}
+	}
+	l.events.Drop(n)
+}
+
+// Reset drops all events, because a snapshot at index has replaced the state.
+func (l *Log) Reset(index uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.events, l.dataBytes, l.completeAfter = history.Window[lease.Event]{}, 0, index
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+// Since returns the events after an index. ok is false if some of them were dropped. changed is closed at the next
+// change.
+func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if after < l.completeAfter {
+		return nil, false, l.changed
+	}
+	all := l.events.All()
+	i := len(all)
+	for i > 0 && all[i-1].Index > after {
+		i--
+	}
+	return append(events, all[i:]...), true, l.changed
+}
+
+// Ended returns why the grant with this token ended, if it is still known.
+func (l *Log) Ended(token uint64) (lease.Reason, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	why, ok := l.endReasons[token]
+	return why, ok
+}
+
+// State returns the leases under prefix as events, followed by lease.EventSynced.
+func State(view *state.Snapshot, prefix string) iter.Seq[lease.Event] {
+	return func(yield func(lease.Event) bool) {
+		for l := range view.All(prefix) {
+			if !yield(lease.Event{Index: view.Index(), Kind: lease.EventState, Record: granter.Record(l)}) {
+				return
+			}
+		}
+		yield(lease.Event{Index: view.Index(), Kind: lease.EventSynced})
+	}
+}

@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/internal/membership"
+)
+
+// A backup file begins with the magic string, the format version, the length of the JSON header in 4 bytes, the JSON
+// header, and the SHA-256 of these four parts. The rest of the file is the output of state.Snapshot.Write, which has
+// its own checksum.
+const (
+	fileMagic     = "RLBACKUP"
+	formatVersion = 1
+	maxHeaderSize = 64 << 10
+)
+
+// Backup is a saved state, with the time, the node and the cluster that it comes from.
+type Backup struct {
+	Saved time.Time // by the clock of the node that saved it
+	Node  string    // ID of the node that saved the state
+	membership.Ancestry
+	State *state.Snapshot
+}
+
+// fileHeader is the JSON header of a backup file.
+type fileHeader struct {
+	Saved      time.Time `json:"Saved"`
+	Node       string    `json:"Node"`
+	Clusters   []string  `json:"Clusters"`
+	Generation uint64    `json:"Generation"`
+}
+
+// Write writes b to w, in chunks of at most 64 KiB.
+func (b Backup) Write(w io.Writer) error {
+	description, err := json.Marshal(fileHeader{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
+	if err != nil {
+		return err
+	}
+	head := append([]byte(fileMagic), formatVersion)
+	head = binary.BigEndian.AppendUint32(head, uint32(len(description)))
+	head = append(head, description...)
+	sum := sha256.Sum256(head)
+	if _, err := w.Write(append(head, sum[:]...)); err != nil {
+		return fmt.Errorf("write backup: %w", err)
+	}
+	return b.State.Write(w)
+}
+
+// Read reads a backup from r up to EOF. It rejects a file that is truncated, damaged, not a backup, or of a later
+// format.
+func Read(r io.Reader) (b Backup, err error) {
+	head := make([]byte, len(fileMagic)+5)
+	switch n, err := io.ReadFull(r, head); {
+	case !bytes.HasPrefix([]byte(fileMagic), head[:min(n, len(fileMagic))]) || n == 0:
+		return b, errors.New("not a raftlease backup file")
+	case err != nil:
+		return b, wrapReadError(err)
+	case head[len(fileMagic)] != formatVersion:
+		return b, fmt.Errorf("the backup has format %d, but this version of raftlease reads format %d: use the version that wrote it, or a later one", head[len(fileMagic)], formatVersion)
+	}
+	n := binary.BigEndian.Uint32(head[len(fileMagic)+1:])
+	if n > maxHeaderSize {
+		return b, errDamaged
+	}
+	rest := make([]byte, n+sha256.Size)
+	if _, err := io.ReadFull(r, rest); err != nil {
+		return b, wrapReadError(err)
+	}
+	if sha256.Sum256(append(head, rest[:n]...)) != [sha256.Size]byte(rest[n:]) {
+		return b, errDamaged
+	}
+	var h fileHeader
+	if err := json.Unmarshal(rest[:n], &h); err != nil {
+		return b, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	b = Backup{Saved: h.Saved, Node: h.Node, Ancestry: membership.Ancestry{Clusters: h.Clusters, Generation: h.Generation}}
+	if len(b.Clusters) == 0 {
+		return b, fmt.Errorf("%w: its header names no cluster", errDamaged)
+	}
+	b.State, err = state.ReadSnapshot(r)
+	return b, err
+}
+
+var errDamaged = errors.New("the backup is corrupt")
+
+func wrapReadError(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the backup is truncated")
+	}
+	return fmt.Errorf("read backup: %w", err)
+}

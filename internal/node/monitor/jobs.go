@@ -1,0 +1,33 @@
+package monitor
+
+import (
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Jobs implements web.Node. It reads this node's own state, so it works without a leader.
+func (o *Monitor) Jobs() []jobrecord.Status {
+	if o.cfg.Calls.ReplicaIfJoined() == nil {
+		return nil
+	}
+	view, _ := o.cfg.View()
+	hasJobs := false
+	for l := range view.All("") {
+		hasJobs = strings.HasSuffix(l.Name, jobrecord.Suffix)
+		if hasJobs {
+			break
+		}
+	}
+	if !hasJobs { // avoids copying the leases of a cluster without jobs
+		return nil
+	}
+	var leases []lease.Record
+	for l := range view.All("") {
+		leases = append(leases, granter.Record(l))
+	}
+	return jobrecord.Statuses(leases, time.Now())
+}

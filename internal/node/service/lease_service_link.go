@@ -1,0 +1,159 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/internal/network/wire"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/transport/rpc"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
+)
+
+// Acquire, Renew and Release arrive over links and over HTTP. leaseService.start implements them asynchronously for
+// links. The HTTP handlers below call start and wait for its result.
+
+func (s leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.AcquireResponse, error) {
+	return startAndWait[*pb.AcquireResponse](ctx, s, req)
+}
+
+func (s leaseService) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
+	return startAndWait[*pb.RenewResponse](ctx, s, req)
+}
+
+func (s leaseService) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
+	return startAndWait[*pb.ReleaseResponse](ctx, s, req)
+}
+
+func startAndWait[Response proto.Message](ctx context.Context, s leaseService, req proto.Message) (Response, error) {
+	res, err := async.Wait(ctx, func(t *async.Task, done func(proto.Message, error)) { s.start(t, rpc.Timeout(ctx), req, done) })
+	return res.(Response), err
+}
+
+// start implements rpc.ServerConfig.Start.
+func (s leaseService) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
+	switch req := request.(type) {
+	case *pb.AcquireRequest:
+		r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait}
+		start := s.startWithTimeout
+		if r.Wait {
+			start = s.startBlockingAcquire
+		}
+		start(t, timeout, r, func(a granter.Response, err error) {
+			done(&pb.AcquireResponse{Token: a.Token, Ttl: durationpb.New(a.TTL), Parked: durationpb.New(a.QueueTime)}, toRPCError(err))
+		})
+	case *pb.RenewRequest:
+		s.startRenew(t, timeout, req, done)
+	case *pb.ReleaseRequest:
+		r := granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: []byte(req.Outcome)}
+		s.startWithTimeout(t, timeout, r, func(_ granter.Response, err error) { done(&pb.ReleaseResponse{}, toRPCError(err)) })
+	default:
+		panic(fmt.Sprintf("service: a link carries no %T", request))
+	}
+}
+
+// plainRenewResponse is the response to nearly every renewal. It is shared, and must not be modified.
+var plainRenewResponse = &pb.RenewResponse{}
+
+// startRenew is startWithTimeout for a renewal. Renewals that arrive together share a timer.
+func (s leaseService) startRenew(t *async.Task, timeout time.Duration, req *pb.RenewRequest, done func(proto.Message, error)) {
+	timer := s.backend.Calls.LimitRenewal(t, cmp.Or(timeout, defaultCallTimeout))
+	s.backend.start(t, renewalRequest(req), func(a granter.Response, err error) {
+		timer.Stop()
+		res := plainRenewResponse
+		if a.WantedBy != "" {
+			res = &pb.RenewResponse{WantedBy: a.WantedBy}
+		}
+		done(res, toRPCError(err))
+	})
+}
+
+// startWithTimeout starts r, and cancels t after timeout. A timeout of 0 means defaultCallTimeout.
+func (s leaseService) startWithTimeout(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Response, error)) {
+	timer := time.AfterFunc(cmp.Or(timeout, defaultCallTimeout), func() { t.Cancel(context.DeadlineExceeded) })
+	s.backend.start(t, r, func(a granter.Response, err error) {
+		timer.Stop()
+		done(a, err)
+	})
+}
+
+// maxHolderLookupTime is the longest part of its timeout that a blocking acquire reserves for looking up the current
+// holder.
+const maxHolderLookupTime = 500 * time.Millisecond
+
+// startBlockingAcquire starts an acquire that waits in the lease's queue for up to timeout, or without limit if timeout
+// is 0. If the time runs out, the error names the current holder. The acquire may still have had an effect, because its
+// grant may be about to commit.
+func (s leaseService) startBlockingAcquire(t *async.Task, timeout time.Duration, r granter.Request, done func(granter.Response, error)) {
+	if timeout == 0 {
+		s.backend.start(t, r, done)
+		return
+	}
+	lookupTime := min(timeout/4+1, maxHolderLookupTime)
+	queueDeadline, name, owner := time.Now().Add(timeout-lookupTime), r.Name, r.Owner
+	s.startWithTimeout(t.Child(), max(timeout-lookupTime, 1), r, func(a granter.Response, err error) {
+		if err == nil || time.Now().Before(queueDeadline) || t.Err() != nil {
+			done(a, err)
+			return
+		}
+		s.startWithTimeout(t, lookupTime, granter.Request{Verb: granter.Get, Name: name}, func(current granter.Response, lookupErr error) {
+			if lookupErr == nil && current.Records[0].Held() && current.Records[0].Owner != owner {
+				l := current.Records[0]
+				err = &lease.HeldError{Name: l.Name, Owner: l.Owner, Token: l.Token, Remaining: l.Remaining}
+			}
+			done(granter.Response{}, err)
+		})
+	})
+}
+
+func renewalRequest(req *pb.RenewRequest) granter.Request {
+	return granter.Request{Verb: granter.Renew, Name: req.GetName(), Owner: req.GetOwner(), Token: req.GetToken(), TTL: req.GetTtl().AsDuration()}
+}
+
+// renewalsPerBatch is the number of renewals that RenewMany starts before it pauses, so that one large call does not
+// delay the renewals of other holders (G8).
+const renewalsPerBatch = 64
+
+// RenewMany starts renewals without waiting for earlier ones, so that they share quorum checks. It is for clients
+// without a link.
+func (s leaseService) RenewMany(ctx context.Context, req *pb.RenewManyRequest) (*pb.RenewManyResponse, error) {
+	if n := len(req.Renewals); n > wire.MaxRenewals {
+		var f lease.Faults
+		f.Add("renewals", n, fmt.Sprintf("at most %d in one message", wire.MaxRenewals))
+		return nil, toRPCError(f.Err())
+	}
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	res := &pb.RenewManyResponse{Results: make([]*pb.RenewResult, len(req.Renewals))}
+	tasks := make([]*async.Task, len(req.Renewals))
+	var pending sync.WaitGroup
+	pending.Add(len(tasks))
+	for i, r := range req.Renewals {
+		if i > 0 && i%renewalsPerBatch == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		tasks[i] = async.New(ctx)
+		s.backend.start(tasks[i], renewalRequest(r), func(a granter.Response, err error) {
+			defer pending.Done()
+			res.Results[i] = &pb.RenewResult{Renewed: &pb.RenewResponse{WantedBy: a.WantedBy}}
+			if err != nil {
+				res.Results[i] = &pb.RenewResult{Error: wire.Detail(err)}
+			}
+		})
+	}
+	defer context.AfterFunc(ctx, func() {
+		for _, t := range tasks {
+			t.Cancel(context.Cause(ctx))
+		}
+	})()
+	pending.Wait()
+	return res, nil
+}
