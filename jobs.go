@@ -5,6 +5,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // jobTracker counts the jobs that lease.Run is running on this node, so that Close can cancel them and wait.
@@ -71,11 +73,7 @@ func (j *jobTracker) letFinish(ctx context.Context, cause error) {
 	j.mu.Unlock()
 	for released, limit := range finishing {
 		j.cancel(cause)
-		select {
-		case <-released:
-		case <-time.After(limit - time.Since(began)):
-		case <-ctx.Done():
-		}
+		wait.SleepOrWake(ctx, limit-time.Since(began), released)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
@@ -19,13 +21,8 @@ type backoff struct{ nextDelay time.Duration }
 // not all reach the next member at once.
 func (b *backoff) pause(ctx context.Context) {
 	b.nextDelay = min(max(b.nextDelay, minBackoff), maxBackoff)
-	timer := time.NewTimer(b.nextDelay/2 + rand.N(b.nextDelay/2))
-	defer timer.Stop()
+	wait.Sleep(ctx, b.nextDelay/2+rand.N(b.nextDelay/2))
 	b.nextDelay *= 2
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // reset returns to the shortest delay, after a success.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -85,17 +86,7 @@ func (t *memberTracker) awaitUpdate(m *member) bool {
 
 // sleep waits for between d/2 and d. It returns false if the client closes.
 func (t *memberTracker) sleep(d time.Duration) bool {
-	if d <= 0 {
-		return t.ctx.Err() == nil
-	}
-	timer := time.NewTimer(d/2 + rand.N(d/2+1))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-t.ctx.Done():
-		return false
-	}
+	return wait.Sleep(t.ctx, d/2+rand.N(max(d/2, 0)+1))
 }
 
 // applyStatus updates the member list from a member's status, and reports whether that status is current. A partitioned

@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // lockRetryInterval is the delay between attempts to take the lock. lockFile polls because a blocking flock cannot be
@@ -29,9 +31,7 @@ func lockFile(ctx context.Context, path string) (unlock func(), err error) {
 		if !errors.Is(err, syscall.EINTR) && !errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, errors.Join(err, f.Close())
 		}
-		select {
-		case <-time.After(lockRetryInterval):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lockRetryInterval) {
 			return nil, errors.Join(context.Cause(ctx), f.Close())
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
@@ -53,7 +54,7 @@ func (j *job) registerAtStart(ctx context.Context) (*jobrecord.Record, error) {
 	// A new schedule would skip a time for which the replicas with the present schedule are about to take their turn.
 	untilDue := record.Next.Add(record.Offset()).Sub(j.registeredAt)
 	if !record.Next.IsZero() && untilDue.Abs() < maxTurn && !j.hasSchedule(record) {
-		sleep(ctx, untilDue+maxTurn, nil)
+		wait.Sleep(ctx, untilDue+maxTurn)
 	}
 	return record, j.register(ctx)
 }

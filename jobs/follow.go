@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -36,7 +37,7 @@ func newFeed() *feed {
 // one follows.
 func (f *feed) set(data []byte) {
 	if old := f.data.Swap(&data); old == nil || !bytes.Equal(*old, data) {
-		signal(f.changed)
+		wait.Wake(f.changed)
 	}
 }
 
@@ -44,7 +45,7 @@ func (f *feed) set(data []byte) {
 // has delivered a version since, that one stays, because it may be the last.
 func (f *feed) replace(seen *[]byte, data []byte) {
 	if (seen == nil || !bytes.Equal(*seen, data)) && f.data.CompareAndSwap(seen, &data) {
-		signal(f.changed)
+		wait.Wake(f.changed)
 	}
 }
 
@@ -65,7 +66,7 @@ func (r *Runner) followRecords(ctx context.Context) error {
 		if err := r.pollRecords(ctx); errors.Is(err, lease.ErrClosed) {
 			return err
 		}
-		if !sleep(ctx, r.config.pollInterval(), r.prefixGrew) {
+		if !wait.SleepOrWake(ctx, r.config.pollInterval(), r.prefixGrew) {
 			return nil
 		}
 	}
@@ -94,7 +95,7 @@ func (r *Runner) watchRecords(ctx context.Context, prefix string) (again bool) {
 			for _, j := range r.currentJobs() {
 				if !inSnapshot[j.feed] {
 					j.feed.data.Store(nil)
-					signal(j.feed.changed)
+					wait.Wake(j.feed.changed)
 				}
 			}
 			clear(inSnapshot)
@@ -118,7 +119,7 @@ func (r *Runner) watchRecords(ctx context.Context, prefix string) (again bool) {
 		return ctx.Err() == nil
 	}
 	r.shardWatch.fail(err)
-	return synced && !errors.Is(err, lease.ErrClosed) && sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond), nil)
+	return synced && !errors.Is(err, lease.ErrClosed) && wait.Sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond))
 }
 
 func (r *Runner) pollRecords(ctx context.Context) error {
@@ -160,24 +161,4 @@ func (r *Runner) currentJobs() []*job {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.jobs))
-}
-
-// signal sends on a channel with a buffer of one, unless a value is already waiting there.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// sleep waits for d or for a value from wake. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -111,7 +112,7 @@ func (j *job) retry(ctx context.Context, f func() error) error {
 			logged = true
 			j.config.Logger.Warn("cannot read or write the job's record, retrying", "job", j.name, "error", err)
 		}
-		if !sleep(ctx, pause, nil) {
+		if !wait.Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
@@ -40,14 +41,14 @@ func (j *job) awaitPauseState(ctx context.Context, paused bool) bool {
 	for ctx.Err() == nil {
 		record, err := j.loadRecord(ctx)
 		for unchanged := err == nil; unchanged; {
-			now, wait := jobrecord.Now(ctx), maxIdleTime
+			now, idleTime := jobrecord.Now(ctx), maxIdleTime
 			if record.Pause.Active(now) == paused {
 				return true
 			}
 			if !paused && !record.Pause.Until.IsZero() {
-				wait = record.Pause.Until.Sub(now)
+				idleTime = record.Pause.Until.Sub(now)
 			}
-			unchanged = j.idle(ctx, wait)
+			unchanged = j.idle(ctx, idleTime)
 		}
 	}
 	return false
@@ -94,7 +95,7 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 			}
 			delay = j.options.backoff(*failures)
 		}
-		if !sleep(ctx, delay, nil) {
+		if !wait.Sleep(ctx, delay) {
 			return nil
 		}
 	}

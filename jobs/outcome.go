@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
@@ -129,7 +130,7 @@ func (j *job) updateWithRetries(change func(*jobrecord.Record)) {
 		limit = j.runner.active
 	}
 	stop := context.AfterFunc(limit, func() {
-		sleep(ctx, shutdownGrace, nil)
+		wait.Sleep(ctx, shutdownGrace)
 		cancel()
 	})
 	defer stop()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -109,7 +110,7 @@ func (j *job) releaseInBackground(ctx context.Context, unlock func()) (Store, fu
 		defer cancel()
 		for {
 			err := j.store.Release(ctx, store.grant)
-			if err == nil || errors.Is(err, lease.ErrClosed) || !sleep(ctx, firstRetryDelay, nil) {
+			if err == nil || errors.Is(err, lease.ErrClosed) || !wait.Sleep(ctx, firstRetryDelay) {
 				return err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -179,5 +180,5 @@ func (r *Runner) insert(j *job) {
 	for r.prefix != "" && (!strings.HasPrefix(name, r.prefix) || !utf8.ValidString(r.prefix)) {
 		r.prefix = r.prefix[:len(r.prefix)-1]
 	}
-	signal(r.prefixGrew)
+	wait.Wake(r.prefixGrew)
 }

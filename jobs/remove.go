@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -66,7 +67,7 @@ func (r *Runner) deleteRemovedJobs(ctx context.Context) {
 	expired := func(record *jobrecord.Record) bool {
 		return !record.Removed.IsZero() && jobrecord.Now(ctx).Sub(record.Removed) >= keepRemoved
 	}
-	for sleep(ctx, keepRemoved/2, nil) {
+	for wait.Sleep(ctx, keepRemoved/2) {
 		if !r.changesJobs.Load() {
 			continue
 		}

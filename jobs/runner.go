@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -152,7 +153,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	background.Go(func() {
 		select {
 		case <-r.active.Done():
-			sleep(lifetime, r.config.ShutdownTimeout, r.interrupted)
+			wait.SleepOrWake(lifetime, r.config.ShutdownTimeout, r.interrupted)
 		case <-r.interrupted:
 			r.stop(errInterrupted)
 		}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -75,7 +76,7 @@ func awaitOtherWriters(ctx context.Context, update func() error) error {
 		if !errors.Is(err, errOtherWriter) {
 			return err
 		}
-		if !sleep(ctx, pause+rand.N(pause), nil) {
+		if !wait.Sleep(ctx, pause+rand.N(pause)) {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}

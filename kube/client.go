@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
@@ -82,16 +84,13 @@ func (a *apiClient) sendWithBackOff(ctx context.Context, maxDelay time.Duration,
 // backOff waits as sendWithBackOff describes. It returns an error at once if the deadline of ctx is earlier.
 func (a *apiClient) backOff(ctx context.Context, maxDelay time.Duration) error {
 	a.mu.Lock()
-	wait := min(time.Until(a.retryAt), maxDelay-time.Since(a.throttledAt))
+	delay := min(time.Until(a.retryAt), maxDelay-time.Since(a.throttledAt))
 	a.mu.Unlock()
-	if wait > 0 {
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait {
+	if delay > 0 {
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < delay {
 			return errors.New("the API server is overloaded and has asked this client to retry later")
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, delay)
 	}
 	return context.Cause(ctx)
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // acquisition holds the state of the attempts to acquire the lease for one tenure.
@@ -76,7 +78,7 @@ func (a *acquisition) acquireWithRetry(ctx context.Context) (Grant, error) {
 				hint, unsubscribe = n.Released(a.job.Name)
 			}
 		}
-		if !sleepOrWake(ctx, pause, hint) {
+		if !wait.SleepOrWake(ctx, pause, hint) {
 			return Grant{}, err
 		}
 	}
@@ -125,22 +127,4 @@ func (a *acquisition) reportWaiting(err error) {
 func (j Job) pollDelay(remaining time.Duration) time.Duration {
 	d := min(max(remaining, j.TTL/50), j.Poll)
 	return d + rand.N(d/4+1)
-}
-
-// sleep waits for d or until ctx ends. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool { return sleepOrWake(ctx, d, nil) }
-
-// sleepOrWake is like sleep, but also returns when it receives from hint.
-func sleepOrWake(ctx context.Context, d time.Duration, hint <-chan struct{}) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-hint:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

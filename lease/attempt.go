@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // errReturnedEarly is reported when a function that must run until its context ends returns nil before that.
@@ -44,7 +46,7 @@ func (r *runner) withRetries(f func(context.Context, Grant) error) func(context.
 				r.result.yieldedLease, r.result.retryDelay = true, pause
 				return err
 			}
-			if pause <= 0 || !sleep(ctx, pause) {
+			if pause <= 0 || !wait.Sleep(ctx, pause) {
 				return err
 			}
 		}

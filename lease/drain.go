@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // Drainer is implemented by stores that let running jobs stop and release their leases before the
@@ -37,7 +39,7 @@ func (j Job) waitBetweenRuns(ctx context.Context, s Store, d time.Duration) erro
 	}
 	drain, release := registerJob(s)
 	defer release()
-	if !sleepOrWake(ctx, d, drain.Done()) {
+	if !wait.SleepOrWake(ctx, d, drain.Done()) {
 		return nil
 	}
 	return drainError(j.Name, drain)

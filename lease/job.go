@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // DefaultTTL is the default of [Job.TTL].
@@ -235,7 +237,7 @@ func (j Job) retryStoreCall(ctx context.Context, f func(context.Context) error) 
 				return err
 			}
 		}
-		if !sleep(ctx, backoff(failures, j.TTL)) {
+		if !wait.Sleep(ctx, backoff(failures, j.TTL)) {
 			return err
 		}
 	}

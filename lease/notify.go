@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // Bounds of the delay before a waiter restarts its watch. The delay grows while watches fail.
@@ -30,15 +32,15 @@ func notifyOnRelease(s Store, hint chan struct{}, prefix string, names ...string
 					switch e.Kind {
 					case EventReleased, EventExpired, EventBroken:
 						if slices.Contains(names, e.Record.Name) {
-							notify(hint)
+							wait.Wake(hint)
 						}
 					case EventSynced: // a lease may have been released before the watch started
 						pause = minRewatchDelay
-						notify(hint)
+						wait.Wake(hint)
 					}
 					return nil
 				})
-				sleep(ctx, pause/2+rand.N(pause/2))
+				wait.Sleep(ctx, pause/2+rand.N(pause/2))
 			}
 		})
 	case Notifier:
@@ -49,7 +51,7 @@ func notifyOnRelease(s Store, hint chan struct{}, prefix string, names ...string
 				for {
 					select {
 					case <-freed:
-						notify(hint)
+						wait.Wake(hint)
 					case <-ctx.Done():
 						return
 					}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 )
 
@@ -189,7 +190,7 @@ func (o *slotRun) reportSkipped(slot time.Time, why error) {
 
 // pollSlotDone waits until another call has marked the slot. It returns false if ctx ends first.
 func (o *slotRun) pollSlotDone(ctx context.Context) bool {
-	for pause := firstMarkPollDelay; !o.slotDone && sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
+	for pause := firstMarkPollDelay; !o.slotDone && wait.Sleep(ctx, pause); pause = min(2*pause, o.job.Poll) {
 		_ = o.job.callStore(ctx, o.refreshSlotDone) // the error is ignored: the concurrent acquire reports an outage
 	}
 	return o.slotDone

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // endGrant releases the lease after the job's function has returned. It first keeps the lease until the time until
-// (Job.AtLeast). If that needs a wait, and wait is false or the wait is interrupted, endGrant leaves the grant to
+// (Job.AtLeast). If that needs a wait, and mayWait is false or the wait is interrupted, endGrant leaves the grant to
 // expire instead of releasing it.
-func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time, wait bool) {
+func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time, mayWait bool) {
 	g, lost := t.latestGrant(), t.lossCause()
 	limit := r.job.ReleaseTimeout
 	switch {
@@ -35,7 +37,7 @@ func (r *runner) endGrant(ctx, drain context.Context, t *tenure, until time.Time
 		if toExpiry := r.timeToExpiry(g); toExpiry < left {
 			pause = min(left, max(toExpiry/2, r.job.TTL/10))
 		}
-		if !wait || !sleepOrWake(ctx, pause, drain.Done()) || drain.Err() != nil {
+		if !mayWait || !wait.SleepOrWake(ctx, pause, drain.Done()) || drain.Err() != nil {
 			break
 		}
 	}

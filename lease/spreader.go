@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // spreader is the state of one call to Spread. Every replica computes the same assignment of shards from the store's
@@ -122,7 +124,7 @@ func (s *spreader) run(ctx context.Context) error {
 	err := s.holdPresence(ctx)
 	if err == nil {
 		s.stopWaiting()
-		sleep(workCtx, min(s.handoverDelay, maxStopDelay))
+		wait.Sleep(workCtx, min(s.handoverDelay, maxStopDelay))
 		stopWork(context.Cause(ctx))
 	}
 	stopWork(err)
@@ -152,8 +154,8 @@ func (s *spreader) holdPresence(ctx context.Context) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.holdsPresenceLease = present
-		notify(s.listNow)
-		notify(s.viewChanged)
+		wait.Wake(s.listNow)
+		wait.Wake(s.viewChanged)
 	}
 	for _, job.TTL = range []time.Duration{max(s.baseTTL/2, minJobTTL).Truncate(ttlUnit), s.job.TTL} {
 		err := RunLoop(ctx, s.store, job, func(ctx context.Context, _ Grant) error {
@@ -178,10 +180,10 @@ func (s *spreader) planLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.viewChanged:
-			sleep(ctx, 5*time.Millisecond) // batch changes that arrive together
+			wait.Sleep(ctx, 5*time.Millisecond) // batch changes that arrive together
 		case <-timer.C:
 			if s.listInterval > 0 { // refresh the view first, so that no timeout is based on stale data
-				notify(s.listNow)
+				wait.Wake(s.listNow)
 				continue
 			}
 		}
@@ -277,14 +279,14 @@ func (s *spreader) startShard(ctx context.Context, shard string) {
 			s.mu.Lock()
 			s.failures.add(shard, s.job.Owner) // the other replicas detect the failure themselves
 			s.mu.Unlock()
-			sleep(ctx, s.baseTTL)
+			wait.Sleep(ctx, s.baseTTL)
 		} else {
-			sleep(ctx, s.baseTTL/100) // avoid a busy loop if Run fails immediately
+			wait.Sleep(ctx, s.baseTTL/100) // avoid a busy loop if Run fails immediately
 		}
 		s.mu.Lock()
 		delete(s.runs, shard)
 		s.mu.Unlock()
-		notify(s.viewChanged)
+		wait.Wake(s.viewChanged)
 	})
 }
 
@@ -312,7 +314,7 @@ func (s *spreader) runWithoutLeases(ctx context.Context) error {
 		s.wg.Go(func() {
 			for ctx.Err() == nil {
 				s.runShard(ctx, shard, func(Grant) {})
-				sleep(ctx, s.baseTTL)
+				wait.Sleep(ctx, s.baseTTL)
 			}
 		})
 	}

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // spreadView is one replica's knowledge of the leases of a Spread: the holder of each shard, and which replicas are
@@ -109,14 +111,14 @@ func (s *spreader) watchLeases(ctx context.Context, w Watcher) {
 			default:
 				return nil
 			}
-			notify(s.viewChanged)
+			wait.Wake(s.viewChanged)
 			return nil
 		})
 		if outageStart.IsZero() {
 			outageStart = time.Now()
 			s.logReadFailure(ctx, err)
 		}
-		sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond))
+		wait.Sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond))
 	}
 }
 
@@ -135,14 +137,14 @@ func (s *spreader) pollLeases(ctx context.Context, inspector Inspector) {
 			s.view.replace(all, outageStart, s.baseTTL/4)
 			s.mu.Unlock()
 			outageStart = time.Time{}
-			notify(s.viewChanged)
+			wait.Wake(s.viewChanged)
 		case errors.Is(err, ErrClosed):
 			return
 		case outageStart.IsZero():
 			outageStart = time.Now()
 			s.logReadFailure(ctx, err)
 		}
-		sleepOrWake(ctx, s.listInterval*9/10+rand.N(s.listInterval/5), s.listNow)
+		wait.SleepOrWake(ctx, s.listInterval*9/10+rand.N(s.listInterval/5), s.listNow)
 	}
 }
 
@@ -150,13 +152,5 @@ func (s *spreader) pollLeases(ctx context.Context, inspector Inspector) {
 func (s *spreader) logReadFailure(ctx context.Context, err error) {
 	if ctx.Err() == nil && !errors.Is(err, ErrClosed) {
 		s.job.logger().Warn("cannot read the leases of the shards, retrying", "lease", s.job.Name, "error", err)
-	}
-}
-
-// notify sends a signal on c, unless one is already pending.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -80,7 +81,7 @@ func (c *call) readPrecondition(ctx context.Context, name, owner string, last pr
 	case r == nil && c.dialect.embedded:
 		// SQLite uses this machine's clock, but reads it only in milliseconds. Read that clock here, in microseconds.
 		for time.Now().UnixMicro() == began && ctx.Err() == nil {
-			sleep(ctx, time.Millisecond)
+			wait.Sleep(ctx, time.Millisecond)
 		}
 		return precondition{firstGrant: true, token: time.Now().UnixMicro()}, nil
 	case r == nil:
@@ -89,7 +90,7 @@ func (c *call) readPrecondition(ctx context.Context, name, owner string, last pr
 		return precondition{}, c.refuseHeld(ctx, name, r)
 	case r.token == 0:
 		// Earlier releases insert an empty row before they grant a name. Wait one clock step, as for a missing row.
-		sleep(ctx, MaxClockStep+time.Millisecond)
+		wait.Sleep(ctx, MaxClockStep+time.Millisecond)
 	}
 	return precondition{token: r.token}, nil
 }

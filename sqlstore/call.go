@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -188,15 +189,5 @@ type backoff struct{ next time.Duration }
 // wait sleeps for the next delay, or until ctx ends.
 func (p *backoff) wait(ctx context.Context) {
 	p.next = min(max(2*p.next, minBackoff), maxBackoff)
-	sleep(ctx, rand.N(p.next)+1)
-}
-
-// sleep returns after d, or earlier when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, rand.N(p.next)+1)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -95,7 +96,7 @@ func (l *releaseListener) remove(name string, w chan struct{}) {
 	if len(left) == 0 {
 		delete(l.waitersByName, name)
 	} else if len(w) > 0 {
-		wake(left[0]) // pass on the wake-up that w did not use
+		wait.Wake(left[0]) // pass on the wake-up that w did not use
 	}
 	if len(l.waitersByName) == 0 && l.cancel != nil {
 		l.cancel()
@@ -127,7 +128,7 @@ func (l *releaseListener) run(ctx context.Context) {
 			l.listening = false
 		}
 		l.mu.Unlock()
-		sleep(ctx, reconnectDelay+rand.N(reconnectDelay))
+		wait.Sleep(ctx, reconnectDelay+rand.N(reconnectDelay))
 	}
 }
 
@@ -144,7 +145,7 @@ func (l *releaseListener) handleNotification(ctx context.Context, name string) {
 	case ctx.Err() != nil: // this goroutine was stopped, and a newer one may be listening
 	case name != "":
 		if ws := l.waitersByName[name]; len(ws) > 0 {
-			wake(ws[0])
+			wait.Wake(ws[0])
 		}
 	default:
 		l.listening = true
@@ -156,14 +157,7 @@ func (l *releaseListener) handleNotification(ctx context.Context, name string) {
 func (l *releaseListener) wakeAll() {
 	for _, ws := range l.waitersByName {
 		for _, w := range ws {
-			wake(w)
+			wait.Wake(w)
 		}
-	}
-}
-
-func wake(w chan struct{}) {
-	select {
-	case w <- struct{}{}:
-	default: // a wake-up is already pending
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // Each replica writes its address into its row every few seconds. A recent write proves that the replica is alive. A
@@ -183,7 +184,7 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 // clock has been set back since the write. readActivity then waits for another write, which a running replica makes
 // every few seconds. If none comes, it returns a negative age.
 func (r *registry) readActivity(ctx context.Context, row string) (address string, seen rowVersion, age time.Duration, err error) {
-	for began := time.Now(); ; sleep(ctx, time.Second) {
+	for began := time.Now(); ; wait.Sleep(ctx, time.Second) {
 		last := seen
 		var ms int64
 		address, seen, ms, err = r.readRow(ctx, row)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/membership/votes"
@@ -48,7 +49,7 @@ func (rc *reconciler) requestChange() {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	rc.changeDue = true
-	signal(rc.wakeups)
+	wait.Wake(rc.wakeups)
 }
 
 // wakeIfDue wakes an idle Run if a change is due or this server is leaving. Callers set that state before they call it,
@@ -58,7 +59,7 @@ func (rc *reconciler) wakeIfDue() {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	if rc.changeDue || leaving {
-		signal(rc.wakeups)
+		wait.Wake(rc.wakeups)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
@@ -33,7 +34,7 @@ func (rs *clusterResolver) resolveFromFounders(ctx context.Context, id raftstore
 		return id, false, nil
 	case decision.formsNewCluster && len(founders) > 1 && rs.pendingClusterID != decision.identity.Cluster:
 		rs.pendingClusterID = decision.identity.Cluster
-		signal(rs.wakeups)
+		wait.Wake(rs.wakeups)
 		return id, false, nil
 	}
 	return decision.identity, true, nil
@@ -141,7 +142,7 @@ func (rs *clusterResolver) noticeFounder(probe Probe) {
 		return
 	}
 	if _, reached := rs.discovery.founderAddress(from); !reached || probe.Cluster != "" {
-		signal(rs.wakeups)
+		wait.Wake(rs.wakeups)
 	}
 }
 

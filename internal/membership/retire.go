@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
@@ -74,9 +75,7 @@ func retryUntil(deadline time.Time, attempt func(context.Context) error) error {
 		if _, permanent := errors.AsType[permanentError](err); err == nil || permanent {
 			return err
 		}
-		select {
-		case <-time.After(retireRetryPause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retireRetryPause) {
 			return err
 		}
 	}

@@ -71,14 +71,6 @@ func (m *Membership) Run(ctx context.Context, r *replica.Replica) error {
 	return nil
 }
 
-// signal sends on a channel of capacity 1, unless a signal is already pending.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
-
 // isDue reports whether interval has passed since last. It allows half an idleInterval of slack, so that the nearest
 // periodic check counts.
 func isDue(last time.Time, interval time.Duration) bool {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
@@ -98,9 +99,7 @@ func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
 		return
 	}
 	for pause := time.Duration(0); ; {
-		select {
-		case <-time.After(pause + clock.UntilTick(savableCheckInterval)):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause+clock.UntilTick(savableCheckInterval)) {
 			return
 		}
 		var err error

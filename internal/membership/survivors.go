@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
@@ -32,9 +33,7 @@ func AwaitSurvivors(ctx context.Context, cfg Config, node string) error {
 		if err == nil || !time.Now().Before(deadline) {
 			return err
 		}
-		select {
-		case <-time.After(survivorsPollInterval):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, survivorsPollInterval) {
 			return context.Cause(ctx)
 		}
 	}

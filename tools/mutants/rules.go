@@ -109,7 +109,7 @@ var mutants = []mutant{
 		patch("internal/consensus/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
 	}},
 	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/consensus/failover", patches: []overlay.Patch{
-		patch("internal/consensus/failover/campaign.go", "if !sleep(ctx, pause) {", "if !sleep(ctx, pause) || !granted {"),
+		patch("internal/consensus/failover/campaign.go", "if !wait.Sleep(ctx, pause) {", "if !wait.Sleep(ctx, pause) || !granted {"),
 	}},
 	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),

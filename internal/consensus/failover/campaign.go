@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // A voter that refuses a pre-vote is asked again, because it may be about to lose the leader too (rule 23).
@@ -35,7 +37,7 @@ func (d *Detector) campaignLoop(ctx context.Context) {
 		wants, deferral := d.wantsElection(v), time.Until(d.campaignDeferredUntil)
 		d.mu.Unlock()
 		if wants {
-			sleep(ctx, d.campaignDelay(v))
+			wait.Sleep(ctx, d.campaignDelay(v))
 			d.runPreVote(ctx, v)
 			continue
 		}
@@ -149,7 +151,7 @@ func (d *Detector) requestPreVote(ctx context.Context, id string, term uint64, r
 		case <-ctx.Done():
 		}
 		d.addPreVotesInFlight(id, -1)
-		if !sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}

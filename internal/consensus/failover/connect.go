@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
@@ -27,7 +28,7 @@ func (d *Detector) keepConnected(ctx context.Context) {
 		select {
 		case <-time.After(clock.UntilTick(connectInterval)):
 		case <-change:
-			sleep(ctx, d.heartbeatInterval) // changes come in bursts
+			wait.Sleep(ctx, d.heartbeatInterval) // changes come in bursts
 		case <-ctx.Done():
 			return
 		}

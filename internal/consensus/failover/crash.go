@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // When a process crashes, its kernel ends its connections and refuses new ones. A follower that sees
@@ -74,7 +76,7 @@ func (d *Detector) checkCrash(ctx context.Context, leader string, term uint64, s
 				pause = graceLeft
 			}
 		}
-		if !sleep(ctx, pause) {
+		if !wait.Sleep(ctx, pause) {
 			return false
 		}
 	}

@@ -187,12 +187,3 @@ func (d *Detector) hasMajority(v View, counts func(id string) bool) bool {
 	}
 	return n > len(v.Voters)/2
 }
-
-// sleep waits for duration, and reports false if ctx ends first.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-time.After(duration):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

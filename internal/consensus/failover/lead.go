@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // timeoutsBeforeStepDown is how long a leader keeps leading without a majority, as a multiple of Config.Timeout. No
@@ -43,7 +44,7 @@ func (d *Detector) sendHeartbeatsForTerm(ctx context.Context, term uint64) {
 	commits := commitProgress{lastProgressAt: time.Now()}
 	voters := votingTimes{}
 	voters.observe(d.cfg.Raft.View())
-	for sleep(ctx, d.untilHeartbeat()) {
+	for wait.Sleep(ctx, d.untilHeartbeat()) {
 		v := d.cfg.Raft.View()
 		if !v.Leads || v.Term != term {
 			return

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // Heartbeats prove little. They are small, they travel in one direction, and they do not use the
@@ -104,7 +106,7 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 		select {
 		case <-passed:
 			d.setUnreachable(id, term, false)
-			sleep(ctx, d.cfg.Timeout) // limits the rate of probes
+			wait.Sleep(ctx, d.cfg.Timeout) // limits the rate of probes
 			return
 		case <-time.After(d.heartbeatInterval):
 		case <-ctx.Done():
@@ -120,7 +122,7 @@ func (d *Detector) probe(ctx context.Context, id string, term uint64) {
 // repeatUntilSuccess calls send until it succeeds, and reports false if ctx ends first.
 func (d *Detector) repeatUntilSuccess(ctx context.Context, send func() error) bool {
 	for send() != nil {
-		if !sleep(ctx, d.heartbeatInterval) {
+		if !wait.Sleep(ctx, d.heartbeatInterval) {
 			return false
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // The timeouts of this package grow with the round-trip time to a peer, so that time must follow the path in both
@@ -112,7 +114,7 @@ func (d *Detector) startMeasurements(ctx context.Context) {
 func (d *Detector) trackPath(ctx context.Context, id string) {
 	for {
 		_, slow := d.measureRoundTrip(ctx, id)
-		if !slow || !slices.Contains(d.cfg.Raft.View().Voters, id) || !sleep(ctx, d.heartbeatInterval) {
+		if !slow || !slices.Contains(d.cfg.Raft.View().Voters, id) || !wait.Sleep(ctx, d.heartbeatInterval) {
 			break
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/failover"
 )
 
@@ -160,9 +161,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, req
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(voteRetryPause):
-		case <-t.cfg.Running.Done():
+		if !wait.Sleep(t.cfg.Running, voteRetryPause) {
 			return err
 		}
 		if _, leader := t.raft.LeaderWithID(); leader != "" || t.raft.CurrentTerm() != req.Term || t.raft.State() != raft.Candidate {

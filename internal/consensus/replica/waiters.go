@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/leases/granter"
 )
 
@@ -23,10 +24,7 @@ func (o *operation) enqueue() {
 	o.waitersElement = r.waiters.PushBack(o)
 	r.waiterFailed = r.waiterFailed || !o.failedAt.IsZero()
 	r.mu.Unlock()
-	select {
-	case r.waiterQueued <- struct{}{}:
-	default:
-	}
+	wait.Wake(r.waiterQueued)
 }
 
 // cancelQueued finishes o as cancelled, unless admitWaiters has already removed o from the queue.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // entryKeyPrefix starts the keys of log entries. The keys sort by index, and the other records sort right after the
@@ -166,10 +168,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 		}
 		if l.appendedBytes >= snapshotCheckBytes {
 			l.appendedBytes = 0
-			select {
-			case l.growthSignal <- struct{}{}:
-			default:
-			}
+			wait.Wake(l.growthSignal)
 		}
 		return nil
 	})

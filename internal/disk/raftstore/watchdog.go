@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/metric"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
@@ -66,10 +67,7 @@ func (w *writeWatchdog) write(operation string, f func() error) error {
 	}
 	if w.consecutiveSlowWrites == maxSlowWrites {
 		w.consecutiveSlowWrites = 0
-		select {
-		case w.slowDiskSignal <- struct{}{}:
-		default:
-		}
+		wait.Wake(w.slowDiskSignal)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -198,10 +199,7 @@ func (g *Granter) removeIfIdle(s *leaseState) {
 func (g *Granter) scheduleExpiryCheck(s *leaseState, due time.Duration) {
 	g.expiries.schedule(s, due)
 	if s.heapIndex == 0 {
-		select {
-		case g.wakeExpiry <- struct{}{}:
-		default:
-		}
+		wait.Wake(g.wakeExpiry)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/leases/state"
 )
 
@@ -121,10 +122,7 @@ func (p *proposer) propose(q *proposal) error {
 
 // wakeAppender wakes appendEntries.
 func (p *proposer) wakeAppender() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(p.wake)
 }
 
 // backlogBytes returns the bytes of commands that wait to enter the log.

@@ -1,6 +1,10 @@
 package granter
 
-import "time"
+import (
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+)
 
 // afterQuorumCheck calls the function then, with g.mu held, after the next quorum check that has not started yet. Such
 // a check proves that no later term had begun at the time of this call (rule 1). If the check fails, c fails with
@@ -9,10 +13,7 @@ func (g *Granter) afterQuorumCheck(c *call, then func()) {
 	c.onQuorum = then
 	g.awaitingQuorum = appendPruned(g.awaitingQuorum, c, (*call).isAnswered)
 	if len(g.awaitingQuorum) == 1 {
-		select {
-		case g.wakeQuorumCheck <- struct{}{}:
-		default:
-		}
+		wait.Wake(g.wakeQuorumCheck)
 	}
 }
 

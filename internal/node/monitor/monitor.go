@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/lag"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
@@ -111,11 +112,7 @@ func (o *Monitor) Run(ctx context.Context, r *replica.Replica) {
 			o.cfg.History.Add(e)
 		}
 		o.checkMembers(ledUntil)
-		select {
-		case <-change:
-		case <-time.After(clock.UntilTick(memberCheckInterval)):
-		case <-ctx.Done():
-		}
+		wait.SleepOrWake(ctx, clock.UntilTick(memberCheckInterval), change)
 	}
 }
 
