@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -89,7 +90,7 @@ permission denied.`,
 	}
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&c.addrs, "addr", []string{"127.0.0.1:7400"}, "addresses of cluster members, as host:port,…")
-	flags.StringVar(&c.store, "store", "", "use a SQL table instead of a cluster: "+storeURLFormats)
+	flags.StringVar(&c.store, "store", "", "use a SQL table instead of a cluster: "+database.URLFormats)
 	flags.StringVar(&c.table, "table", sqlstore.DefaultTable, "name of the table at --store, optionally with its schema")
 	flags.DurationVar(&c.timeout, "timeout", defaultTimeout, "how long to retry before the store counts as unavailable")
 	flags.StringVarP(&c.output, "output", "o", "table", "output `format`: table or json")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -59,7 +60,7 @@ func (c *cli) connect() (*client.Client, error) {
 	}
 	// The flag parser splits --addr at commas, which may cut a password into pieces. An error about an invalid address
 	// would then print those pieces.
-	if all := strings.Join(c.addrs, ","); databaseURL.MatchString(all) || strings.ContainsAny(all, "@=") {
+	if all := strings.Join(c.addrs, ","); database.ContainsURL(all) || strings.ContainsAny(all, "@=") {
 		return nil, usageError{errors.New("--addr or RAFTLEASE_ADDR looks like a database URL, want a list of host:port; for a SQL store, set RAFTLEASE_STORE instead")}
 	}
 	if err := c.checkTimeout(); err != nil {

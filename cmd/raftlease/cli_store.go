@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -44,30 +45,23 @@ func (c *cli) openTable() (tableStore, error) {
 	if err := c.checkNoPasswordInFlag("store", c.store); err != nil {
 		return tableStore{}, err
 	}
-	dialect, driver, dsn, err := parseDatabase(c.store)
+	pool, err := database.Open(c.store)
 	if err != nil {
 		return tableStore{}, usageError{fmt.Errorf("--store: %w", err)}
 	}
-	db, err := sql.Open(driver, dsn)
+	pool.DB.SetMaxOpenConns(maxConnections)
+	config := sqlstore.Config{Table: c.table, Limits: anyTTL, Timeout: c.timeout, Listen: pool.Listen}
+	s, err := config.Open(pool.DB, pool.Dialect)
 	if err != nil {
-		return tableStore{}, usageError{fmt.Errorf("--store: %w", err)}
+		return tableStore{}, errors.Join(err, pool.DB.Close())
 	}
-	db.SetMaxOpenConns(maxConnections)
-	config := sqlstore.Config{Table: c.table, Limits: anyTTL, Timeout: c.timeout}
-	if driver == postgresDriver {
-		config.Listen = listenPostgres(dsn)
-	}
-	s, err := config.Open(db, dialect)
-	if err != nil {
-		return tableStore{}, errors.Join(err, db.Close())
-	}
-	return tableStore{s, db}, nil
+	return tableStore{s, pool.DB}, nil
 }
 
 // checkNoPasswordInFlag returns an error if a flag's value contains a password and came from the command line. A
 // password from an environment variable is allowed.
 func (c *cli) checkNoPasswordInFlag(flag, value string) error {
-	if c.envVariableByFlag[flag] != "" || !hasPassword(value) {
+	if c.envVariableByFlag[flag] != "" || !database.HasPassword(value) {
 		return nil
 	}
 	return usageError{fmt.Errorf("--%s contains a password, which other users of this machine can see in the process list: "+

@@ -4,7 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,4 +84,47 @@ type countingStore struct {
 func (c *countingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	defer c.acquires.Add(1)
 	return c.tableStore.Acquire(ctx, name, owner, ttl)
+}
+
+// The command must not pass libpq's own parameters on to the server, which would reject the connection.
+func TestCommand_LibpqParameters(t *testing.T) {
+	skipServerTestIfShort(t)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	go forwardTo(listener, s.Dir+"/.s.PGSQL.5432")
+	parameters := []string{
+		"keepalives=1", "keepalives_idle=30", "keepalives_interval=10", "keepalives_count=3", "tcp_user_timeout=30000", "gssencmode=prefer",
+		"sslcompression=0", "client_encoding=auto", "fallback_application_name=cron", "ssl_min_protocol_version=TLSv1.2", "user=raftlease",
+	}
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	keywords := strings.Join(parameters, " ") + " dbname=postgres port=" + port + " hostaddr=127.0.0.1"
+	runCLI(t, nil, "sql", "create", "--store", keywords).want(t, exitOK)
+	runCLI(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", keywords+" host=db.invalid").want(t, exitOK)
+	socket := "postgres://" + url.QueryEscape(s.Dir) + "/postgres?" + strings.Join(parameters, "&")
+	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", socket).want(t, exitHeld)
+}
+
+// forwardTo connects each client of listener to a Unix socket, until listener is closed.
+func forwardTo(listener net.Listener, socket string) {
+	for {
+		client, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		server, err := net.Dial("unix", socket)
+		if err != nil {
+			client.Close()
+			continue
+		}
+		relay := func(to, from net.Conn) {
+			_, _ = io.Copy(to, from)
+			to.Close()
+		}
+		go relay(server, client)
+		go relay(client, server)
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -48,7 +49,7 @@ func (c *cli) adviceFor(cmd *cobra.Command, err error) string {
 		return "The request may have taken effect. It is safe to retry the same command."
 	case exitUnavailable:
 		if c.store != "" {
-			return notExecuted + databaseAdvice(err)
+			return notExecuted + database.Advice(err)
 		}
 		if _, full := errors.AsType[*lease.FullError](err); full {
 			return notExecuted + "Check the limits and their usage with: raftlease cluster status" + storeFlag

@@ -8,9 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // reportError prints err and advice about it on stderr. With -o json, it also prints err as JSON on stdout, unless the
@@ -27,6 +29,10 @@ func (c *cli) reportError(cmd *cobra.Command, err error) {
 
 // errorText returns the message of err, without repetitions and secrets.
 func errorText(err error) string { return redact(dropRepeatedErrorParts(err.Error())) }
+
+// redact removes secrets and passwords from a message. An error message can contain them if it quotes an argument that
+// the user put in the wrong position.
+func redact(text string) string { return database.HidePasswords(secure.Hide(text)) }
 
 // dropRepeatedErrorParts removes repeated parts from the message of an error chain. They occur because a store and its
 // caller both name the lease.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -27,17 +28,14 @@ func parseCluster(text string) (parsed raftlease.Cluster, closer io.Closer, err 
 
 // openSQLCluster returns the named cluster whose record is in the database at url.
 func openSQLCluster(url, name string) (parsed raftlease.Cluster, db *sql.DB, err error) {
-	dialect, driver, dsn, err := parseDatabase(url)
-	if err == nil {
-		db, err = sql.Open(driver, dsn)
-	}
+	pool, err := database.Open(url)
 	if err != nil {
 		return parsed, nil, usageError{fmt.Errorf("--cluster: %w", err)}
 	}
-	parsed = sqlstore.Cluster(db, dialect, name)
+	parsed = sqlstore.Cluster(pool.DB, pool.Dialect, name)
 	if err := parsed.Registry().(cluster.Validator).Validate(); err != nil {
-		db.Close()
+		pool.DB.Close()
 		return parsed, nil, usageError{fmt.Errorf("--cluster: invalid name after the last #, want %w", err)}
 	}
-	return parsed, db, nil
+	return parsed, pool.DB, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -276,7 +277,7 @@ func (c *cli) showHoldEvent(e lease.HoldEvent) {
 	case e.Kind == lease.HoldWaiting:
 		fmt.Fprintf(c.err, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
 		if c.store != "" {
-			fmt.Fprintln(c.err, databaseAdvice(e.Err))
+			fmt.Fprintln(c.err, database.Advice(e.Err))
 		}
 	case e.Kind == lease.HoldJeopardy:
 		fmt.Fprintf(c.err, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", formatDuration(e.Remaining), e.Err)

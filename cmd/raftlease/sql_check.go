@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
@@ -42,7 +43,7 @@ func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) erro
 		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: toMilliseconds(d.Grant), Renewal: toMilliseconds(d.Renewal),
 	}
 	// Errors of the next two queries are ignored: a user without access to the system catalog can still use the store.
-	if pooler, err := detectPooler(ctx, backend.db); err == nil {
+	if pooler, err := database.DetectPooler(ctx, backend.db); err == nil {
 		v.Pooler = pooler
 	}
 	if triggers, err := backend.Triggers(ctx); d.Fits && err == nil {

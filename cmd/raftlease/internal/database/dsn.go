@@ -1,4 +1,4 @@
-package main
+package database
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// storeURLFormats lists the accepted formats of --store, for help texts and error messages.
-const storeURLFormats = "sqlite:FILE, postgres://…, mysql://…, mariadb://… or sqlserver://…"
+// URLFormats lists the accepted formats of --store, for help texts and error messages.
+const URLFormats = "sqlite:FILE, postgres://…, mysql://…, mariadb://… or sqlserver://…"
 
 var errNotURL = errors.New("not a valid URL such as postgres://user:password@host:5432/database; " +
 	"in a password or a parameter, encode / as %2F, ? as %3F, # as %23, @ as %40, = as %3D, % as %25 and a space as %20")
@@ -66,7 +66,7 @@ func parseDatabase(text string) (d sqlstore.Dialect, driver, dsn string, err err
 		dsn, err = mysqlNativeDSN(native[1] + native[2])
 		return sqlstore.MySQL, "mysql", dsn, err
 	case scheme == "":
-		return d, "", "", fmt.Errorf("want a database URL: %s", storeURLFormats)
+		return d, "", "", fmt.Errorf("want a database URL: %s", URLFormats)
 	}
 	return parseDatabaseURL(scheme, scheme+":"+rest)
 }
@@ -87,7 +87,7 @@ func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn stri
 	u, err := url.Parse(text)
 	switch postgres := scheme == "postgres" || scheme == "postgresql"; {
 	case !postgres && scheme != "sqlserver" && scheme != "mysql" && scheme != "mariadb":
-		return d, "", "", fmt.Errorf("unsupported database type %q, want %s", scheme, storeURLFormats)
+		return d, "", "", fmt.Errorf("unsupported database type %q, want %s", scheme, URLFormats)
 	case misplacedPassword.MatchString(text), !strings.HasPrefix(text, scheme+"://"):
 		return d, "", "", errNotURL
 	case postgres: // its URLs allow lists of hosts and socket directories, which url.Parse rejects
@@ -117,26 +117,4 @@ func unquote(text string) string {
 		return strings.TrimSpace(text[1 : n-1])
 	}
 	return text
-}
-
-// passwordInDSN matches a password in a URL or a list of keywords.
-var passwordInDSN = regexp.MustCompile(`(?i)^[^/]*//[^/]*:[^/]*@|(password|pwd)\s*=`)
-
-// hasPassword reports whether the value of --store or --cluster contains a password.
-func hasPassword(text string) bool {
-	text = unquote(text)
-	if m := urlScheme.FindStringSubmatch(text); m != nil && isSQLite(strings.ToLower(m[1])) {
-		return false
-	}
-	if m := mysqlNativePattern.FindStringSubmatch(text); m != nil {
-		if dsn := m[1] + m[2]; strings.Contains(dsn[:max(strings.LastIndexByte(dsn, '@'), 0)], ":") {
-			return true
-		}
-	}
-	if base, query, ok := strings.Cut(text, "?"); ok {
-		if plain, err := url.QueryUnescape(query); err == nil {
-			text = base + "?" + plain
-		}
-	}
-	return passwordInDSN.MatchString(text)
 }

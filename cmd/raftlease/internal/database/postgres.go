@@ -1,4 +1,4 @@
-package main
+package database
 
 import (
 	"context"
@@ -51,8 +51,9 @@ func isBehindPooler(ctx context.Context, conn *pgx.Conn) (bool, error) {
 	return err == nil && pid != int64(conn.PgConn().PID()), err
 }
 
-// detectPooler calls isBehindPooler on a connection of db. The result is nil for drivers other than pgx.
-func detectPooler(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
+// DetectPooler reports whether a connection of db goes through a connection pooler. The result is nil for a database
+// other than PostgreSQL.
+func DetectPooler(ctx context.Context, db *sql.DB) (pooler *bool, err error) {
 	c, err := db.Conn(ctx)
 	if err != nil {
 		return nil, err

@@ -27,22 +27,3 @@ func FuzzCluster(f *testing.F) {
 		}
 	})
 }
-
-// No error about --store shows a password, and every accepted value has a dialect, a driver and a DSN.
-func FuzzStore(f *testing.F) {
-	for _, text := range []string{
-		"sqlite:x.db", "postgres://u:hunter2@h/d", "mysql://u:hunter2@h:3306/d?socket=%2Fs&timeout=1s",
-		"oracle://u:hunter2@h", "mysql://u:hunter2@h", "postgres://u:hunter2@[::1", "x", ":",
-	} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		d, driver, dsn, err := parseDatabase(text)
-		if err == nil && (driver == "" || dsn == "" || d.String() == "") {
-			t.Errorf("%q is %q with driver %q and address %q", text, d, driver, dsn)
-		}
-		if err != nil && strings.Contains(text, ":hunter2@") && strings.Count(text, "hunter2") == 1 && strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%q: the password is in %q", text, err)
-		}
-	})
-}

@@ -1,61 +1,12 @@
-package main
+package database
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 )
-
-// Every spelling of a SQLite file name opens the same file, in which the lease is held.
-func TestStore_SpellingsOfASQLiteFile(t *testing.T) {
-	dir := t.TempDir()
-	t.Chdir(dir)
-	t.Setenv("HOME", dir)
-	runCLI(t, nil, "sql", "create", "--store", "sqlite:leases.db").want(t, exitOK)
-	runCLI(t, nil, "acquire", "job", "--owner", "service", "--ttl", "1h", "--store", "sqlite:leases.db").want(t, exitOK)
-	for _, store := range []string{
-		"sqlite:leases.db?_busy_timeout=5000", "sqlite:leases.db?_pragma=journal_mode(wal)", "sqlite:leases.db?",
-		"sqlite:file:leases.db", "sqlite:file:lease%73.db?mode=rw", "file:leases.db?cache=private", "file://" + dir + "/leases.db",
-		"sqlite:leases.db\r", "sqlite:leases.db\n", " sqlite: leases.db ", `"sqlite:leases.db"`, "'sqlite:leases.db'\r\n", `sqlite:"leases.db"`,
-		"sqlite:~/leases.db", "sqlite://leases.db", "sqlite://" + dir + "/leases.db", "sqlite:///" + dir + "/leases.db",
-		"sqlite://localhost" + dir + "/leases.db", "SQLite:./leases.db", "sqlite3:leases.db",
-	} {
-		if r := runCLI(t, map[string]string{"RAFTLEASE_STORE": store}, "acquire", "job", "--owner", "cron"); r.code != exitHeld {
-			t.Errorf("%q: exit code %d, %s", store, r.code, r.err)
-		}
-	}
-	for store, wantText := range map[string]string{
-		"sqlite::memory:": "in-memory", "file:leases.db?mode=memory": "in-memory", "sqlite:leases.db?nolock=1": "file locks",
-		`sqlite:leases.db"`: "quote", "sqlite:leases.db\nsqlite:other.db": "line break", "sqlite:?mode=rw": "want a file",
-	} {
-		runCLI(t, nil, "ls", "--store", store).want(t, exitUsage, wantText)
-	}
-	files, _ := os.ReadDir(dir)
-	for _, f := range files {
-		if name, _, _ := strings.Cut(f.Name(), "-"); name != "leases.db" {
-			t.Errorf("%q was created", f.Name())
-		}
-	}
-}
-
-// Earlier releases treated parameters as part of the file name. A file that they created under such a name is still
-// used, so its leases are not lost.
-func TestStore_SQLiteFileOfAnEarlierRelease(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "leases.db")
-	const parameters = "?_busy_timeout=5000"
-	runCLI(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitOK)
-	runCLI(t, nil, "acquire", "job", "--owner", "a", "--ttl", "1h", "--store", "sqlite:"+file).want(t, exitOK)
-	if err := os.Rename(file, file+parameters); err != nil {
-		t.Fatal(err)
-	}
-	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitHeld)
-	runCLI(t, nil, "sql", "create", "--store", "sqlite:"+file).want(t, exitOK)
-	runCLI(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).want(t, exitUsage, "both", "exist")
-}
 
 func TestDatabase_PostgresForms(t *testing.T) {
 	for text, hosts := range map[string]string{
@@ -68,8 +19,8 @@ func TestDatabase_PostgresForms(t *testing.T) {
 		"host=db1,db2 user=app dbname=app":                                    "db1 db2",
 	} {
 		_, driver, dsn, err := parseDatabase(text)
-		if err != nil || driver != postgresDriver || hasPassword(text) {
-			t.Errorf("%q: driver %q, password %t, error %v", text, driver, hasPassword(text), err)
+		if err != nil || driver != postgresDriver || HasPassword(text) {
+			t.Errorf("%q: driver %q, password %t, error %v", text, driver, HasPassword(text), err)
 			continue
 		}
 		c, err := postgresConfig(dsn)
@@ -104,8 +55,8 @@ func TestDatabase_MySQLForms(t *testing.T) {
 		"app@tcp(db)/app?ssl-mode=VERIFY_IDENTITY":      {"db:3306", true, true},
 	} {
 		_, driver, dsn, err := parseDatabase(text)
-		if err != nil || driver != "mysql" || hasPassword(text) {
-			t.Errorf("%q: driver %q, password %t, error %v", text, driver, hasPassword(text), err)
+		if err != nil || driver != "mysql" || HasPassword(text) {
+			t.Errorf("%q: driver %q, password %t, error %v", text, driver, HasPassword(text), err)
 			continue
 		}
 		c, err := mysql.ParseDSN(dsn)
@@ -138,8 +89,27 @@ func TestDatabase_PasswordsInDriverForms(t *testing.T) {
 		"Password=hunter2;Data Source=db;User ID=app":      "sqlserver",
 		"odbc:server=db;user id=app;password={hunter2;x=}": "sqlserver",
 	} {
-		if _, driver, _, err := parseDatabase(text); driver != want || err != nil || !hasPassword(text) {
-			t.Errorf("%q: driver %q, password %t, error %v, want %s and a password", text, driver, hasPassword(text), err, want)
+		if _, driver, _, err := parseDatabase(text); driver != want || err != nil || !HasPassword(text) {
+			t.Errorf("%q: driver %q, password %t, error %v, want %s and a password", text, driver, HasPassword(text), err, want)
 		}
 	}
+}
+
+// No error about --store shows a password, and every accepted value has a dialect, a driver and a DSN.
+func FuzzStore(f *testing.F) {
+	for _, text := range []string{
+		"sqlite:x.db", "postgres://u:hunter2@h/d", "mysql://u:hunter2@h:3306/d?socket=%2Fs&timeout=1s",
+		"oracle://u:hunter2@h", "mysql://u:hunter2@h", "postgres://u:hunter2@[::1", "x", ":",
+	} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		d, driver, dsn, err := parseDatabase(text)
+		if err == nil && (driver == "" || dsn == "" || d.String() == "") {
+			t.Errorf("%q is %q with driver %q and address %q", text, d, driver, dsn)
+		}
+		if err != nil && strings.Contains(text, ":hunter2@") && strings.Count(text, "hunter2") == 1 && strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: the password is in %q", text, err)
+		}
+	})
 }

@@ -1,4 +1,4 @@
-package main
+package database
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// adviceByErrorCode lists the advice for each database error code that databaseErrorCode may return.
+// adviceByErrorCode lists the advice for each database error code that errorCode may return.
 var adviceByErrorCode = []struct {
 	codes  []string
 	advice string
@@ -36,15 +36,15 @@ var adviceByErrorCode = []struct {
 	{[]string{"sqlite 26"}, "The file is not a SQLite database. Check its name."},
 }
 
-// databaseAdvice returns the next step after a call to a SQL store has failed.
-func databaseAdvice(err error) string {
+// Advice returns the next step after a call to a SQL store has failed.
+func Advice(err error) string {
 	switch {
 	case errors.Is(err, sqlstore.ErrUnsafeTable):
 		return "Repair the table as the message above says, and confirm it with: raftlease sql check --store …"
-	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(databaseErrorCode(err), "sqlite"):
+	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(errorCode(err), "sqlite"):
 		return "The server is read-only. Connect to the primary; on PostgreSQL, list all hosts and add target_session_attrs=read-write."
 	}
-	code := databaseErrorCode(err)
+	code := errorCode(err)
 	for _, r := range adviceByErrorCode {
 		if slices.Contains(r.codes, code) {
 			return r.advice
@@ -56,9 +56,9 @@ func databaseAdvice(err error) string {
 	return "Check that the database is up, and that its address and TLS settings are right: raftlease sql check --store …"
 }
 
-// databaseErrorCode returns the dialect and the database's error code, such as "postgres 42P01". It returns "" if err
+// errorCode returns the dialect and the database's error code, such as "postgres 42P01". It returns "" if err
 // did not come from the database.
-func databaseErrorCode(err error) string {
+func errorCode(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		// PgBouncer uses the same code for all of its errors.
 		if e.Code == "08P01" && strings.Contains(e.Message, "authentication failed") {
