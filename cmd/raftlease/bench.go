@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/bench/load"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -98,8 +99,8 @@ func (c *cli) runBenchmark(ctx context.Context, config load.Config, holders []lo
 
 func (c *cli) showBench(r load.Result) error {
 	return c.show(r, func(w io.Writer) {
-		writeRow(w, "CALL", "COUNT", "P50 MS", "P99 MS", "MAX MS")
-		kind := func(name string, l load.Latency) { writeRow(w, name, l.Calls, l.P50, l.P99, l.Max) }
+		text.WriteRow(w, "CALL", "COUNT", "P50 MS", "P99 MS", "MAX MS")
+		kind := func(name string, l load.Latency) { text.WriteRow(w, name, l.Calls, l.P50, l.P99, l.Max) }
 		kind("acquire", r.Acquire)
 		kind("renew", r.Renew)
 		kind("release", r.Release)

@@ -5,16 +5,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
+	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
-	"unicode"
-	"unicode/utf16"
-	"unicode/utf8"
 
+	"golang.org/x/term"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
 )
@@ -27,15 +27,38 @@ func (c *cli) show(v any, table func(w io.Writer)) error {
 		table(tab)
 		return tab.Flush()
 	}
-	text, err := marshalJSON(v)
+	encoded, err := marshalJSON(v)
 	var indented bytes.Buffer
 	if err == nil {
-		err = json.Indent(&indented, escapeUnprintable(text), "", "  ")
+		err = json.Indent(&indented, text.EscapeJSON(encoded), "", "  ")
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(c.out, indented.String())
 	}
 	return err
+}
+
+// showWrapped is like show. On a terminal, it also wraps the text to the terminal's width. A pipe gets one line per row.
+func (c *cli) showWrapped(v any, table func(w io.Writer)) error {
+	width := terminalColumns(c.out)
+	if width == math.MaxInt {
+		return c.show(v, table)
+	}
+	return c.show(v, func(w io.Writer) {
+		var rows strings.Builder
+		table(&rows)
+		fmt.Fprintln(w, strings.Join(text.WrapToWidth(rows.String(), width), "\n"))
+	})
+}
+
+// terminalColumns returns the width of the terminal w, or math.MaxInt if w is no terminal.
+func terminalColumns(w io.Writer) int {
+	if screen, ok := w.(*os.File); ok {
+		if width, _, err := term.GetSize(int(screen.Fd())); err == nil && width > 0 {
+			return width
+		}
+	}
+	return math.MaxInt
 }
 
 // marshalJSON encodes v as JSON. A protobuf message is encoded as in the HTTP API.
@@ -44,33 +67,6 @@ func marshalJSON(v any) ([]byte, error) {
 		return rpc.MarshalJSON(m)
 	}
 	return json.Marshal(v)
-}
-
-// escapeUnprintable replaces the unprintable characters in a JSON text with \u escapes. encoding/json leaves some
-// characters unescaped that a terminal acts on, such as C1 controls and text direction overrides.
-func escapeUnprintable(text []byte) []byte {
-	escaped := make([]byte, 0, len(text))
-	for _, r := range string(text) {
-		if r < 0x7f || unicode.IsGraphic(r) {
-			escaped = utf8.AppendRune(escaped, r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
-		}
-	}
-	return escaped
-}
-
-// writeRow writes one row of a table, with tabs between the cells.
-func writeRow(w io.Writer, cells ...any) {
-	for i, cell := range cells {
-		if i > 0 {
-			fmt.Fprint(w, "\t")
-		}
-		fmt.Fprint(w, cell)
-	}
-	fmt.Fprintln(w)
 }
 
 // grantView is the JSON form of a grant, with durations in milliseconds. Remaining is measured on the holder's
@@ -90,8 +86,8 @@ func newGrantView(g lease.Grant) grantView {
 func (c *cli) showGrant(g lease.Grant) error {
 	v := newGrantView(g)
 	return c.show(v, func(w io.Writer) {
-		writeRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING")
-		writeRow(w, v.Name, v.Owner, v.Token, g.TTL, formatDuration(g.Remaining()))
+		text.WriteRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING")
+		text.WriteRow(w, v.Name, v.Owner, v.Token, g.TTL, text.FormatDuration(g.Remaining()))
 	})
 }
 
@@ -101,43 +97,7 @@ func writeRecordRow(w io.Writer, r lease.Record) {
 		owner, token = r.Owner, strconv.FormatUint(r.Token, 10)
 	}
 	if len(r.Data) > 0 {
-		data = formatBytes(len(r.Data))
+		data = text.FormatBytes(len(r.Data))
 	}
-	writeRow(w, r.Name, owner, token, durationOrDash(r.TTL), durationOrDash(r.Remaining), data)
-}
-
-func durationOrDash(d time.Duration) string {
-	if d == 0 {
-		return "-"
-	}
-	return formatDuration(d)
-}
-
-// formatDuration rounds d to about three digits.
-func formatDuration(d time.Duration) string {
-	switch {
-	case d >= 100*time.Second:
-		d = d.Round(time.Second)
-	case d >= time.Second:
-		d = d.Round(10 * time.Millisecond)
-	case d >= time.Millisecond:
-		d = d.Round(100 * time.Microsecond)
-	}
-	return d.String()
-}
-
-func formatBytes(n int) string { return plural(n, "byte") }
-
-// plural returns n with a regular noun, such as "1 lease" or "2 leases".
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// escapeLine returns untrusted text as one line, with terminal control characters escaped.
-func escapeLine(text string) string {
-	q := strconv.Quote(text)
-	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`)
+	text.WriteRow(w, r.Name, owner, token, text.DurationOrDash(r.TTL), text.DurationOrDash(r.Remaining), data)
 }

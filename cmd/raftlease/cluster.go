@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
 func (c *cli) clusterCommand() *cobra.Command {
@@ -50,7 +51,7 @@ held until they expire.`,
 				return err
 			}
 			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Removed %s from the cluster.\n", escapeLine(args[0]))
+				fmt.Fprintf(w, "Removed %s from the cluster.\n", text.EscapeLine(args[0]))
 			})
 		}),
 	}
@@ -70,7 +71,7 @@ their leases.`,
 				return err
 			}
 			return c.show(map[string]string{"leaderId": leader}, func(w io.Writer) {
-				fmt.Fprintf(w, "Member %s is now the leader.\n", escapeLine(leader))
+				fmt.Fprintf(w, "Member %s is now the leader.\n", text.EscapeLine(leader))
 			})
 		}),
 	}

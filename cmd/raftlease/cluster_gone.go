@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -64,7 +65,7 @@ seconds.`,
 			}
 			return c.show(map[string][]string{"gone": places}, func(w io.Writer) {
 				for _, place := range places {
-					fmt.Fprintf(w, "Declared the disk %s permanently lost.\n", escapeLine(place))
+					fmt.Fprintf(w, "Declared the disk %s permanently lost.\n", text.EscapeLine(place))
 				}
 			})
 		}),

@@ -8,12 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -115,44 +115,44 @@ func assessHealth(s client.Status) health {
 func summarizeHealth(s client.Status) string {
 	h := assessHealth(s)
 	if h.Voters == 0 {
-		return fmt.Sprintf("%s has not joined a cluster yet: %s", escapeLine(s.ID), escapeLine(s.Waiting))
+		return fmt.Sprintf("%s has not joined a cluster yet: %s", text.EscapeLine(s.ID), text.EscapeLine(s.Waiting))
 	}
-	text := fmt.Sprintf("%d of %d voters %s up: ", h.VotersUp, h.Voters, isOrAre(h.VotersUp))
+	summary := fmt.Sprintf("%d of %d voters %s up: ", h.VotersUp, h.Voters, isOrAre(h.VotersUp))
 	switch {
 	case h.MustStart > 0:
-		text += fmt.Sprintf("no quorum, so leases cannot be granted or renewed until %s %s up", plural(h.MustStart, "more voter"), isOrAre(h.MustStart))
+		summary += fmt.Sprintf("no quorum, so leases cannot be granted or renewed until %s %s up", text.Plural(h.MustStart, "more voter"), isOrAre(h.MustStart))
 	case s.Leader == "":
-		text += "the cluster has no leader yet"
+		summary += "the cluster has no leader yet"
 	case s.Waiting != "":
-		text += escapeLine(s.Waiting)
+		summary += text.EscapeLine(s.Waiting)
 	case h.MayFail == 0:
-		text += "cannot tolerate a failure"
+		summary += "cannot tolerate a failure"
 	default:
-		text += "can tolerate " + plural(h.MayFail, "failure")
+		summary += "can tolerate " + text.Plural(h.MayFail, "failure")
 	}
 	separator := "; "
 	for _, m := range s.Members {
 		if m.Silent > 0 {
-			text += fmt.Sprintf("%s%s has been unreachable for %s", separator, escapeLine(m.ID), formatAge(m.Silent))
+			summary += fmt.Sprintf("%s%s has been unreachable for %s", separator, text.EscapeLine(m.ID), text.FormatAge(m.Silent))
 			separator = ", "
 		} else if m.Problem != "" {
-			text += fmt.Sprintf("%s%s cannot serve its jobs (%s)", separator, escapeLine(m.ID), escapeLine(m.Problem))
+			summary += fmt.Sprintf("%s%s cannot serve its jobs (%s)", separator, text.EscapeLine(m.ID), text.EscapeLine(m.Problem))
 			separator = ", "
 		}
 	}
 	if s.Waiting != "" && s.Leader == "" {
-		text += "; " + escapeLine(s.Waiting)
+		summary += "; " + text.EscapeLine(s.Waiting)
 	}
 	for _, w := range warningTexts(s) {
-		text += "; warning: " + w
+		summary += "; warning: " + w
 	}
-	return text
+	return summary
 }
 
 // warningTexts returns one sentence for each kind of warning.
 func warningTexts(s client.Status) (all []string) {
 	if machine := s.CriticalMachine(); machine != "" {
-		all = append(all, fmt.Sprintf("machine %s hosts a majority of the voters, so spread the replicas over more machines", escapeLine(machine)))
+		all = append(all, fmt.Sprintf("machine %s hosts a majority of the voters, so spread the replicas over more machines", text.EscapeLine(machine)))
 	}
 	countByKind := map[string]int{}
 	for _, w := range s.Warnings {
@@ -161,9 +161,9 @@ func warningTexts(s client.Status) (all []string) {
 	for _, w := range s.Warnings {
 		switch n := countByKind[w.Kind]; {
 		case n == 1:
-			all = append(all, escapeLine(w.Text))
+			all = append(all, text.EscapeLine(w.Text))
 		case n > 1:
-			all = append(all, fmt.Sprintf("%s (similar on %s)", escapeLine(w.Text), plural(n-1, "other node")))
+			all = append(all, fmt.Sprintf("%s (similar on %s)", text.EscapeLine(w.Text), text.Plural(n-1, "other node")))
 		}
 		delete(countByKind, w.Kind)
 	}
@@ -175,19 +175,19 @@ func describeRoles(s client.Status) string {
 	var voters, standbys []string
 	for _, m := range s.Members {
 		if m.Voter {
-			voters = append(voters, escapeLine(m.ID))
+			voters = append(voters, text.EscapeLine(m.ID))
 		} else {
-			standbys = append(standbys, escapeLine(m.ID))
+			standbys = append(standbys, text.EscapeLine(m.ID))
 		}
 	}
-	text := "voters: " + strings.Join(voters, ", ")
+	roles := "voters: " + strings.Join(voters, ", ")
 	if len(standbys) > 0 {
-		text += "; standbys: " + strings.Join(standbys, ", ")
+		roles += "; standbys: " + strings.Join(standbys, ", ")
 	}
 	if s.Leader != "" {
-		text += "; leader: " + escapeLine(s.Leader)
+		roles += "; leader: " + text.EscapeLine(s.Leader)
 	}
-	return text
+	return roles
 }
 
 func isOrAre(n int) string {
@@ -195,18 +195,4 @@ func isOrAre(n int) string {
 		return "is"
 	}
 	return "are"
-}
-
-// formatAge formats d as a whole number of days, hours, minutes or seconds. It uses the largest unit that gives a
-// number of at least 2, so 90 minutes is "90m".
-func formatAge(d time.Duration) string {
-	for _, unit := range []struct {
-		length time.Duration
-		name   string
-	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}} {
-		if d >= 2*unit.length {
-			return fmt.Sprintf("%d%s", d/unit.length, unit.name)
-		}
-	}
-	return fmt.Sprintf("%ds", d/time.Second)
 }

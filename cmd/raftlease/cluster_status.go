@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -74,7 +75,7 @@ func writeLimits(w io.Writer, members []memberReport, all bool) {
 	for _, m := range members {
 		for _, l := range m.Status.Limits {
 			if l.Used > 0 && float64(l.Used) >= 0.8*float64(l.Most) {
-				fmt.Fprintf(w, "%s is near a limit: %d of %d %s\n", escapeLine(m.ID), l.Used, l.Most, escapeLine(l.Of))
+				fmt.Fprintf(w, "%s is near a limit: %d of %d %s\n", text.EscapeLine(m.ID), l.Used, l.Most, text.EscapeLine(l.Of))
 			}
 		}
 	}
@@ -82,21 +83,21 @@ func writeLimits(w io.Writer, members []memberReport, all bool) {
 		return
 	}
 	fmt.Fprintln(w)
-	writeRow(w, "ID", "LIMIT", "USED", "MAXIMUM")
+	text.WriteRow(w, "ID", "LIMIT", "USED", "MAXIMUM")
 	for _, m := range members {
 		for _, l := range m.Status.Limits {
-			writeRow(w, m.ID, escapeLine(l.Of), l.Used, l.Most)
+			text.WriteRow(w, m.ID, text.EscapeLine(l.Of), l.Used, l.Most)
 		}
 	}
 }
 
 // shortError returns the message of err. If the message contains "dial tcp", everything before that is dropped.
 func shortError(err error) string {
-	text := fmt.Sprint(err)
-	if i := strings.LastIndex(text, "dial tcp"); i >= 0 {
-		text = strings.TrimRight(text[i:], ")")
+	message := fmt.Sprint(err)
+	if i := strings.LastIndex(message, "dial tcp"); i >= 0 {
+		message = strings.TrimRight(message[i:], ")")
 	}
-	return text
+	return message
 }
 
 // toJSON returns the JSON output: a raftlease.v1.StatusResponse, plus the cluster's health and each member's own
@@ -107,34 +108,34 @@ func (s memberSurvey) toJSON(best client.Status) (json.RawMessage, error) {
 
 // describeRuleProblems returns warnings about members that cannot reload their access rules, or whose rules differ.
 // Different rules matter because a client that is denied by one member can try another member.
-func describeRuleProblems(members []memberReport) (text string) {
+func describeRuleProblems(members []memberReport) (problems string) {
 	idsByRules := map[string][]string{}
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
-		idsByRules[m.Status.Rules] = append(idsByRules[m.Status.Rules], escapeLine(m.ID))
+		idsByRules[m.Status.Rules] = append(idsByRules[m.Status.Rules], text.EscapeLine(m.ID))
 		if why := m.Status.RulesFault; why != "" {
-			text += fmt.Sprintf("%s could not reload its access rules and uses the previous ones: %s\n", escapeLine(m.ID), escapeLine(why))
+			problems += fmt.Sprintf("%s could not reload its access rules and uses the previous ones: %s\n", text.EscapeLine(m.ID), text.EscapeLine(why))
 		}
 	}
 	if len(idsByRules) < 2 {
-		return text
+		return problems
 	}
 	var all []string
 	for _, rules := range slices.Sorted(maps.Keys(idsByRules)) {
-		all = append(all, fmt.Sprintf("%s: %s", strings.Join(idsByRules[rules], ", "), cmp.Or(escapeLine(rules), "none")))
+		all = append(all, fmt.Sprintf("%s: %s", strings.Join(idsByRules[rules], ", "), cmp.Or(text.EscapeLine(rules), "none")))
 	}
-	return text + "warning: the members have different access rules; use the same file on all of them (" + strings.Join(all, "; ") + ")\n"
+	return problems + "warning: the members have different access rules; use the same file on all of them (" + strings.Join(all, "; ") + ")\n"
 }
 
 // mergeJSON returns one JSON object with the fields of all objects. For a duplicate key, the last one wins.
 func mergeJSON(objects ...any) (json.RawMessage, error) {
 	fields := map[string]json.RawMessage{}
 	for _, o := range objects {
-		text, err := json.Marshal(o)
+		encoded, err := json.Marshal(o)
 		if err == nil {
-			err = json.Unmarshal(text, &fields)
+			err = json.Unmarshal(encoded, &fields)
 		}
 		if err != nil {
 			return nil, err
@@ -150,34 +151,34 @@ func (s memberSurvey) writeTable(w io.Writer, best client.Status, allLimits bool
 	}
 	fmt.Fprintln(w)
 	members := s.memberReports(best)
-	writeRow(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
+	text.WriteRow(w, "ID", "ADDRESS", "VOTER", "STATE", "LEADER", "TERM", "APPLIED", "LAG", "CONTACT", "VERSION")
 	for _, m := range members {
 		votes := "no"
 		if m.Voter {
 			votes = "yes"
 		}
 		if m.Status == nil {
-			writeRow(w, m.ID, m.Address, votes, "no answer", "-", "-", "-", "-", "-", "-")
+			text.WriteRow(w, m.ID, m.Address, votes, "no answer", "-", "-", "-", "-", "-", "-")
 			continue
 		}
 		st, contact := m.Status, "-"
 		if st.HasContact {
-			contact = formatDuration(st.LastContact)
+			contact = text.FormatDuration(st.LastContact)
 		}
 		lag := max(best.CommitIndex, st.AppliedIndex) - st.AppliedIndex
-		writeRow(w, m.ID, m.Address, votes, st.State, cmp.Or(st.Leader, "none"), st.Term, st.AppliedIndex, lag, contact, st.Version)
+		text.WriteRow(w, m.ID, m.Address, votes, st.State, cmp.Or(st.Leader, "none"), st.Term, st.AppliedIndex, lag, contact, st.Version)
 	}
 	fmt.Fprintln(w)
 	for _, m := range members {
 		if m.Status == nil {
-			fmt.Fprintf(w, "%s did not respond: %s\n", escapeLine(m.ID), escapeLine(m.Error))
+			fmt.Fprintf(w, "%s did not respond: %s\n", text.EscapeLine(m.ID), text.EscapeLine(m.Error))
 		} else if m.Status.Waiting != "" {
-			fmt.Fprintf(w, "%s is waiting: %s\n", escapeLine(m.ID), escapeLine(m.Status.Waiting))
+			fmt.Fprintf(w, "%s is waiting: %s\n", text.EscapeLine(m.ID), text.EscapeLine(m.Status.Waiting))
 		}
 	}
 	fmt.Fprint(w, describeRuleProblems(members))
 	if best.Cluster != "" {
-		fmt.Fprintf(w, "cluster %s, %s, next token %d\n", best.Cluster, plural(best.Leases, "lease"), best.NextToken)
+		fmt.Fprintf(w, "cluster %s, %s, next token %d\n", best.Cluster, text.Plural(best.Leases, "lease"), best.NextToken)
 	}
 	writeLimits(w, members, allLimits)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
 // addDeprecatedNodeFlags adds --peers, --join and --advertise as hidden flags. The node logs that they are deprecated.
@@ -29,11 +30,11 @@ func addDeprecatedNodeFlags(flags *pflag.FlagSet, cfg *raftlease.Config) {
 }
 
 // parseClusterOrDeprecated is like parseCluster, but accepts --peers or --join instead of --cluster.
-func parseClusterOrDeprecated(text string, cfg raftlease.Config) (raftlease.Cluster, io.Closer, error) {
-	if text == "" && (len(cfg.Peers) > 0 || cfg.Join != "") {
+func parseClusterOrDeprecated(value string, cfg raftlease.Config) (raftlease.Cluster, io.Closer, error) {
+	if value == "" && (len(cfg.Peers) > 0 || cfg.Join != "") {
 		return raftlease.Cluster{}, io.NopCloser(nil), nil
 	}
-	return parseCluster(text)
+	return parseCluster(value)
 }
 
 // peersFlag is the value of --peers, in the form id=host:port,….
@@ -49,9 +50,9 @@ func (p *peersFlag) String() string {
 }
 
 // Set implements pflag.Value.
-func (p *peersFlag) Set(text string) error {
+func (p *peersFlag) Set(value string) error {
 	set := peersFlag{}
-	for part := range strings.SplitSeq(text, ",") {
+	for part := range strings.SplitSeq(value, ",") {
 		id, addr, ok := strings.Cut(part, "=")
 		id = strings.TrimSpace(id)
 		if !ok {
@@ -86,7 +87,7 @@ func (c *cli) addCommand() *cobra.Command {
 				return err
 			}
 			return c.show(map[string]string{"id": args[0], "address": args[1]}, func(w io.Writer) {
-				fmt.Fprintf(w, "Node %s at %s will join the cluster when it starts.\n", escapeLine(args[0]), escapeLine(args[1]))
+				fmt.Fprintf(w, "Node %s at %s will join the cluster when it starts.\n", text.EscapeLine(args[0]), text.EscapeLine(args[1]))
 			})
 		}),
 	}
@@ -105,7 +106,7 @@ func (c *cli) promoteCommand() *cobra.Command {
 			if err := backend.Promote(ctx, args[0]); err != nil {
 				return err
 			}
-			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "Member %s is a voter.\n", escapeLine(args[0])) })
+			return c.show(map[string]string{"id": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "Member %s is a voter.\n", text.EscapeLine(args[0])) })
 		}),
 	}
 }

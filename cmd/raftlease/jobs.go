@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -149,11 +150,11 @@ func (c *cli) warnAboutJobs(warnings []cluster.Warning, all []jobs.Status) {
 	if c.output == "json" {
 		return
 	}
-	warn := func(text string) {
-		fmt.Fprintln(c.err, strings.Join(wrapText("warning: ", text, "  ", terminalColumns(c.err)), "\n"))
+	warn := func(message string) {
+		fmt.Fprintln(c.err, strings.Join(text.WrapLine("warning: ", message, "  ", terminalColumns(c.err)), "\n"))
 	}
 	for _, w := range warnings {
-		warn(escapeLine(w.Text))
+		warn(text.EscapeLine(w.Text))
 	}
 	for _, job := range all {
 		if job.Conflict != "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -60,7 +61,7 @@ recorded as skipped, and run later only through "raftlease jobs rerun".`,
 		case job.ShardsHeld > 0 || job.Kind == jobrecord.KindLoop && job.Holder != "":
 			message += ` It has stopped when "raftlease jobs" shows no holder.`
 		case job.Current != nil:
-			message += fmt.Sprintf(" The run in progress on %s is not stopped; \"raftlease jobs cancel\" does that.", escapeLine(job.Current.Replica))
+			message += fmt.Sprintf(" The run in progress on %s is not stopped; \"raftlease jobs cancel\" does that.", text.EscapeLine(job.Current.Replica))
 		case job.Kind == jobrecord.KindStartup:
 			message += " Replicas with a new version of this start-up task wait until then."
 		}
@@ -114,7 +115,7 @@ past time, use "raftlease jobs rerun".`,
 func describeStartDelay(job jobs.Status) string {
 	switch {
 	case job.Current != nil:
-		return fmt.Sprintf(" It starts after the run in progress on %s.", escapeLine(job.Current.Replica))
+		return fmt.Sprintf(" It starts after the run in progress on %s.", text.EscapeLine(job.Current.Replica))
 	case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
 		return fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
 	}
@@ -138,7 +139,7 @@ run is on a replica whose version cannot cancel it.`,
 			// The job may have changed since it was read, so the message says how to check the result.
 			message := fmt.Sprintf("Canceled the waiting runs of job %q.", job.Name)
 			if job.Current != nil {
-				message = fmt.Sprintf("Asked %s to cancel the run of job %q.", escapeLine(job.Current.Replica), job.Name)
+				message = fmt.Sprintf("Asked %s to cancel the run of job %q.", text.EscapeLine(job.Current.Replica), job.Name)
 			}
 			if job.State == jobrecord.StateHung {
 				message += " The run has already ignored a request to stop, so restart that replica."

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -25,19 +26,19 @@ func TestWrapToWidth_KeepsEveryWordOfTheJobTables(t *testing.T) {
 	writeJobList(&list, []jobs.Status{job, {Name: "poller", State: "unheld"}}, "", now)
 	writeJob(&show, job, now)
 	for _, width := range []int{60, 80, 120, 1000} {
-		for _, text := range []string{list.String(), show.String(), explainJob(job)} {
-			lines := wrapToWidth(text, width)
+		for _, output := range []string{list.String(), show.String(), explainJob(job)} {
+			lines := text.WrapToWidth(output, width)
 			all := strings.Join(lines, "\n")
 			if slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > width }) {
 				t.Errorf("a line is wider than %d columns:\n%s", width, all)
 			}
 			words := strings.Fields(all)
-			for _, word := range strings.Fields(text) {
+			for _, word := range strings.Fields(output) {
 				if word != strings.ToUpper(word) && !slices.Contains(words, word) { // a heading becomes a label if its column moves
 					t.Errorf("at %d columns %q is missing or broken:\n%s", width, word, all)
 				}
 			}
-			if width == 1000 && len(lines) != strings.Count(strings.TrimSpace(text), "\n")+1 {
+			if width == 1000 && len(lines) != strings.Count(strings.TrimSpace(output), "\n")+1 {
 				t.Errorf("a table that fits was wrapped:\n%s", all)
 			}
 		}

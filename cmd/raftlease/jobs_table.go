@@ -8,11 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// This file passes every string of a job's record through escapeLine, because none can be trusted. An error message may
+// This file passes every string of a job's record through text.EscapeLine, because none can be trusted. An error message may
 // quote the job's input, and any client that may hold the job's lease can write the other fields.
 
 // maxListedErrorLength is how many characters of an error message "jobs list" shows.
@@ -21,7 +22,7 @@ const maxListedErrorLength = 60
 func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 	switch {
 	case len(all) > 0:
-		writeRow(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
+		text.WriteRow(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
 	case prefix != "":
 		fmt.Fprintf(w, "No jobs found with the prefix %q.\n", prefix)
 	default:
@@ -32,7 +33,7 @@ func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) 
 		if r := job.LastSuccess; r != nil {
 			success = relativeTime(r.Ended, now)
 		}
-		writeRow(w, escapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
+		text.WriteRow(w, text.EscapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
 	}
 }
 
@@ -41,22 +42,22 @@ func describeLastError(job jobs.Status, now time.Time) string {
 	if r == nil {
 		return "-"
 	}
-	text := escapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
+	message := text.EscapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
 	if r.Ended.IsZero() {
-		return text
+		return message
 	}
-	return relativeTime(r.Ended, now) + ": " + text
+	return relativeTime(r.Ended, now) + ": " + message
 }
 
 func describeConflict(job jobs.Status) string {
-	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, escapeLine(job.Conflict))
+	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, text.EscapeLine(job.Conflict))
 }
 
 func describeJobHolder(job jobs.Status) string {
 	if job.Kind == jobrecord.KindShards {
-		return fmt.Sprintf("%d of %s", job.ShardsHeld, plural(job.Shards, "shard"))
+		return fmt.Sprintf("%d of %s", job.ShardsHeld, text.Plural(job.Shards, "shard"))
 	}
-	return cmp.Or(escapeLine(job.Holder), "-")
+	return cmp.Or(text.EscapeLine(job.Holder), "-")
 }
 
 // describeNextRun describes when the job starts next. A retry, a trigger or a pause can make that differ from the next
@@ -83,7 +84,7 @@ func describeNextRun(job jobs.Status, now time.Time) string {
 func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	field := func(label, value string) {
 		if value != "" {
-			writeRow(w, label+":", value)
+			text.WriteRow(w, label+":", value)
 		}
 	}
 	when := func(t time.Time) string {
@@ -92,20 +93,20 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 		}
 		return fmt.Sprintf("%s (%s)", localTime(t), relativeTime(t, now))
 	}
-	field("Name", escapeLine(job.Name))
-	field("Kind", escapeLine(job.Kind))
+	field("Name", text.EscapeLine(job.Name))
+	field("Kind", text.EscapeLine(job.Kind))
 	field("State", job.State)
 	if job.Conflict != "" {
-		field("Conflict", "other replicas have "+escapeLine(job.Conflict))
+		field("Conflict", "other replicas have "+text.EscapeLine(job.Conflict))
 	}
 	if !job.PausedSince.IsZero() {
 		field("Paused since", when(job.PausedSince))
 		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
 	}
 	field("Holder", describeJobHolder(job))
-	field("URL", escapeLine(job.URL))
-	field("Schedule", escapeLine(job.Schedule))
-	field("Time zone", escapeLine(job.Zone))
+	field("URL", text.EscapeLine(job.URL))
+	field("Schedule", text.EscapeLine(job.Schedule))
+	field("Time zone", text.EscapeLine(job.Zone))
 	field("Next time", when(job.Next))
 	later := slices.DeleteFunc(slices.Clone(job.Upcoming), job.Next.Equal)
 	for _, t := range later {
@@ -122,7 +123,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	if r := job.LastFailure; r != nil {
 		field("Last failure", when(r.Ended))
-		field("Last error", escapeLine(cmp.Or(r.Error, r.Outcome)))
+		field("Last error", text.EscapeLine(cmp.Or(r.Error, r.Outcome)))
 	}
 	n := job.Counts
 	totals := fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped)
@@ -136,7 +137,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	if len(runs) > 0 {
 		fmt.Fprintln(w)
-		writeRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
+		text.WriteRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
 	}
 	for _, r := range runs {
 		writeRun(w, r, now)
@@ -144,20 +145,20 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 }
 
 func writeRun(w io.Writer, r jobs.Result, now time.Time) {
-	attempt, started, duration, reason := "-", "-", "-", escapeLine(r.Error)
+	attempt, started, duration, reason := "-", "-", "-", text.EscapeLine(r.Error)
 	if r.Attempt > 0 {
 		attempt = fmt.Sprint(r.Attempt)
 	}
 	if !r.Started.IsZero() {
 		started = relativeTime(r.Started, now)
 		if r.Outcome != jobrecord.Crashed { // the time of a crash is not known
-			duration = formatDuration(max(cmp.Or(r.Ended, now).Sub(r.Started), 0))
+			duration = text.FormatDuration(max(cmp.Or(r.Ended, now).Sub(r.Started), 0))
 		}
 	}
 	if r.Times > 1 {
 		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, localTime(r.Through))
 	}
-	writeRow(w, runLabel(r), cmp.Or(escapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(escapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
+	text.WriteRow(w, runLabel(r), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
 }
 
 // runLabel identifies a run: by its scheduled time, shard or version, or else by its start.
@@ -166,9 +167,9 @@ func runLabel(r jobs.Result) string {
 	case r.Manual:
 		return localTime(r.ScheduledAt) + " (triggered)"
 	case r.Shard != "":
-		return "shard " + escapeLine(r.Shard)
+		return "shard " + text.EscapeLine(r.Shard)
 	case r.Version != "":
-		return "version " + escapeLine(r.Version)
+		return "version " + text.EscapeLine(r.Version)
 	}
 	return localTime(cmp.Or(r.ScheduledAt, r.Started))
 }
@@ -186,17 +187,17 @@ func relativeTime(t, now time.Time) string {
 	return roughDuration(now.Sub(t)) + " ago"
 }
 
-// roughDuration is like formatAge, but keeps the minutes after hours: a run in 5h59m is not "in 5h".
+// roughDuration is like text.FormatAge, but keeps the minutes after hours: a run in 5h59m is not "in 5h".
 func roughDuration(d time.Duration) string {
 	if d < time.Hour || d >= 48*time.Hour {
-		return formatAge(d)
+		return text.FormatAge(d)
 	}
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
 
-// firstLine returns the first line of text, cut to limit characters, and between words if possible.
-func firstLine(text string, limit int) string {
-	first, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
+// firstLine returns the first line of message, cut to limit characters, and between words if possible.
+func firstLine(message string, limit int) string {
+	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	runes := []rune(first)
 	if len(runes) <= limit && rest == "" {
 		return first

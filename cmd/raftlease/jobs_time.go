@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -20,14 +21,14 @@ var offsetPattern = regexp.MustCompile(`^(?:GMT|UTC)?([+-])([01]?\d)(?::?([0-5]\
 
 // parseScheduledTime parses the TIME of "jobs rerun". A time without a zone is in the job's zone. local is the zone
 // in which the tables print times.
-func parseScheduledTime(text string, job jobs.Status, now time.Time, local *time.Location) (time.Time, error) {
+func parseScheduledTime(input string, job jobs.Status, now time.Time, local *time.Location) (time.Time, error) {
 	reject := func(want string) (time.Time, error) {
 		var f lease.Faults
-		f.Add("TIME", text, want)
+		f.Add("TIME", input, want)
 		return time.Time{}, f.Err()
 	}
 	const wantTime = `a scheduled time, such as "2026-12-24 02:30", 02:30, yesterday or 2026-12-24T01:30:00Z`
-	parts := timePattern.FindStringSubmatch(strings.Join(strings.Fields(text), " "))
+	parts := timePattern.FindStringSubmatch(strings.Join(strings.Fields(input), " "))
 	if parts == nil || parts[1]+parts[2] == "" {
 		return reject(wantTime)
 	}
@@ -50,7 +51,7 @@ func parseScheduledTime(text string, job jobs.Status, now time.Time, local *time
 		zone = findZone(zoneName, day, now, local, jobZone)
 	}
 	if zone == nil {
-		return reject(fmt.Sprintf("a time with a known zone, such as UTC, +01:00 or Europe/Berlin (the job's zone is %s)", escapeLine(job.Zone)))
+		return reject(fmt.Sprintf("a time with a known zone, such as UTC, +01:00 or Europe/Berlin (the job's zone is %s)", text.EscapeLine(job.Zone)))
 	}
 	parse := func(day string) (time.Time, error) {
 		return time.ParseInLocation("2006-1-2 15:04:05", day+" "+clock, zone)

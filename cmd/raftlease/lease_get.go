@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -56,7 +57,7 @@ A lease that is free and has no data is not found (exit code 1).`,
 			return c.show(&pb.GetResponse{Lease: wire.Lease(r), AppliedIndex: index}, func(w io.Writer) {
 				writeRecord(w, r)
 				if stale {
-					writeRow(w, "as of index", index)
+					text.WriteRow(w, "as of index", index)
 				}
 			})
 		}),
@@ -80,36 +81,36 @@ func requireCluster(backend store) (*client.Client, error) {
 }
 
 func writeRecord(w io.Writer, r lease.Record) {
-	writeRow(w, "name", r.Name)
+	text.WriteRow(w, "name", r.Name)
 	if r.Held() {
-		writeRow(w, "owner", r.Owner)
-		writeRow(w, "token", r.Token)
-		writeRow(w, "ttl", r.TTL)
+		text.WriteRow(w, "owner", r.Owner)
+		text.WriteRow(w, "token", r.Token)
+		text.WriteRow(w, "ttl", r.TTL)
 		if r.Remaining > 0 {
-			writeRow(w, "remaining", formatDuration(r.Remaining))
+			text.WriteRow(w, "remaining", text.FormatDuration(r.Remaining))
 		}
 	} else {
-		writeRow(w, "owner", "nobody")
+		text.WriteRow(w, "owner", "nobody")
 	}
 	if len(r.Data) > 0 {
-		writeRow(w, "data", formatData(r.Data))
-		writeRow(w, "data token", r.DataToken)
+		text.WriteRow(w, "data", formatData(r.Data))
+		text.WriteRow(w, "data token", r.DataToken)
 	}
 	if r.Index > 0 {
-		writeRow(w, "index", r.Index)
+		text.WriteRow(w, "index", r.Index)
 	}
 }
 
 // formatData returns data as text if it is short and valid UTF-8. Otherwise it returns the size of data.
 func formatData(data []byte) string {
-	text := string(data)
-	if len(text) > maxShownDataBytes || !utf8.ValidString(text) {
-		return formatBytes(len(data))
+	content := string(data)
+	if len(content) > maxShownDataBytes || !utf8.ValidString(content) {
+		return text.FormatBytes(len(data))
 	}
-	for _, r := range text {
+	for _, r := range content {
 		if !unicode.IsPrint(r) {
-			return fmt.Sprintf("%q", text)
+			return fmt.Sprintf("%q", content)
 		}
 	}
-	return text
+	return content
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -56,10 +57,10 @@ milliseconds since 1970.`,
 					fmt.Fprintln(w, "The history has no matching grants.")
 					return
 				}
-				writeRow(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED", "OUTCOME")
+				text.WriteRow(w, "NAME", "OWNER", "TOKEN", "SINCE", "UNTIL", "HELD", "END", "WAITED", "OUTCOME")
 				for _, h := range holdings {
-					writeRow(w, h.Name, h.Owner, h.Token, formatTime(h.Since), formatTime(h.Until), formatHeldTime(h), cmp.Or(h.End, "-"), durationOrDash(h.Waited),
-						cmp.Or(escapeLine(string(h.Outcome)), "-"))
+					text.WriteRow(w, h.Name, h.Owner, h.Token, formatTime(h.Since), formatTime(h.Until), formatHeldTime(h), cmp.Or(h.End, "-"), text.DurationOrDash(h.Waited),
+						cmp.Or(text.EscapeLine(string(h.Outcome)), "-"))
 				}
 			})
 		}),
@@ -82,7 +83,7 @@ func formatHeldTime(h lease.Holding) string {
 	case h.Since.IsZero():
 		return "-"
 	case h.Until.IsZero():
-		return formatDuration(max(time.Since(h.Since), 0).Truncate(time.Millisecond))
+		return text.FormatDuration(max(time.Since(h.Since), 0).Truncate(time.Millisecond))
 	}
-	return formatDuration(max(h.Until.Sub(h.Since), 0))
+	return text.FormatDuration(max(h.Until.Sub(h.Since), 0))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
@@ -53,7 +54,7 @@ of date.`,
 func writeRecordList(w io.Writer, records []lease.Record, prefix string) {
 	switch {
 	case len(records) > 0:
-		writeRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING", "DATA")
+		text.WriteRow(w, "NAME", "OWNER", "TOKEN", "TTL", "REMAINING", "DATA")
 		for _, r := range records {
 			writeRecordRow(w, r)
 		}

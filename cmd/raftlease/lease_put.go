@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -52,7 +53,7 @@ means that the grant has ended and nothing was written.`,
 			return err
 		}
 		return c.show(newGrantView(g), func(w io.Writer) {
-			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", formatBytes(len(data)), g.Name, g.Token)
+			fmt.Fprintf(w, "Stored %s in lease %q with token %d.\n", text.FormatBytes(len(data)), g.Name, g.Token)
 		})
 	})
 	addGrantFlags(cmd.Flags(), &g)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -32,9 +33,9 @@ first.`,
 					fmt.Fprintf(w, "Lease %q has no waiters.\n", args[0])
 					return
 				}
-				writeRow(w, "OWNER", "WAITED")
+				text.WriteRow(w, "OWNER", "WAITED")
 				for _, one := range waiting {
-					writeRow(w, one.Owner, formatDuration(one.Waited))
+					text.WriteRow(w, one.Owner, text.FormatDuration(one.Waited))
 				}
 			})
 		}),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -60,26 +61,26 @@ func (c *cli) watch(ctx context.Context, prefix string, after uint64) error {
 
 func (c *cli) showEvent(e lease.Event) error {
 	if c.output == "json" {
-		text, err := marshalJSON(wire.WatchResponse(e))
+		encoded, err := marshalJSON(wire.WatchResponse(e))
 		if err == nil {
-			_, err = fmt.Fprintf(c.out, "%s\n", text)
+			_, err = fmt.Fprintf(c.out, "%s\n", encoded)
 		}
 		return err
 	}
 	r := e.Record
 	c.watchNameWidth = max(c.watchNameWidth, len(r.Name))
 	name := r.Name + strings.Repeat(" ", c.watchNameWidth-len(r.Name))
-	text := fmt.Sprintf("%s  %8d  %-8s", time.Now().Format(time.DateTime), e.Index, e.Kind)
+	line := fmt.Sprintf("%s  %8d  %-8s", time.Now().Format(time.DateTime), e.Index, e.Kind)
 	switch {
 	case e.Kind == lease.EventSynced:
-		text += "  end of the current state; watching for changes"
+		line += "  end of the current state; watching for changes"
 	case e.Kind == lease.EventData:
-		text += fmt.Sprintf("  %s  %s, written with token %d", name, formatBytes(len(r.Data)), r.DataToken)
+		line += fmt.Sprintf("  %s  %s, written with token %d", name, text.FormatBytes(len(r.Data)), r.DataToken)
 	case r.Held():
-		text += fmt.Sprintf("  %s  owner %s  token %d  ttl %v", name, r.Owner, r.Token, r.TTL)
+		line += fmt.Sprintf("  %s  owner %s  token %d  ttl %v", name, r.Owner, r.Token, r.TTL)
 	default:
-		text += fmt.Sprintf("  %s  not held, %s of data", name, formatBytes(len(r.Data)))
+		line += fmt.Sprintf("  %s  not held, %s of data", name, text.FormatBytes(len(r.Data)))
 	}
-	_, err := fmt.Fprintln(c.out, text)
+	_, err := fmt.Fprintln(c.out, line)
 	return err
 }

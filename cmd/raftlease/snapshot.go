@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -159,11 +160,11 @@ Do not use it if a majority can still be started, because that loses nothing.
 
 // explainRecovery explains what a recovery from this one data directory keeps and loses.
 func (c *cli) explainRecovery(i raftlease.SnapshotInfo) {
-	fmt.Fprintf(c.err, "This directory belongs to node %s and has the cluster's state up to log index %d.\n", escapeLine(i.Node), i.Index)
-	fmt.Fprintf(c.err, "Kept: the data stored under %s. Fencing tokens continue to increase.\n", plural(i.WithData, "name"))
+	fmt.Fprintf(c.err, "This directory belongs to node %s and has the cluster's state up to log index %d.\n", text.EscapeLine(i.Node), i.Index)
+	fmt.Fprintf(c.err, "Kept: the data stored under %s. Fencing tokens continue to increase.\n", text.Plural(i.WithData, "name"))
 	fmt.Fprintf(c.err, "Lost: all leases (%d known to this node). Their holders may keep working until their TTLs expire.\n", i.Leases)
 	for _, m := range i.Others {
-		fmt.Fprintf(c.err, "Lost: any writes that %s at %s acknowledged but this node did not receive.\n", escapeLine(m.ID), escapeLine(m.Address))
+		fmt.Fprintf(c.err, "Lost: any writes that %s at %s acknowledged but this node did not receive.\n", text.EscapeLine(m.ID), text.EscapeLine(m.Address))
 	}
 	fmt.Fprintln(c.err, "Warning: never start the other nodes with their old data directories while they cannot reach this node.")
 	fmt.Fprintln(c.err, "A majority of them would resume the old cluster, and two clusters would grant the same leases.")
@@ -189,16 +190,16 @@ func newSnapshotView(i raftlease.SnapshotInfo) snapshotView {
 
 func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	return c.show(newSnapshotView(i), func(w io.Writer) {
-		writeRow(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+escapeLine(i.Node))
-		writeRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
-		writeRow(w, "data", fmt.Sprintf("%s under %s", formatBytes(i.Data), plural(i.WithData, "name")))
-		writeRow(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
+		text.WriteRow(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+text.EscapeLine(i.Node))
+		text.WriteRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
+		text.WriteRow(w, "data", fmt.Sprintf("%s under %s", text.FormatBytes(i.Data), text.Plural(i.WithData, "name")))
+		text.WriteRow(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
 	})
 }
 
 func (c *cli) showNewCluster(i raftlease.SnapshotInfo, dir string) error {
 	return c.show(newSnapshotView(i), func(w io.Writer) {
-		fmt.Fprintf(w, "Data directory %q is ready for a new cluster. It contains the data stored under %s.\n", dir, plural(i.WithData, "name"))
+		fmt.Fprintf(w, "Data directory %q is ready for a new cluster. It contains the data stored under %s.\n", dir, text.Plural(i.WithData, "name"))
 		fmt.Fprintln(w, "Start one node with this data directory, and the other nodes with empty ones.")
 	})
 }

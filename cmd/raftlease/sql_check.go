@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
@@ -60,29 +61,29 @@ func (v diagnosis) print(w io.Writer) {
 		return no
 	}
 	version, _, _ := strings.Cut(v.Version, "\n")
-	writeRow(w, "dialect", v.Dialect)
-	writeRow(w, "version", strings.TrimSpace(version))
-	writeRow(w, "isolation", v.Isolation)
-	writeRow(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", "accepted"))
+	text.WriteRow(w, "dialect", v.Dialect)
+	text.WriteRow(w, "version", strings.TrimSpace(version))
+	text.WriteRow(w, "isolation", v.Isolation)
+	text.WriteRow(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", "accepted"))
 	if v.Pooler != nil {
-		writeRow(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
+		text.WriteRow(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
 	}
 	clock := either(max(v.ClockAhead, -v.ClockAhead) > v.ClockError, fmt.Sprintf("%+.1f ms relative to this machine", v.ClockAhead), "in sync with this machine")
-	writeRow(w, "clock", fmt.Sprintf("%s (±%.1f ms)", clock, v.ClockError))
+	text.WriteRow(w, "clock", fmt.Sprintf("%s (±%.1f ms)", clock, v.ClockError))
 	step := either(v.ClockStep == 0, "shorter than a round trip", fmt.Sprintf("%.1f ms", v.ClockStep))
 	if v.ClockStep > toMilliseconds(sqlstore.MaxClockStep) {
 		step += fmt.Sprintf(", which exceeds the supported maximum of %v: two holders can overlap", sqlstore.MaxClockStep)
 	}
-	writeRow(w, "clock step", step)
-	writeRow(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
+	text.WriteRow(w, "clock step", step)
+	text.WriteRow(w, "table", v.Table+either(v.Fits, " has the expected schema", " is missing, unreadable or has an unexpected schema"))
 	if v.Hides != "" {
-		writeRow(w, "hides", "a table of the same name in schema "+v.Hides)
+		text.WriteRow(w, "hides", "a table of the same name in schema "+v.Hides)
 	}
 	if v.Triggers != nil {
-		writeRow(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
+		text.WriteRow(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
 	}
 	if v.Renewal != 0 {
-		writeRow(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
-		writeRow(w, "renew latency", fmt.Sprintf("%.2f ms", v.Renewal))
+		text.WriteRow(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
+		text.WriteRow(w, "renew latency", fmt.Sprintf("%.2f ms", v.Renewal))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/jobs"
@@ -221,9 +222,9 @@ func (p topFrame) toJSON() (json.RawMessage, error) {
 
 // render returns the frame for a terminal of the given size.
 func (p topFrame) render(width, height int) string {
-	var text strings.Builder
-	p.write(&text, height)
-	lines := fitToWidth(text.String(), width)
+	var frame strings.Builder
+	p.write(&frame, height)
+	lines := text.FitToWidth(frame.String(), width)
 	lines = lines[:min(len(lines), height)]
 	lines[0] = "\x1b[1m" + lines[0] + "\x1b[0m"
 	// Start at the top left corner, and clear the rest of each line and of the screen.
@@ -252,27 +253,27 @@ func (p topFrame) write(w io.Writer, height int) {
 	if len(p.leases) == 0 {
 		fmt.Fprintln(w, "No leases are held.")
 	} else {
-		writeRow(w, "NAME", "OWNER", "TOKEN", "SINCE", "REMAINING", "NEXT")
+		text.WriteRow(w, "NAME", "OWNER", "TOKEN", "SINCE", "REMAINING", "NEXT")
 	}
 	when := formatTime
 	if height != unlimitedHeight {
 		when = formatBriefTime
 	}
 	for _, r := range shown {
-		writeRow(w, r.Name, r.Owner, r.Token, when(p.startTimeByToken[r.Token]), durationOrDash(r.Remaining.Truncate(time.Second/10)), p.describeNextWaiter(r.Name))
+		text.WriteRow(w, r.Name, r.Owner, r.Token, when(p.startTimeByToken[r.Token]), text.DurationOrDash(r.Remaining.Truncate(time.Second/10)), p.describeNextWaiter(r.Name))
 	}
 	if more := len(p.leases) - len(shown); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 	if len(p.endedGrants) > 0 {
 		fmt.Fprintln(w)
-		writeRow(w, "ENDED", "UNTIL", "NAME", "OWNER", "TOKEN")
+		text.WriteRow(w, "ENDED", "UNTIL", "NAME", "OWNER", "TOKEN")
 	}
 	for _, h := range p.endedGrants {
-		writeRow(w, describeEnd(h), when(h.Until), h.Name, h.Owner, h.Token)
+		text.WriteRow(w, describeEnd(h), when(h.Until), h.Name, h.Owner, h.Token)
 	}
 	if p.err != nil {
-		fmt.Fprintln(w, escapeLine(shortError(p.err)))
+		fmt.Fprintln(w, text.EscapeLine(shortError(p.err)))
 	}
 }
 
@@ -280,7 +281,7 @@ func (p topFrame) write(w io.Writer, height int) {
 // such as "expired".
 func describeEnd(h lease.Holding) string {
 	if h.End == "released" && h.Outcome != "" && h.Outcome != lease.OutcomeSucceeded || h.Outcome == jobrecord.Crashed {
-		return escapeLine(string(h.Outcome))
+		return text.EscapeLine(string(h.Outcome))
 	}
 	return h.End
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
@@ -28,13 +29,13 @@ func writeTopJobs(w io.Writer, all []jobs.Status, limit int, now time.Time) (lin
 	}
 	sorted := slices.SortedStableFunc(slices.Values(all), func(a, b jobs.Status) int { return cmp.Compare(rank(a), rank(b)) })
 	shown := sorted[:min(len(sorted), limit)]
-	writeRow(w, "JOB", "STATE", "NEXT RUN", "LAST ERROR")
+	text.WriteRow(w, "JOB", "STATE", "NEXT RUN", "LAST ERROR")
 	for _, job := range shown {
 		state := job.State
 		if job.Conflict != "" {
 			state += ", " + jobrecord.ProblemConflict
 		}
-		writeRow(w, escapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, now))
+		text.WriteRow(w, text.EscapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, now))
 	}
 	if hidden := sorted[len(shown):]; len(hidden) > 0 {
 		troubled := slices.DeleteFunc(slices.Clone(hidden), func(job jobs.Status) bool { return len(job.Problems) == 0 })

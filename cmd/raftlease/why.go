@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -42,12 +43,12 @@ See also "raftlease jobs show NAME", "raftlease history NAME" and
 			if err := report.fetch(ctx, backend); err != nil {
 				return err
 			}
-			text := report.explain()
-			v := map[string]any{"name": report.name, "owner": report.currentRecord.Owner, "token": report.currentRecord.Token, "why": text}
+			answer := report.explain()
+			v := map[string]any{"name": report.name, "owner": report.currentRecord.Owner, "token": report.currentRecord.Token, "why": answer}
 			if report.job != nil {
 				v["job"] = report.job
 			}
-			return c.showWrapped(v, func(w io.Writer) { fmt.Fprintln(w, text) })
+			return c.showWrapped(v, func(w io.Writer) { fmt.Fprintln(w, answer) })
 		}),
 	}
 }
@@ -126,9 +127,9 @@ func describeLastRun(history []lease.Holding) string {
 		case h.End == "expired" || h.End == "broken":
 			return ""
 		case h.Outcome == lease.OutcomeInterrupted:
-			return fmt.Sprintf(" The last run, by %s, was interrupted%s.", escapeLine(h.Owner), timePhrase("at", h.Until))
+			return fmt.Sprintf(" The last run, by %s, was interrupted%s.", text.EscapeLine(h.Owner), text.TimePhrase("at", h.Until))
 		case h.Outcome != "":
-			return fmt.Sprintf(" The last run, by %s, %s%s.", escapeLine(h.Owner), escapeLine(string(h.Outcome)), timePhrase("at", h.Until))
+			return fmt.Sprintf(" The last run, by %s, %s%s.", text.EscapeLine(h.Owner), text.EscapeLine(string(h.Outcome)), text.TimePhrase("at", h.Until))
 		}
 	}
 	return ""
@@ -137,33 +138,33 @@ func describeLastRun(history []lease.Holding) string {
 // describeOutage explains why the cluster cannot grant leases, and names the owner that held the lease when the outage
 // began.
 func (r leaseReport) describeOutage() string {
-	text := fmt.Sprintf("Lease %q cannot be acquired now. %s.", r.name, summarizeHealth(r.cluster))
+	answer := fmt.Sprintf("Lease %q cannot be acquired now. %s.", r.name, summarizeHealth(r.cluster))
 	if n := len(r.history); n > 0 && r.history[n-1].End == "" {
 		h := r.history[n-1]
-		text += fmt.Sprintf(" The last holder, %s, acquired it%s. That holder cannot renew it and must stop within the TTL of %v.", escapeLine(h.Owner), timePhrase("at", h.Since), h.TTL)
+		answer += fmt.Sprintf(" The last holder, %s, acquired it%s. That holder cannot renew it and must stop within the TTL of %v.", text.EscapeLine(h.Owner), text.TimePhrase("at", h.Since), h.TTL)
 	}
 	if n := len(r.parts.shards) + len(r.parts.permits); n > 0 {
-		text += fmt.Sprintf(" %d of its shards or slots were held. Their holders cannot renew them and must stop within their TTL.", n)
+		answer += fmt.Sprintf(" %d of its shards or slots were held. Their holders cannot renew them and must stop within their TTL.", n)
 	}
-	return text
+	return answer
 }
 
 func (r leaseReport) describeHeld() string {
 	h, before := r.latestGrants()
-	text := fmt.Sprintf("Lease %q is held by %s with token %d.", r.name, escapeLine(r.currentRecord.Owner), r.currentRecord.Token)
+	answer := fmt.Sprintf("Lease %q is held by %s with token %d.", r.name, text.EscapeLine(r.currentRecord.Owner), r.currentRecord.Token)
 	if !h.Since.IsZero() {
-		text += fmt.Sprintf(" It was acquired%s (%s ago).", timePhrase("at", h.Since), formatAge(max(r.now.Sub(h.Since), 0)))
+		answer += fmt.Sprintf(" It was acquired%s (%s ago).", text.TimePhrase("at", h.Since), text.FormatAge(max(r.now.Sub(h.Since), 0)))
 	}
 	switch {
 	case h.Waited > 0 && before != nil:
-		text += fmt.Sprintf(" The holder waited %s for it, until %s.", formatDuration(h.Waited), describeEnding(*before))
+		answer += fmt.Sprintf(" The holder waited %s for it, until %s.", text.FormatDuration(h.Waited), describeEnding(*before))
 	case before != nil:
-		text += fmt.Sprintf(" Before that, %s.", describeEnding(*before))
+		answer += fmt.Sprintf(" Before that, %s.", describeEnding(*before))
 	}
 	if sinceRenewal := r.currentRecord.TTL - r.currentRecord.Remaining; r.currentRecord.Remaining > 0 && sinceRenewal > r.currentRecord.TTL/2 {
-		text += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", formatAge(sinceRenewal), formatAge(r.currentRecord.Remaining))
+		answer += fmt.Sprintf(" It has not been renewed for %s, and expires in %s unless it is renewed.", text.FormatAge(sinceRenewal), text.FormatAge(r.currentRecord.Remaining))
 	}
-	return text + " " + r.describeQueue()
+	return answer + " " + r.describeQueue()
 }
 
 // describeQueue describes the wait queue.
@@ -172,26 +173,26 @@ func (r leaseReport) describeQueue() string {
 	case 0:
 		return "There are no waiters."
 	case 1:
-		return fmt.Sprintf("%s is waiting for it.", escapeLine(r.waiters[0].Owner))
+		return fmt.Sprintf("%s is waiting for it.", text.EscapeLine(r.waiters[0].Owner))
 	}
-	return fmt.Sprintf("There are %d waiters, and %s is next.", len(r.waiters), escapeLine(r.waiters[0].Owner))
+	return fmt.Sprintf("There are %d waiters, and %s is next.", len(r.waiters), text.EscapeLine(r.waiters[0].Owner))
 }
 
 func (r leaseReport) describeFree() string {
-	text := fmt.Sprintf("Lease %q is free: ", r.name)
+	answer := fmt.Sprintf("Lease %q is free: ", r.name)
 	for _, l := range r.cluster.Limits {
 		if l.Of == "names" && l.Used >= l.Most && len(r.currentRecord.Data) == 0 {
-			return text + fmt.Sprintf("it cannot be acquired because the cluster has reached its limit of %s.", plural(l.Most, "name"))
+			return answer + fmt.Sprintf("it cannot be acquired because the cluster has reached its limit of %s.", text.Plural(l.Most, "name"))
 		}
 	}
 	if len(r.waiters) > 0 {
-		return text + fmt.Sprintf("%s is about to acquire it.", escapeLine(r.waiters[0].Owner))
+		return answer + fmt.Sprintf("%s is about to acquire it.", text.EscapeLine(r.waiters[0].Owner))
 	}
 	_, last := r.latestGrants()
 	if last == nil {
-		return text + "it has no waiters and does not appear in the history."
+		return answer + "it has no waiters and does not appear in the history."
 	}
-	return text + fmt.Sprintf("%s%s, and it has not been acquired since.", describeEnding(*last), timePhrase("at", last.Until))
+	return answer + fmt.Sprintf("%s%s, and it has not been acquired since.", describeEnding(*last), text.TimePhrase("at", last.Until))
 }
 
 // latestGrants returns the live grant and the one before it. The live grant is zero if it is not in the history.
@@ -208,7 +209,7 @@ func (r leaseReport) latestGrants() (live lease.Holding, before *lease.Holding) 
 
 // describeEnding returns a clause that states how a grant ended.
 func describeEnding(h lease.Holding) string {
-	owner := escapeLine(h.Owner)
+	owner := text.EscapeLine(h.Owner)
 	switch h.End {
 	case "expired":
 		return owner + " let it expire"
@@ -218,13 +219,4 @@ func describeEnding(h lease.Holding) string {
 		return owner + " handed it over on request"
 	}
 	return owner + " released it"
-}
-
-// timePhrase returns a phrase such as " at 2026-12-24 18:00:00" that begins with word, or "" if t is zero. t comes from
-// the leader's clock.
-func timePhrase(word string, t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return " " + word + " " + t.Format(time.DateTime)
 }

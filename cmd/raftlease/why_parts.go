@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -76,23 +77,23 @@ func (p jobParts) active() bool { return len(p.shards)+len(p.permits)+len(p.repl
 
 // explain describes the shards and permits of the job name. It returns "" if none is known.
 func (p jobParts) explain(name string) string {
-	var text []string
+	var sentences []string
 	if len(p.shards)+len(p.replicas) > 0 {
-		text = append(text, fmt.Sprintf("%q is split into shards: %s.", name, describeHolders(p.shards, p.replicas)))
+		sentences = append(sentences, fmt.Sprintf("%q is split into shards: %s.", name, describeHolders(p.shards, p.replicas)))
 	}
 	if len(p.permits) > 0 {
-		text = append(text, fmt.Sprintf("%q runs in slots: %s.", name, describeHolders(p.permits, nil)))
+		sentences = append(sentences, fmt.Sprintf("%q runs in slots: %s.", name, describeHolders(p.permits, nil)))
 	}
 	for _, h := range slices.Backward(p.history) {
 		if !p.active() {
-			return fmt.Sprintf("No shard or slot of %q is held. The last one held was %q: %s%s.%s", name, h.Name, describeEnding(h), timePhrase("at", h.Until), describeLastRun(p.history))
+			return fmt.Sprintf("No shard or slot of %q is held. The last one held was %q: %s%s.%s", name, h.Name, describeEnding(h), text.TimePhrase("at", h.Until), describeLastRun(p.history))
 		}
 		if h.Outcome == lease.OutcomeFailed {
-			text = append(text, fmt.Sprintf("The last failure was %q on %s%s.", h.Name, escapeLine(h.Owner), timePhrase("at", h.Until)))
+			sentences = append(sentences, fmt.Sprintf("The last failure was %q on %s%s.", h.Name, text.EscapeLine(h.Owner), text.TimePhrase("at", h.Until)))
 			break
 		}
 	}
-	return strings.Join(text, " ")
+	return strings.Join(sentences, " ")
 }
 
 // describeHolders returns a phrase such as "3 held (2 by a, 1 by b)". Replicas that hold nothing are listed with 0.
@@ -106,7 +107,7 @@ func describeHolders(held []lease.Record, replicas []string) string {
 	}
 	var each []string
 	for _, owner := range slices.Sorted(maps.Keys(count)) {
-		each = append(each, fmt.Sprintf("%d by %s", count[owner], escapeLine(owner)))
+		each = append(each, fmt.Sprintf("%d by %s", count[owner], text.EscapeLine(owner)))
 	}
 	return fmt.Sprintf("%d held (%s)", len(held), strings.Join(each, ", "))
 }

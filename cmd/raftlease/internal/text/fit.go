@@ -1,4 +1,4 @@
-package main
+package text
 
 import (
 	"regexp"
@@ -16,10 +16,10 @@ const (
 // first.
 var randomSuffix = regexp.MustCompile(`(/[A-Z2-7]{8})+\b`)
 
-// fitToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width
+// FitToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width
 // characters. It shortens names and owners first, so that tokens and times stay whole, and marks
 // every cut with an ellipsis.
-func fitToWidth(text string, width int) []string {
+func FitToWidth(text string, width int) []string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	for start := 0; start < len(lines); start++ {
 		end := start

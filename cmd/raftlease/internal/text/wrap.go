@@ -1,54 +1,26 @@
-package main
+package text
 
 import (
 	"fmt"
-	"io"
-	"math"
-	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 )
 
 // continuationIndent starts a line that continues a row of a table.
 const continuationIndent = "    "
 
-// showWrapped is like show. On a terminal, it also wraps the text to the terminal's width. A pipe gets one line per row.
-func (c *cli) showWrapped(v any, table func(w io.Writer)) error {
-	width := terminalColumns(c.out)
-	if width == math.MaxInt {
-		return c.show(v, table)
-	}
-	return c.show(v, func(w io.Writer) {
-		var text strings.Builder
-		table(&text)
-		fmt.Fprintln(w, strings.Join(wrapToWidth(text.String(), width), "\n"))
-	})
-}
-
-// terminalColumns returns the width of the terminal w, or math.MaxInt if w is no terminal.
-func terminalColumns(w io.Writer) int {
-	if screen, ok := w.(*os.File); ok {
-		if width, _, err := term.GetSize(int(screen.Fd())); err == nil && width > 0 {
-			return width
-		}
-	}
-	return math.MaxInt
-}
-
-// wrapToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width characters.
-// Unlike fitToWidth, it omits nothing but the random suffixes of owners. Only a word that is too long for any line
+// WrapToWidth aligns text, whose tables have cells separated by tabs, and returns lines of at most width characters.
+// Unlike FitToWidth, it omits nothing but the random suffixes of owners. Only a word that is too long for any line
 // exceeds the width.
-func wrapToWidth(text string, width int) (lines []string) {
+func WrapToWidth(text string, width int) (lines []string) {
 	var rows [][]string
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
 		if strings.Contains(line, "\t") {
 			rows = append(rows, strings.Split(line, "\t"))
 			continue
 		}
-		lines = slices.Concat(lines, wrapTable(rows, width), wrapText("", line, "", width))
+		lines = slices.Concat(lines, wrapTable(rows, width), WrapLine("", line, "", width))
 		rows = nil
 	}
 	return append(lines, wrapTable(rows, width)...)
@@ -72,7 +44,7 @@ func wrapTable(rows [][]string, width int) (lines []string) {
 	}
 	if len(headings) == 2 {
 		for _, row := range rows {
-			lines = append(lines, wrapText(fmt.Sprintf("%-*s", widths[0], row[0]), row[1], strings.Repeat(" ", widths[0]), width)...)
+			lines = append(lines, WrapLine(fmt.Sprintf("%-*s", widths[0], row[0]), row[1], strings.Repeat(" ", widths[0]), width)...)
 		}
 		return lines
 	}
@@ -85,7 +57,7 @@ func wrapTable(rows [][]string, width int) (lines []string) {
 			case !moved[i]:
 				line += fmt.Sprintf("%-*s", widths[i], cell)
 			case n > 0 && cell != "-":
-				below = append(below, wrapText(continuationIndent, strings.ToLower(headings[i])+": "+cell, continuationIndent+"  ", width)...)
+				below = append(below, WrapLine(continuationIndent, strings.ToLower(headings[i])+": "+cell, continuationIndent+"  ", width)...)
 			}
 		}
 		lines = append(append(lines, strings.TrimRight(line, " ")), below...)
@@ -113,8 +85,8 @@ func columnsToMove(headings []string, widths []int, width int) []bool {
 	return moved
 }
 
-// wrapText breaks text at spaces. The first line starts with first, and the others with indent.
-func wrapText(first, text, indent string, width int) (lines []string) {
+// WrapLine breaks text at spaces. The first line starts with first, and the others with indent.
+func WrapLine(first, text, indent string, width int) (lines []string) {
 	line := first
 	for i, word := range strings.Split(text, " ") {
 		switch {
