@@ -13,43 +13,17 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// jobStates explains the states of a job, in their order of precedence.
-var jobStates = [][2]string{
-	{jobrecord.StateUnreadable, "its record is damaged, or from a newer version"},
-	{jobrecord.StateHung, "a run has not ended a minute after its timeout or cancellation"},
-	{jobrecord.StatePaused, "an operator has paused it"},
-	{jobrecord.StateCrashed, "a run lost its lease, and no replica has taken over"},
-	{jobrecord.StateRunning, "a replica runs it, or all its shards are held"},
-	{jobrecord.StateUnheld, "a loop or a shard has no holder"},
-	{jobrecord.StateOverdue, "a run should have started more than a minute ago"},
-	{jobrecord.StateRetrying, "an attempt did not succeed, and another will follow"},
-	{jobrecord.StateDone, "the latest version of a start-up task has succeeded"},
-	{jobrecord.StateSkipped, "its latest scheduled time was too far in the past to run"},
-	{jobrecord.StateCanceled, "an operator canceled the last run"},
-	{jobrecord.StateFailed, "the last run did not succeed"},
-	{jobrecord.StateIdle, "it waits for its next run"},
-}
-
-func stateMeaning(state string) string {
-	for _, s := range jobStates {
-		if s[0] == state {
-			return s[1]
-		}
-	}
-	return `see "raftlease jobs show"`
-}
-
 func (c *cli) jobsCommand() *cobra.Command {
 	list := c.jobsListCommand()
 	var states strings.Builder
-	for _, s := range jobStates {
-		fmt.Fprintf(&states, "  %-10s  %s\n", s[0], s[1])
+	for _, s := range jobview.States {
+		fmt.Fprintf(&states, "  %-10s  %s\n", s.Name, s.Meaning)
 	}
 	cmd := &cobra.Command{
 		Use:   "jobs",
@@ -100,7 +74,7 @@ errors.`,
 				Jobs     []jobs.Status     `json:"jobs"`
 				Warnings []cluster.Warning `json:"warnings,omitempty"`
 			}{all, fetchDataLoss(ctx, backend)}
-			err = c.showWrapped(result, func(w io.Writer) { writeJobList(w, all, prefix, time.Now()) })
+			err = c.showWrapped(result, func(w io.Writer) { jobview.WriteList(w, all, prefix, time.Now()) })
 			c.warnAboutJobs(result.Warnings, all)
 			return err
 		}),
@@ -125,7 +99,7 @@ newest first. Times are local.`,
 				jobs.Status
 				Warnings []cluster.Warning `json:"warnings,omitempty"`
 			}{job, fetchDataLoss(ctx, backend)}
-			err = c.showWrapped(result, func(w io.Writer) { writeJob(w, job, time.Now()) })
+			err = c.showWrapped(result, func(w io.Writer) { jobview.WriteJob(w, job, time.Now()) })
 			c.warnAboutJobs(result.Warnings, nil)
 			return err
 		}),
@@ -158,7 +132,7 @@ func (c *cli) warnAboutJobs(warnings []cluster.Warning, all []jobs.Status) {
 	}
 	for _, job := range all {
 		if job.Conflict != "" {
-			warn(describeConflict(job))
+			warn(jobview.DescribeConflict(job))
 		}
 	}
 }

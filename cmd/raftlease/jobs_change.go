@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
@@ -54,7 +55,7 @@ recorded as skipped, and run later only through "raftlease jobs rerun".`,
 		}
 		until := "it is resumed"
 		if limit > 0 {
-			until = localTime(time.Now().Add(limit))
+			until = jobview.FormatTime(time.Now().Add(limit))
 		}
 		message := fmt.Sprintf("Paused job %q until %s.", job.Name, until)
 		switch {
@@ -171,13 +172,13 @@ The command fails if the replicas' version cannot rerun a time.`,
 	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (_ string, err error) {
 		var at time.Time
 		if words := cmd.Flags().Args()[1:]; len(words) > 0 && job.Kind == jobrecord.KindCron {
-			at, err = parseScheduledTime(strings.Join(words, " "), job, time.Now(), time.Local)
+			at, err = jobview.ParseTime(strings.Join(words, " "), job, time.Now(), time.Local)
 			if err != nil {
 				return "", err
 			}
 		}
 		at, err = jobs.Rerun(ctx, backend, job.Name, at)
-		return fmt.Sprintf("Requested a rerun of job %q for %s.%s", job.Name, localTime(at), describeStartDelay(job)), err
+		return fmt.Sprintf("Requested a rerun of job %q for %s.%s", job.Name, jobview.FormatTime(at), describeStartDelay(job)), err
 	})
 	return cmd
 }

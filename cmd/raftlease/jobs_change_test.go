@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -17,7 +18,11 @@ import (
 func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
 		do := func(args ...string) cliResult { return runJobsCommand(t, storeFlags, args...) }
-		tokyo, started := loadZone(t, "Asia/Tokyo"), make(chan time.Time, 8)
+		tokyo, err := time.LoadLocation("Asia/Tokyo")
+		if err != nil {
+			t.Fatal(err)
+		}
+		started := make(chan time.Time, 8)
 		runner := jobs.New(openStore(t, storeFlags), jobs.Config{Replica: "web-1", TTL: time.Hour, Require: lease.Eventual, Logger: slog.New(slog.DiscardHandler)})
 		first := true
 		runner.Cron("report", "30 2 29 2 *", func(ctx context.Context, run *jobs.Run) error {
@@ -45,8 +50,8 @@ func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 		do("rerun", "report", "2096-02-29 02:30").want(t, exitUsage, "has passed")
 
 		want := time.Date(2020, 2, 29, 2, 30, 0, 0, tokyo)
-		for i, when := range [][]string{{"2020-02-29", "02:30"}, nil, {localTime(want)}} {
-			if out := do(append([]string{"rerun", "report"}, when...)...).want(t, exitOK).out; !strings.Contains(out, localTime(want)) {
+		for i, when := range [][]string{{"2020-02-29", "02:30"}, nil, {jobview.FormatTime(want)}} {
+			if out := do(append([]string{"rerun", "report"}, when...)...).want(t, exitOK).out; !strings.Contains(out, jobview.FormatTime(want)) {
 				t.Errorf("rerun %v does not name the time: %s", when, out)
 			}
 			if got := <-started; !got.Equal(want) {
@@ -57,7 +62,7 @@ func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 			}
 			awaitJobs(t, storeFlags, fmt.Sprintf("%d succeeded, 0 failed, 0 interrupted, 0 crashed, 0 skipped, 1 canceled", i), "show", "report")
 		}
-		awaitJobs(t, storeFlags, localTime(want)+" (triggered) canceled", "show", "report")
+		awaitJobs(t, storeFlags, jobview.FormatTime(want)+" (triggered) canceled", "show", "report")
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -173,4 +174,45 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 		do("forget", "billing/poller").want(t, exitOK)
 		do("show", "billing/poller").want(t, exitFailed)
 	})
+}
+
+// BenchmarkJobs_List5000 measures "raftlease jobs" with 5,000 jobs that each have a full history.
+func BenchmarkJobs_List5000(b *testing.B) {
+	now := time.Now().UTC().Truncate(time.Millisecond)
+	record := jobrecord.Record{Kind: jobrecord.KindCron, Schedule: "30 2 * * *", Zone: "UTC", Next: now.Add(time.Hour)}
+	for range jobrecord.MaxRecent {
+		record.Add(jobs.Result{Outcome: jobrecord.Succeeded, ScheduledAt: now, Attempt: 1, Replica: "billing-7d9f8b6c5d-x2k4q/1", Token: 1 << 42, Started: now, Ended: now})
+	}
+	data, err := record.Encode(nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for name, storeFlags := range map[string][]string{"raft": {"--addr", openSingleNode(b)}, "sqlite": sqliteFlags(b)} {
+		backend := openStore(b, storeFlags)
+		var writers sync.WaitGroup
+		for w := range 10 {
+			writers.Go(func() {
+				for i := range 500 {
+					g, err := backend.Acquire(b.Context(), fmt.Sprintf("job-%d-%d%s", w, i, jobrecord.Suffix), "bench", time.Hour)
+					if err == nil {
+						err = backend.Put(b.Context(), g, data)
+					}
+					if err != nil {
+						b.Error(err)
+						return
+					}
+				}
+			})
+		}
+		writers.Wait()
+		for _, format := range []string{"table", "json"} {
+			b.Run(name+"/"+format, func(b *testing.B) {
+				for b.Loop() {
+					if n := strings.Count(runJobsCommand(b, storeFlags, "-o", format).want(b, exitOK).out, "job-"); n != 5000 {
+						b.Fatalf("listed %d jobs", n)
+					}
+				}
+			})
+		}
+	}
 }

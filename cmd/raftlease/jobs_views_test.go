@@ -20,6 +20,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -114,9 +115,9 @@ func TestJobs_AllViewsAgree(t *testing.T) {
 			time.Sleep(time.Until(midnight.Add(time.Duration(i+1) * stepLength)))
 			recorded.expect(t, time.Since(midnight), compareViews(t, c.handler, i, want))
 		}
-		for _, state := range jobStates {
-			if !seen[state[0]] {
-				t.Errorf("no script reaches the state %s", state[0])
+		for _, state := range jobview.States {
+			if !seen[state.Name] {
+				t.Errorf("no script reaches the state %s", state.Name)
 			}
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/network/wire"
@@ -245,7 +246,7 @@ func (p topFrame) write(w io.Writer, height int) {
 		availableRows -= len(p.endedGrants) + 2
 	}
 	// The jobs get half of the rows, or more if the leases need fewer.
-	availableRows -= writeTopJobs(w, p.jobs, max(availableRows/2-1, availableRows-len(p.leases)-3, 1), time.Now())
+	availableRows -= jobview.WriteSummary(w, p.jobs, max(availableRows/2-1, availableRows-len(p.leases)-3, 1), time.Now())
 	shown := p.leases
 	if len(shown) > max(availableRows, 1) {
 		shown = shown[:max(availableRows, 1)]

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -102,7 +103,7 @@ func (r *leaseReport) fetch(ctx context.Context, backend *client.Client) (err er
 // explain returns the explanation that why prints.
 func (r leaseReport) explain() string {
 	if r.job != nil {
-		return explainJob(*r.job) + "\n" + r.explainLease("")
+		return jobview.Explain(*r.job) + "\n" + r.explainLease("")
 	}
 	return r.explainLease(describeLastRun(r.history))
 }

@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -38,49 +35,6 @@ func fetchJob(ctx context.Context, backend *client.Client, name string, leader b
 		return nil, err
 	}
 	return &all[0], nil
-}
-
-// explainJob describes the state of a job and its last run, as "raftlease jobs" reports them.
-func explainJob(job jobs.Status) string {
-	answer := fmt.Sprintf("Job %q is in the state %s: %s.", job.Name, job.State, stateMeaning(job.State))
-	if !job.PausedSince.IsZero() {
-		until := "it is resumed"
-		if !job.PausedUntil.IsZero() {
-			until = localTime(job.PausedUntil)
-		}
-		answer += fmt.Sprintf(" The pause began at %s and lasts until %s.", localTime(job.PausedSince), until)
-	}
-	if job.Conflict != "" {
-		answer += " " + describeConflict(job) + "."
-	}
-	// The skipped times of a pause would otherwise hide the run that made the operator pause the job.
-	for i, r := range job.Recent {
-		if i == 0 || r.Outcome != jobrecord.Skipped {
-			answer += " " + describeResult(r)
-		}
-		if r.Outcome != jobrecord.Skipped {
-			break
-		}
-	}
-	if job.State == jobrecord.StateUnreadable {
-		answer += " " + text.EscapeLine(job.LastFailure.Error) + "."
-	}
-	return answer
-}
-
-func describeResult(r jobs.Result) string {
-	sentence := fmt.Sprintf("The time %s was skipped", localTime(cmp.Or(r.Through, r.ScheduledAt)))
-	if r.Outcome != jobrecord.Skipped {
-		verb := text.EscapeLine(r.Outcome)
-		if r.Outcome == jobrecord.Interrupted || r.Outcome == jobrecord.Canceled {
-			verb = "was " + verb
-		}
-		sentence = fmt.Sprintf("The last run, by %s, %s%s", text.EscapeLine(r.Replica), verb, text.TimePhrase("at", r.Ended.Local()))
-	}
-	if r.Error != "" {
-		sentence += ": " + strings.TrimSuffix(text.EscapeLine(r.Error), ".")
-	}
-	return sentence + "."
 }
 
 // applyJobOutcomes gives each grant in history the outcome that a job's record has for it. A release cannot report that

@@ -1,4 +1,4 @@
-package main
+package jobview
 
 import (
 	"cmp"
@@ -13,13 +13,11 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// This file passes every string of a job's record through text.EscapeLine, because none can be trusted. An error message may
-// quote the job's input, and any client that may hold the job's lease can write the other fields.
-
 // maxListedErrorLength is how many characters of an error message "jobs list" shows.
 const maxListedErrorLength = 60
 
-func writeJobList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
+// WriteList writes a table with one row for each job. If there is none, it says so and names the prefix that was searched.
+func WriteList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 	switch {
 	case len(all) > 0:
 		text.WriteRow(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
@@ -49,10 +47,6 @@ func describeLastError(job jobs.Status, now time.Time) string {
 	return relativeTime(r.Ended, now) + ": " + message
 }
 
-func describeConflict(job jobs.Status) string {
-	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, text.EscapeLine(job.Conflict))
-}
-
 func describeJobHolder(job jobs.Status) string {
 	if job.Kind == jobrecord.KindShards {
 		return fmt.Sprintf("%d of %s", job.ShardsHeld, text.Plural(job.Shards, "shard"))
@@ -80,8 +74,8 @@ func describeNextRun(job jobs.Status, now time.Time) string {
 	return relativeTime(next, now)
 }
 
-// writeJob writes the fields of a job's status, one per line, followed by a table of its runs.
-func writeJob(w io.Writer, job jobs.Status, now time.Time) {
+// WriteJob writes the fields of a job's status, one per line, followed by a table of its runs.
+func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	field := func(label, value string) {
 		if value != "" {
 			text.WriteRow(w, label+":", value)
@@ -91,7 +85,7 @@ func writeJob(w io.Writer, job jobs.Status, now time.Time) {
 		if t.IsZero() {
 			return ""
 		}
-		return fmt.Sprintf("%s (%s)", localTime(t), relativeTime(t, now))
+		return fmt.Sprintf("%s (%s)", FormatTime(t), relativeTime(t, now))
 	}
 	field("Name", text.EscapeLine(job.Name))
 	field("Kind", text.EscapeLine(job.Kind))
@@ -156,7 +150,7 @@ func writeRun(w io.Writer, r jobs.Result, now time.Time) {
 		}
 	}
 	if r.Times > 1 {
-		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, localTime(r.Through))
+		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, FormatTime(r.Through))
 	}
 	text.WriteRow(w, runLabel(r), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
 }
@@ -165,34 +159,13 @@ func writeRun(w io.Writer, r jobs.Result, now time.Time) {
 func runLabel(r jobs.Result) string {
 	switch {
 	case r.Manual:
-		return localTime(r.ScheduledAt) + " (triggered)"
+		return FormatTime(r.ScheduledAt) + " (triggered)"
 	case r.Shard != "":
 		return "shard " + text.EscapeLine(r.Shard)
 	case r.Version != "":
 		return "version " + text.EscapeLine(r.Version)
 	}
-	return localTime(cmp.Or(r.ScheduledAt, r.Started))
-}
-
-// localTimeLayout names the zone, so that "jobs rerun" can read the time back.
-const localTimeLayout = "2006-01-02 15:04:05 MST"
-
-func localTime(t time.Time) string { return t.Local().Format(localTimeLayout) }
-
-// relativeTime returns t as "5m ago" or "in 5m".
-func relativeTime(t, now time.Time) string {
-	if t.After(now) {
-		return "in " + roughDuration(t.Sub(now))
-	}
-	return roughDuration(now.Sub(t)) + " ago"
-}
-
-// roughDuration is like text.FormatAge, but keeps the minutes after hours: a run in 5h59m is not "in 5h".
-func roughDuration(d time.Duration) string {
-	if d < time.Hour || d >= 48*time.Hour {
-		return text.FormatAge(d)
-	}
-	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
+	return FormatTime(cmp.Or(r.ScheduledAt, r.Started))
 }
 
 // firstLine returns the first line of message, cut to limit characters, and between words if possible.

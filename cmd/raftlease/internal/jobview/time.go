@@ -1,4 +1,4 @@
-package main
+package jobview
 
 import (
 	"fmt"
@@ -12,6 +12,28 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+// localTimeLayout names the zone, so that "jobs rerun" can read the time back.
+const localTimeLayout = "2006-01-02 15:04:05 MST"
+
+// FormatTime returns t in the local zone, in a form that ParseTime accepts.
+func FormatTime(t time.Time) string { return t.Local().Format(localTimeLayout) }
+
+// relativeTime returns t as "5m ago" or "in 5m".
+func relativeTime(t, now time.Time) string {
+	if t.After(now) {
+		return "in " + roughDuration(t.Sub(now))
+	}
+	return roughDuration(now.Sub(t)) + " ago"
+}
+
+// roughDuration is like text.FormatAge, but keeps the minutes after hours: a run in 5h59m is not "in 5h".
+func roughDuration(d time.Duration) string {
+	if d < time.Hour || d >= 48*time.Hour {
+		return text.FormatAge(d)
+	}
+	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
+}
+
 // timePattern splits a time into its day, its time of day and its zone, all of which are optional. It ignores the label
 // that follows the time of a requested run in "jobs show".
 var timePattern = regexp.MustCompile(`(?i)^(\d{4}-\d\d?-\d\d?|today|yesterday)?[ T]*(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?)? *([^ ]*?)(?: \(triggered\))?$`)
@@ -19,9 +41,9 @@ var timePattern = regexp.MustCompile(`(?i)^(\d{4}-\d\d?-\d\d?|today|yesterday)?[
 // offsetPattern matches an offset from UTC, as in RFC 3339, in the zone database ("+0545") or in a browser ("GMT+1").
 var offsetPattern = regexp.MustCompile(`^(?:GMT|UTC)?([+-])([01]?\d)(?::?([0-5]\d))?$`)
 
-// parseScheduledTime parses the TIME of "jobs rerun". A time without a zone is in the job's zone. local is the zone
+// ParseTime parses the TIME of "jobs rerun". A time without a zone is in the job's zone. local is the zone
 // in which the tables print times.
-func parseScheduledTime(input string, job jobs.Status, now time.Time, local *time.Location) (time.Time, error) {
+func ParseTime(input string, job jobs.Status, now time.Time, local *time.Location) (time.Time, error) {
 	reject := func(want string) (time.Time, error) {
 		var f lease.Faults
 		f.Add("TIME", input, want)

@@ -1,9 +1,10 @@
-package main
+package jobview
 
 import (
 	"errors"
 	"testing"
 	"time"
+	_ "time/tzdata" // the machine may have no time zones
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -18,7 +19,7 @@ func loadZone(t *testing.T, name string) *time.Location {
 	return zone
 }
 
-func TestParseScheduledTime(t *testing.T) {
+func TestParseTime(t *testing.T) {
 	now, chicago := time.Date(2026, 12, 24, 23, 10, 0, 0, time.UTC), loadZone(t, "America/Chicago") // 00:10 on the 25th in Berlin
 	last := time.Date(2026, 12, 24, 22, 45, 0, 0, time.UTC)
 	nightly := jobs.Status{
@@ -31,11 +32,11 @@ func TestParseScheduledTime(t *testing.T) {
 		"2026-12-24 23:45:00 CET", "2026-12-24 16:45:00 CST", "2026-12-24 16:45:00 CST (triggered)", "2026-12-25 04:30:00 +0545",
 		"2026-12-24 19:45:00 -03", "2026-12-24 17:45:00 GMT−5", "2026-12-25 04:15:00 GMT+5:30", "2026-12-25 07:45 Asia/Tokyo",
 	} {
-		if got, err := parseScheduledTime(text, nightly, now, chicago); err != nil || !got.Equal(last) {
+		if got, err := ParseTime(text, nightly, now, chicago); err != nil || !got.Equal(last) {
 			t.Errorf("%q: got %v, %v, want %v", text, got.UTC(), err, last)
 		}
 	}
-	if got, _ := parseScheduledTime("00:09:59", nightly, now, chicago); !got.Equal(nightly.Recent[0].ScheduledAt) {
+	if got, _ := ParseTime("00:09:59", nightly, now, chicago); !got.Equal(nightly.Recent[0].ScheduledAt) {
 		t.Errorf("got %v, want the exact time of the trigger", got)
 	}
 	hourly, unknown := nightly, nightly
@@ -45,20 +46,20 @@ func TestParseScheduledTime(t *testing.T) {
 		"11:45 pm": nightly, "2026-12-24 23:45 PST": nightly, "2026-12-24 23:45 CEST": nightly, "23:45 Mars/Olympus": nightly, "23:45 +99": nightly,
 		"0001-01-01 00:00 UTC": nightly, "2026-12-24 UTC": nightly, "yesterday": hourly, "23:45": unknown,
 	} {
-		if got, err := parseScheduledTime(text, job, now, chicago); !errors.Is(err, lease.ErrInvalid) {
+		if got, err := ParseTime(text, job, now, chicago); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("%q: got %v, %v, want an error", text, got, err)
 		}
 	}
 }
 
 // Each time that a table prints is read back as the same instant, also in the hour that a change of the clocks repeats.
-func TestParseScheduledTime_ReadsTheTables(t *testing.T) {
+func TestParseTime_ReadsTheTables(t *testing.T) {
 	for _, name := range []string{"UTC", "Europe/Berlin", "Europe/London", "America/Sao_Paulo", "Asia/Shanghai", "Asia/Kathmandu", "Australia/Lord_Howe", "Pacific/Guam"} {
 		local := loadZone(t, name)
 		for _, day := range []time.Time{time.Date(2026, 10, 24, 0, 0, 0, 0, time.UTC), time.Date(2026, 4, 4, 0, 0, 0, 0, time.UTC)} {
 			for at := day; at.Sub(day) < 48*time.Hour; at = at.Add(30 * time.Minute) {
 				text := at.In(local).Format(localTimeLayout)
-				if got, err := parseScheduledTime(text, jobs.Status{Zone: "America/Chicago"}, day.AddDate(0, 6, 0), local); err != nil || !got.Equal(at) {
+				if got, err := ParseTime(text, jobs.Status{Zone: "America/Chicago"}, day.AddDate(0, 6, 0), local); err != nil || !got.Equal(at) {
 					t.Fatalf("%q in %s: got %v, %v, want %v", text, name, got.UTC(), err, at)
 				}
 			}

@@ -1,4 +1,4 @@
-package main
+package jobview
 
 import (
 	"cmp"
@@ -12,9 +12,9 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// writeTopJobs writes a table of at most limit jobs, those with a problem and the paused ones first. It returns the
+// WriteSummary writes a table of at most limit jobs, those with a problem and the paused ones first. It returns the
 // number of lines that it wrote.
-func writeTopJobs(w io.Writer, all []jobs.Status, limit int, now time.Time) (lines int) {
+func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lines int) {
 	if len(all) == 0 {
 		return 0
 	}

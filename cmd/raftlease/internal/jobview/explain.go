@@ -1,0 +1,85 @@
+package jobview
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// States explains the states of a job, in their order of precedence.
+var States = []struct{ Name, Meaning string }{
+	{jobrecord.StateUnreadable, "its record is damaged, or from a newer version"},
+	{jobrecord.StateHung, "a run has not ended a minute after its timeout or cancellation"},
+	{jobrecord.StatePaused, "an operator has paused it"},
+	{jobrecord.StateCrashed, "a run lost its lease, and no replica has taken over"},
+	{jobrecord.StateRunning, "a replica runs it, or all its shards are held"},
+	{jobrecord.StateUnheld, "a loop or a shard has no holder"},
+	{jobrecord.StateOverdue, "a run should have started more than a minute ago"},
+	{jobrecord.StateRetrying, "an attempt did not succeed, and another will follow"},
+	{jobrecord.StateDone, "the latest version of a start-up task has succeeded"},
+	{jobrecord.StateSkipped, "its latest scheduled time was too far in the past to run"},
+	{jobrecord.StateCanceled, "an operator canceled the last run"},
+	{jobrecord.StateFailed, "the last run did not succeed"},
+	{jobrecord.StateIdle, "it waits for its next run"},
+}
+
+func stateMeaning(state string) string {
+	for _, s := range States {
+		if s.Name == state {
+			return s.Meaning
+		}
+	}
+	return `see "raftlease jobs show"`
+}
+
+// Explain describes the state of a job and its last run, as "raftlease jobs" reports them.
+func Explain(job jobs.Status) string {
+	answer := fmt.Sprintf("Job %q is in the state %s: %s.", job.Name, job.State, stateMeaning(job.State))
+	if !job.PausedSince.IsZero() {
+		until := "it is resumed"
+		if !job.PausedUntil.IsZero() {
+			until = FormatTime(job.PausedUntil)
+		}
+		answer += fmt.Sprintf(" The pause began at %s and lasts until %s.", FormatTime(job.PausedSince), until)
+	}
+	if job.Conflict != "" {
+		answer += " " + DescribeConflict(job) + "."
+	}
+	// The skipped times of a pause would otherwise hide the run that made the operator pause the job.
+	for i, r := range job.Recent {
+		if i == 0 || r.Outcome != jobrecord.Skipped {
+			answer += " " + describeResult(r)
+		}
+		if r.Outcome != jobrecord.Skipped {
+			break
+		}
+	}
+	if job.State == jobrecord.StateUnreadable {
+		answer += " " + text.EscapeLine(job.LastFailure.Error) + "."
+	}
+	return answer
+}
+
+func describeResult(r jobs.Result) string {
+	sentence := fmt.Sprintf("The time %s was skipped", FormatTime(cmp.Or(r.Through, r.ScheduledAt)))
+	if r.Outcome != jobrecord.Skipped {
+		verb := text.EscapeLine(r.Outcome)
+		if r.Outcome == jobrecord.Interrupted || r.Outcome == jobrecord.Canceled {
+			verb = "was " + verb
+		}
+		sentence = fmt.Sprintf("The last run, by %s, %s%s", text.EscapeLine(r.Replica), verb, text.TimePhrase("at", r.Ended.Local()))
+	}
+	if r.Error != "" {
+		sentence += ": " + strings.TrimSuffix(text.EscapeLine(r.Error), ".")
+	}
+	return sentence + "."
+}
+
+// DescribeConflict returns a sentence, without its period, about a job whose replicas disagree about its definition.
+func DescribeConflict(job jobs.Status) string {
+	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, text.EscapeLine(job.Conflict))
+}

@@ -1,0 +1,88 @@
+package jobview
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+func TestNextRun(t *testing.T) {
+	now := time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
+	soon, later := now.Add(10*time.Second), now.Add(359*time.Minute)
+	for _, c := range []struct {
+		job  jobs.Status
+		want string
+	}{
+		{jobs.Status{}, "-"},
+		{jobs.Status{Next: later}, "in 5h59m"},
+		{jobs.Status{Next: now.Add(-7 * time.Minute)}, "7m late"},
+		{jobs.Status{Next: later, RetryAt: soon}, "in 10s"},
+		{jobs.Status{Next: soon, State: jobrecord.StatePaused}, "-"},
+		{jobs.Status{Next: soon, State: jobrecord.StatePaused, PausedUntil: later}, "resumes in 5h59m"},
+		{jobs.Status{Next: later, State: jobrecord.StatePaused, Triggered: true}, "triggered"},
+	} {
+		if got := describeNextRun(c.job, now); got != c.want {
+			t.Errorf("%+v: got %q, want %q", c.job, got, c.want)
+		}
+	}
+}
+
+func TestWriteJob_EscapesEveryStoredString(t *testing.T) {
+	const s = "\x1b[2J\u009b31m\u202e\tbad\r\nfake  idle" // terminal controls and a forged row
+	run := jobs.Result{Outcome: s, Error: s, Replica: s}
+	job := jobs.Status{
+		Name: s, Kind: s, Holder: s, URL: s, Schedule: s, Zone: s,
+		Current: &run, LastFailure: &jobs.Result{Outcome: s}, Recent: []jobs.Result{{Shard: s}, {Version: s}},
+	}
+	var out strings.Builder
+	WriteJob(&out, job, time.Now())
+	WriteList(&out, []jobs.Status{job}, "", time.Now())
+	got := strings.ReplaceAll(out.String(), "\t", " ")
+	if strings.ContainsFunc(got, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || strings.Contains(got, "\nfake") {
+		t.Errorf("the output has control characters: %q", got)
+	}
+	if !strings.Contains(got, "[2J") {
+		t.Errorf("the output lacks the stored strings: %s", got)
+	}
+}
+
+func TestWrapToWidth_KeepsEveryWordOfTheJobTables(t *testing.T) {
+	const pod = "billing-worker-7d9f8c6b5d-x2k4p/1"
+	now := time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
+	run := jobs.Result{
+		Outcome: "failed", ScheduledAt: now.Add(-time.Hour), Manual: true, Attempt: 2, Replica: pod, Started: now.Add(-time.Hour), Ended: now.Add(-time.Minute),
+		Error: strings.Repeat("upload the report to warehouse.example.com:443: connection refused; ", 4) + "giving up",
+	}
+	job := jobs.Status{
+		Name: "billing/invoices/europe-west", Kind: "cron", State: "retrying", Holder: pod, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: now.Add(time.Hour),
+		Conflict: "cron 30 2 * * * America/Argentina/Buenos_Aires", LastSuccess: &run, LastFailure: &run, Recent: []jobs.Result{run, {Outcome: "skipped", ScheduledAt: now}},
+	}
+	var list, show strings.Builder
+	WriteList(&list, []jobs.Status{job, {Name: "poller", State: "unheld"}}, "", now)
+	WriteJob(&show, job, now)
+	for _, width := range []int{60, 80, 120, 1000} {
+		for _, output := range []string{list.String(), show.String(), Explain(job)} {
+			lines := text.WrapToWidth(output, width)
+			all := strings.Join(lines, "\n")
+			if slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > width }) {
+				t.Errorf("a line is wider than %d columns:\n%s", width, all)
+			}
+			words := strings.Fields(all)
+			for _, word := range strings.Fields(output) {
+				if word != strings.ToUpper(word) && !slices.Contains(words, word) { // a heading becomes a label if its column moves
+					t.Errorf("at %d columns %q is missing or broken:\n%s", width, word, all)
+				}
+			}
+			if width == 1000 && len(lines) != strings.Count(strings.TrimSpace(output), "\n")+1 {
+				t.Errorf("a table that fits was wrapped:\n%s", all)
+			}
+		}
+	}
+}
