@@ -78,7 +78,7 @@ The exit code is 0 if the call is allowed, and 77 if it is denied.`,
 				return err
 			}
 			if !allowed {
-				return exitStatus{exitDenied}
+				return exitStatus{Code: exitDenied}
 			}
 			return nil
 		}),

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -36,12 +37,18 @@ type exitCodeError struct {
 	code int
 }
 
+// exitStatus is an error that sets the exit code without printing a message. The run command passes on the exit code of its
+// program in this way.
+type exitStatus = program.ExitError
+
 // exitCode returns the exit code for err. An unknown outcome takes precedence over the errors that may have
 // caused it.
 func exitCode(err error) int {
 	var usage usageError
 	var plain localError
 	var coded exitCodeError
+	var notStarted program.StartError
+	var timeout program.TimeoutError
 	var status exitStatus
 	switch {
 	case err == nil:
@@ -52,11 +59,18 @@ func exitCode(err error) int {
 		return exitFailed
 	case errors.As(err, &coded):
 		return coded.code
+	case errors.As(err, &notStarted):
+		if notStarted.NotFound() {
+			return exitProgramNotFound
+		}
+		return exitNotRunnable
+	case errors.As(err, &timeout):
+		return exitMaxTimeExceeded
 	case errors.Is(err, lease.ErrUnknownOutcome):
 		return exitOutcomeUnknown
 	case errors.Is(err, lease.ErrDenied):
 		return exitDenied
-	case errors.Is(err, errInterrupted):
+	case errors.Is(err, program.ErrInterrupted):
 		return exitFailed
 	case errors.Is(err, lease.ErrHeld):
 		return exitHeld
@@ -65,7 +79,7 @@ func exitCode(err error) int {
 	case errors.Is(err, lease.ErrUnavailable), errors.Is(err, lease.ErrClosed):
 		return exitUnavailable
 	case errors.As(err, &status):
-		return status.code
+		return status.Code
 	}
 	return exitFailed
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
@@ -53,7 +54,7 @@ func (c *cli) watch(ctx context.Context, prefix string, after uint64) error {
 		return err
 	}
 	err = backend.Watch(ctx, prefix, after, c.showEvent)
-	if ctx.Err() != nil && errors.Is(context.Cause(ctx), errInterrupted) {
+	if ctx.Err() != nil && errors.Is(context.Cause(ctx), program.ErrInterrupted) {
 		return nil
 	}
 	return err

@@ -16,9 +16,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -26,22 +24,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 )
 
 func main() {
 	supervise.Guard()
 	os.Exit(run(context.Background(), os.Args[1:], streams{in: os.Stdin, out: os.Stdout, err: os.Stderr}, os.LookupEnv))
-}
-
-// errInterrupted is the cause of a context that a signal ended.
-var errInterrupted = errors.New("interrupted")
-
-// interruptedBy returns an error that wraps errInterrupted and names the signal s, such as "SIGINT". s is nil if the
-// caller received it from a closed channel.
-func interruptedBy(s os.Signal) error {
-	names := map[os.Signal]string{os.Interrupt: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
-	return fmt.Errorf("%w by %s", errInterrupted, cmp.Or(names[s], fmt.Sprint(s)))
 }
 
 // duplicateSignalWindow is the time within which two signals count as one. timeout(1) sends its signal both to
@@ -61,7 +50,7 @@ func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 	watch.Go(func() {
 		select {
 		case s := <-signals:
-			cancel(interruptedBy(s))
+			cancel(program.InterruptedBy(s))
 		case <-ctx.Done():
 		}
 		for first := time.Now(); ; {

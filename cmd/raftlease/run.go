@@ -2,13 +2,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
-	"os/exec"
 	"strings"
 	"time"
 
@@ -16,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/lease"
@@ -23,9 +21,7 @@ import (
 
 const (
 	defaultGrace  = 5 * time.Second
-	onLostTimeout = 30 * time.Second // how long the --on-lost command may run
-	noWaitTimeout = 5 * time.Second  // how long --no-wait waits for the store's first response
-	abandonDelay  = time.Second      // how long run may take to exit after a signal has canceled its wait for the lease
+	noWaitTimeout = 5 * time.Second // how long --no-wait waits for the store's first response
 )
 
 func (c *cli) runCommand() *cobra.Command {
@@ -142,14 +138,6 @@ if the lease was lost, 75 if another owner holds it (with --no-wait or after --w
 	return cmd
 }
 
-// startError wraps the error from starting a program, and adds the exit code that a shell would use: 126 or 127.
-func startError(err error) error {
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return exitCodeError{err, exitProgramNotFound}
-	}
-	return exitCodeError{err, exitNotRunnable}
-}
-
 // applyConflictCode replaces exit code 75 (lease held) with the value of --conflict-exit-code. It returns err unchanged
 // if the program itself exited with 75.
 func (c *cli) applyConflictCode(cmd *cobra.Command, o runOptions, err error) error {
@@ -159,12 +147,12 @@ func (c *cli) applyConflictCode(cmd *cobra.Command, o runOptions, err error) err
 	if o.conflictExitCode != 0 {
 		c.reportError(cmd, err)
 	}
-	return exitStatus{o.conflictExitCode}
+	return exitStatus{Code: o.conflictExitCode}
 }
 
 func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error {
 	onLost := strings.Fields(o.onLostCommand)
-	keeper, err := supervise.SplitWithNote(exitLost, func(note []byte) { c.onKeeperKilled(onLost, note) })
+	keeper, err := supervise.SplitWithNote(exitLost, func(note []byte) { c.newProgram(o, nil, argv).RunOnLostAfterKill(onLost, note) })
 	if err != nil {
 		return localError{err}
 	}
@@ -193,51 +181,32 @@ func (c *cli) runProgram(ctx context.Context, o runOptions, argv []string) error
 	if o.cron.enabled {
 		return c.runCron(ctx, cancel, backend, o, keeper, argv)
 	}
-	p := &program{
-		argv: argv, streams: c.streams, gracePeriod: o.gracePeriod, maxRunTime: o.maxRunTime, margin: o.job.Margin, keeper: keeper, interrupt: cancel,
-	}
-	go p.forwardSignals(keeper.Signals()) // ends with the process
-	defer context.AfterFunc(ctx, func() { p.abandonWait(ctx, os.Exit) })()
+	p := c.newProgram(o, keeper, argv)
+	p.MaxRunTime, p.Interrupt = o.maxRunTime, cancel
+	go p.ForwardSignals(keeper.Signals()) // ends with the process
+	defer context.AfterFunc(ctx, func() { p.AbandonWait(ctx, func() { os.Exit(exitFailed) }) })()
 	requestStart := time.Now()
 	if err = c.checkReachable(ctx, backend, o); err == nil {
 		if o.job.MaxWait > 0 && o.responseTimeout > 0 {
 			o.job.MaxWait = max(o.job.MaxWait-time.Since(requestStart).Truncate(time.Millisecond), time.Millisecond)
 		}
-		err = c.runUnderLease(ctx, backend, o, p.run)
+		err = c.runUnderLease(ctx, backend, o, p.Run)
 	}
 	switch {
 	case err == nil:
 		return nil
-	case !p.started && ctx.Err() != nil:
+	case !p.Started() && ctx.Err() != nil:
 		return localError{context.Cause(ctx)} // Run has released the lease
-	case p.started && errors.Is(err, lease.ErrLost) && len(onLost) > 0:
-		return errors.Join(err, p.runOnLost(onLost))
+	case p.Started() && errors.Is(err, lease.ErrLost) && len(onLost) > 0:
+		return errors.Join(err, p.RunOnLost(onLost))
 	}
 	return err
 }
 
-// onKeeperKilled runs the --on-lost command in the front process. The kernel kills a keeper that is frozen past
-// its deadline, so the keeper cannot run the command itself. note is the program's grant.
-func (c *cli) onKeeperKilled(onLost []string, note []byte) {
-	p := &program{streams: c.streams}
-	if len(onLost) == 0 || json.Unmarshal(note, &p.grant) != nil {
-		return
-	}
-	if err := supervise.RunFor(p.command(onLost), onLostTimeout); err != nil {
-		p.reportError(fmt.Errorf("run --on-lost command %q: %w", onLost[0], err))
-	}
-}
-
-// abandonWait exits the process abandonDelay after a signal has canceled the wait for the lease, unless the program has
-// started. Without it, the exit could be slow: lease.Run first tries to release any grant that was in flight, which
-// takes long if no member responds. Such a grant is rare, and expires after its TTL.
-func (p *program) abandonWait(ctx context.Context, exit func(code int)) {
-	time.Sleep(abandonDelay)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.started {
-		p.reportError(context.Cause(ctx))
-		exit(exitFailed)
+// newProgram returns a program with the settings that all modes of run share.
+func (c *cli) newProgram(o runOptions, keeper *supervise.Keeper, argv []string) *program.Program {
+	return &program.Program{
+		Argv: argv, Stdin: c.in, Stdout: c.out, Stderr: c.err, GracePeriod: o.gracePeriod, Margin: o.job.Margin, Keeper: keeper,
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -118,8 +119,9 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 	log := slog.New(slog.NewTextHandler(c.err, nil))
 	var runner *jobs.Runner
 	runner = o.cronRunner(backend, log, func(runCtx context.Context, run *jobs.Run) error {
-		p := &program{argv: argv, usesGuard: true, streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper}
-		p.env = []string{
+		p := c.newProgram(o, keeper, argv)
+		p.UsesGuard = true
+		p.Env = []string{
 			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),
 			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),
 		}
@@ -130,9 +132,9 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 				log.Info("waiting for the run to end; a second signal stops it", "job", o.job.Name, "timeout", o.cron.shutdownTimeout)
 			})()
 		}
-		err := p.run(runCtx, run.Grant)
+		err := p.Run(runCtx, run.Grant)
 		// By default systemd also sends its SIGTERM to the program. That is an interruption, and must not count as a failure.
-		if ctx.Err() != nil && errors.Is(err, exitStatus{128 + int(syscall.SIGTERM)}) {
+		if ctx.Err() != nil && errors.Is(err, program.ExitError{Code: 128 + int(syscall.SIGTERM)}) {
 			runner.Interrupt()
 			<-runCtx.Done()
 		}
@@ -157,7 +159,7 @@ func stopInTwoSteps(begin context.CancelCauseFunc, endWait func()) func(os.Signa
 	return func(s os.Signal) {
 		if first.IsZero() {
 			first = time.Now()
-			begin(interruptedBy(s))
+			begin(program.InterruptedBy(s))
 		} else if time.Since(first) > duplicateSignalWindow {
 			endWait()
 		}

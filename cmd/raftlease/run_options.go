@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -79,8 +80,7 @@ func (o *runOptions) validate(argv []string) error {
 	if err := f.Err(); err != nil {
 		return err
 	}
-	// The margin is the time that is reserved for stopping the program before the lease expires.
-	o.job.Margin = min(max(o.gracePeriod*3/2, o.job.TTL/10), o.job.TTL/3)
+	o.job.Margin = program.MarginFor(o.job.TTL, o.gracePeriod)
 	if o.cron.enabled {
 		if err := o.checkCron(); err != nil {
 			return err
@@ -92,7 +92,7 @@ func (o *runOptions) validate(argv []string) error {
 	}
 	for _, command := range programs {
 		if _, err := exec.LookPath(command); err != nil && !errors.Is(err, exec.ErrDot) {
-			return startError(err)
+			return program.StartError{Err: err}
 		}
 	}
 	return nil

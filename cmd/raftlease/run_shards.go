@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
@@ -54,8 +55,8 @@ func (o *runOptions) checkShards(cmd *cobra.Command, args []string) error {
 
 // runShards runs argv for each shard of this replica, under that shard's lease, until a stop signal arrives.
 func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
-	var running sync.Map // *program by shard
-	go c.handleServiceSignals(keeper, func(s os.Signal) { interrupt(interruptedBy(s)) }, &running)
+	var running sync.Map // *program.Program by shard
+	go c.handleServiceSignals(keeper, func(s os.Signal) { interrupt(program.InterruptedBy(s)) }, &running)
 	if err := c.checkReachable(ctx, backend, o); err != nil {
 		return err
 	}
@@ -69,15 +70,13 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		logf("started with token %d", g.Token)
 		failures := 0
 		err := runWithRestarts(ctx, func() error {
-			p := &program{
-				argv: shardArgv(argv, shard), env: []string{"RAFTLEASE_SHARD=" + shard}, usesGuard: true,
-				streams: c.streams, gracePeriod: o.gracePeriod, margin: o.job.Margin, keeper: keeper,
-			}
+			p := c.newProgram(o, keeper, shardArgv(argv, shard))
+			p.UsesGuard, p.Env = true, []string{"RAFTLEASE_SHARD=" + shard}
 			running.Store(shard, p)
 			result := jobrecord.Result{Shard: shard, Attempt: failures + 1, Replica: jobrecord.ReplicaKey(g.Owner), Token: g.Token, Started: time.Now().UTC()}
-			err := p.run(ctx, g)
+			err := p.Run(ctx, g)
 			if ctx.Err() == nil {
-				logf("%v", cmp.Or(err, error(exitStatus{0})))
+				logf("%v", cmp.Or(err, error(program.ExitError{Code: 0})))
 				record.addExit(result, err)
 			}
 			failures++
@@ -105,7 +104,7 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 }
 
 // handleServiceSignals handles signals for --shards and --cron, where the command outlives its programs. It forwards a
-// reload signal to each *program in running, and calls stop for each stop signal. It runs until the process exits.
+// reload signal to each program in running, and calls stop for each stop signal. It runs until the process exits.
 func (c *cli) handleServiceSignals(keeper *supervise.Keeper, stop func(os.Signal), running *sync.Map) {
 	file, ok := c.err.(*os.File)
 	onTerminal := ok && term.IsTerminal(int(file.Fd()))
@@ -116,7 +115,7 @@ func (c *cli) handleServiceSignals(keeper *supervise.Keeper, stop func(os.Signal
 			stop(s)
 		case supervise.IsReload(s):
 			for _, p := range running.Range {
-				p.(*program).forwardSignal(s)
+				p.(*program.Program).ForwardSignal(s)
 			}
 		}
 	}

@@ -1,10 +1,9 @@
-package main
+package program
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"syscall"
@@ -74,13 +73,10 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 						} else {
 							time.AfterFunc(lossAfter, func() { _, _ = memory.Break(t.Context(), "job") })
 						}
-						o := runOptions{job: lease.Job{Name: "job", TTL: ttl, Logger: slog.New(slog.DiscardHandler)}, gracePeriod: grace}
-						if err := o.validate([]string{os.Args[0]}); err != nil {
-							t.Fatal(err)
-						}
-						p := &program{gracePeriod: grace, margin: o.job.Margin, usesGuard: guarded}
+						p := &Program{GracePeriod: grace, Margin: MarginFor(ttl, grace), UsesGuard: guarded}
+						hold := lease.Job{Name: "job", TTL: ttl, Margin: p.Margin, Logger: slog.New(slog.DiscardHandler)}
 						job := &fakeJob{signalTimes: map[os.Signal]time.Time{}, exited: make(chan int, 1)}
-						err := lease.Run(t.Context(), backend, o.job, func(ctx context.Context, g lease.Grant) error {
+						err := lease.Run(t.Context(), backend, hold, func(ctx context.Context, g lease.Grant) error {
 							_, err := p.waitForExit(ctx, g, job, job.exited)
 							return err
 						})
@@ -98,20 +94,5 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 				})
 			}
 		}
-	}
-}
-
-// After a signal, a command that is still waiting for the lease exits without waiting for the release, which may take 5
-// s. A command whose program has started does not exit early.
-func TestProgram_AbandonsTheWait(t *testing.T) {
-	for _, started := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			p := &program{started: started, streams: streams{err: io.Discard}}
-			began, exited := time.Now(), false
-			p.abandonWait(t.Context(), func(int) { exited = true })
-			if d := time.Since(began); exited == started || d >= 5*time.Second {
-				t.Errorf("with a started program: %t, exited: %t, after %v", started, exited, d)
-			}
-		})
 	}
 }
