@@ -17,57 +17,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
-	"os/signal"
-	"sync"
-	"syscall"
-	"time"
 
-	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 )
 
 func main() {
 	supervise.Guard()
 	os.Exit(run(context.Background(), os.Args[1:], streams{in: os.Stdin, out: os.Stdout, err: os.Stderr}, os.LookupEnv))
-}
-
-// duplicateSignalWindow is the time within which two signals count as one. timeout(1) sends its signal both to
-// the process and to its group. Tests raise it.
-var duplicateSignalWindow = 500 * time.Millisecond
-
-// cancelOnSignal returns a context that the first SIGINT, SIGTERM or SIGHUP cancels. Until stop is called, a
-// second signal exits the process.
-func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
-		signal.Notify(signals, syscall.SIGHUP)
-	}
-	var watch sync.WaitGroup
-	watch.Go(func() {
-		select {
-		case s := <-signals:
-			cancel(program.InterruptedBy(s))
-		case <-ctx.Done():
-		}
-		for first := time.Now(); ; {
-			_, again := <-signals
-			if !again {
-				return
-			}
-			if time.Since(first) > duplicateSignalWindow {
-				fmt.Fprintln(os.Stderr, "raftlease: received a second signal, exiting immediately")
-				os.Exit(exitFailed)
-			}
-		}
-	})
-	return ctx, func() {
-		signal.Stop(signals)
-		close(signals)
-		cancel(nil)
-		watch.Wait()
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -150,18 +149,4 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 	}
 	log.Info("waiting for scheduled times", "job", o.job.Name, "schedule", schedule)
 	return runner.Run(ctx)
-}
-
-// stopInTwoSteps returns a handler of stop signals that calls begin for the first, and endWait for each later one that is
-// not a duplicate of it. The handler is not safe for concurrent use.
-func stopInTwoSteps(begin context.CancelCauseFunc, endWait func()) func(os.Signal) {
-	var first time.Time
-	return func(s os.Signal) {
-		if first.IsZero() {
-			first = time.Now()
-			begin(program.InterruptedBy(s))
-		} else if time.Since(first) > duplicateSignalWindow {
-			endWait()
-		}
-	}
 }

@@ -9,11 +9,9 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
@@ -101,25 +99,6 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 			}
 		})
 	})
-}
-
-// handleServiceSignals handles signals for --shards and --cron, where the command outlives its programs. It forwards a
-// reload signal to each program in running, and calls stop for each stop signal. It runs until the process exits.
-func (c *cli) handleServiceSignals(keeper *supervise.Keeper, stop func(os.Signal), running *sync.Map) {
-	file, ok := c.err.(*os.File)
-	onTerminal := ok && term.IsTerminal(int(file.Fd()))
-	for s := range keeper.Signals() {
-		hangup := s == syscall.SIGHUP && onTerminal // otherwise SIGHUP asks for a reload
-		switch {
-		case hangup || s == os.Interrupt || s == syscall.SIGTERM || s == syscall.SIGQUIT:
-			stop(s)
-		case supervise.IsReload(s):
-			for _, p := range running.Range {
-				p.(*program.Program).ForwardSignal(s)
-			}
-		}
-	}
-	os.Exit(exitFailed) // the front process has exited; each guard kills its program when this process exits
 }
 
 // runWithRestarts calls run until ctx ends, with a growing delay between calls. It gives up when the delay
