@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -17,7 +18,7 @@ var finalAttemptTimeout = 900 * time.Millisecond
 
 func (c *cli) acquireCommand() *cobra.Command {
 	var owner string
-	var ttl, wait time.Duration
+	var ttl, maxWait time.Duration
 	cmd := &cobra.Command{
 		Use:   "acquire NAME",
 		Short: "Acquire a lease, or extend it for its current owner",
@@ -31,10 +32,10 @@ The lease expires after its TTL unless it is renewed. This command does not rene
   token=$(raftlease acquire nightly-report --owner "$HOSTNAME/$$" -o json | jq .token)`,
 		Args: cobra.ExactArgs(1),
 		RunE: withBackend(c, c.openStore, nil, func(ctx context.Context, backend store, args []string) error {
-			if err := checkAcquire(args[0], owner, ttl, wait); err != nil {
+			if err := checkAcquire(args[0], owner, ttl, maxWait); err != nil {
 				return err
 			}
-			g, err := c.acquire(ctx, backend, args[0], owner, ttl, wait)
+			g, err := c.acquire(ctx, backend, args[0], owner, ttl, maxWait)
 			if err != nil {
 				return err
 			}
@@ -43,28 +44,28 @@ The lease expires after its TTL unless it is renewed. This command does not rene
 	}
 	cmd.Flags().StringVar(&owner, "owner", "", "name of the holder; must be unique to the process that does the work")
 	cmd.Flags().DurationVar(&ttl, "ttl", lease.DefaultTTL, "how long the lease lasts without a renewal")
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait while another owner holds it; 0 tries once")
+	cmd.Flags().DurationVar(&maxWait, "wait", 0, "how long to wait while another owner holds it; 0 tries once")
 	return cmd
 }
 
-func checkAcquire(name, owner string, ttl, wait time.Duration) error {
+func checkAcquire(name, owner string, ttl, maxWait time.Duration) error {
 	var f lease.Faults
 	f.Name(name)
 	f.Owner(owner)
 	f.TTL(ttl, anyTTL)
-	f.NotNegative("wait", wait)
+	f.NotNegative("wait", maxWait)
 	return f.Err()
 }
 
-// acquire acquires the lease, waiting for up to wait if another owner holds it. It never returns an expired grant.
+// acquire acquires the lease, waiting for up to maxWait if another owner holds it. It never returns an expired grant.
 //
 // When the wait times out, acquire sends one more request. Only the response to that request names the holder, and it
 // also recovers a grant whose response was lost. If a grant expires in transit, acquire repeats the request, which
 // extends the lease for the same owner.
-func (c *cli) acquire(ctx context.Context, backend store, name, owner string, ttl, wait time.Duration) (lease.Grant, error) {
+func (c *cli) acquire(ctx context.Context, backend store, name, owner string, ttl, maxWait time.Duration) (lease.Grant, error) {
 	limit := c.timeout
-	if wait > 0 {
-		waitCtx, cancel := c.withTimeout(ctx, wait)
+	if maxWait > 0 {
+		waitCtx, cancel := c.withTimeout(ctx, maxWait)
 		defer cancel()
 		g, err := acquireWait(waitCtx, backend, name, owner, ttl)
 		for err == nil && g.Remaining() <= 0 && waitCtx.Err() == nil {
@@ -109,10 +110,7 @@ func acquireWait(ctx context.Context, backend store, name, owner string, ttl tim
 		case !errors.Is(err, lease.ErrUnavailable):
 			return g, err
 		}
-		select {
-		case <-time.After(delay):
-		case <-released:
-		case <-ctx.Done():
+		if !wait.SleepOrWake(ctx, delay, released) {
 			return g, err
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // freeMemoryAfterSpikes returns unused memory to the operating system after each load spike, until ctx ends. An idle Go
@@ -13,12 +15,7 @@ import (
 func freeMemoryAfterSpikes(ctx context.Context) {
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/sched/goroutines:goroutines"}}
 	var detector loadDropDetector
-	for tick := time.Tick(5 * time.Second); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-		}
+	for wait.Sleep(ctx, 5*time.Second) {
 		metrics.Read(samples)
 		if detector.shouldCollect(samples[0].Value.Uint64(), samples[1].Value.Uint64()) {
 			debug.FreeOSMemory()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -110,12 +111,10 @@ func runWithRestarts(ctx context.Context, run func() error) error {
 		if time.Since(began) > stableRunTime {
 			pause = initialRestartDelay
 		}
-		if ctx.Err() != nil || pause > maxRestartDelay {
+		if pause > maxRestartDelay {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -111,10 +112,7 @@ func (s *shardRecord) pollUntil(ctx context.Context, done func(paused bool) bool
 			s.warned = true
 			fmt.Fprintf(s.stderr, "raftlease: continuing without the job's record, so \"raftlease jobs\" may not show or pause %s: %v\n", s.name, err)
 		}
-		select {
-		case <-time.After(min(s.ttl/3, maxRecordPollInterval)):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, min(s.ttl/3, maxRecordPollInterval))
 	}
 	return false
 }

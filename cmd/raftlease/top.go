@@ -19,6 +19,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/jobs"
@@ -120,12 +121,7 @@ func (c *cli) runTop(ctx context.Context, backend *client.Client, scope topScope
 			return err
 		}
 		// Back off when a refresh is slow, as with many leases.
-		next := time.NewTimer(max(topRefreshInterval, 4*time.Since(began)))
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-		}
-		next.Stop()
+		wait.Sleep(ctx, max(topRefreshInterval, 4*time.Since(began)))
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	_ "modernc.org/sqlite" // driver "sqlite"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
@@ -91,8 +92,6 @@ func (c *child) workOnTable(ctx context.Context, p childConfig) error {
 
 // reportStateChanges reports the state of the node whenever it changes.
 func (c *child) reportStateChanges(ctx context.Context, n *raftlease.Node) {
-	ticks := time.NewTicker(pollInterval)
-	defer ticks.Stop()
 	var last report
 	for ctx.Err() == nil {
 		s := n.Status()
@@ -101,10 +100,7 @@ func (c *child) reportStateChanges(ctx context.Context, n *raftlease.Node) {
 			last = r
 			c.report(r)
 		}
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, pollInterval)
 	}
 }
 
