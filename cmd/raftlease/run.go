@@ -34,6 +34,10 @@ func (c *cli) runCommand() *cobra.Command {
 the program exits. The program runs without a shell. Its environment has RAFTLEASE_NAME,
 RAFTLEASE_OWNER and RAFTLEASE_TOKEN; pass the token to the storage that it writes to.
 
+For a scheduled job, prefer --cron. With --cron or --shards, "raftlease jobs" shows and
+pauses the job. The other forms hold a plain lease for one run of the program. A Go
+service does not need this command, because it can use package jobs.
+
 The program can use the terminal; Ctrl-C, Ctrl-Z and fg work as without raftlease. A
 signal sent to this command, such as SIGHUP for a reload, goes to the program alone.
 SIGKILL follows SIGTERM and SIGINT after --grace. The processes that the program then
@@ -66,7 +70,8 @@ must be safe to repeat. Give the service manager a stop timeout of at least
 --shutdown-timeout plus --grace plus 10s, and let it signal only this command (systemd:
 KillMode=mixed).
 
-With --once, cron can start a job on several hosts and only one runs it. The slot is
+With --once, cron can start a job on several hosts and only one runs it. Use it if you
+must keep a crontab; --cron also catches up on a missed time and counts attempts. The slot is
 either a scheduled time, such as 2026-12-24 or 2026-12-24T18:00Z, or a period, such as
 1h or 24h. A period means the current one in local time, so all hosts need the same time
 zone. A slot runs at most once; the other hosts exit with 0. A slot that is skipped, as
@@ -98,12 +103,12 @@ sql --help".
 The exit code is the program's, or 128 plus the signal that ended it. Otherwise it is 74
 if the lease was lost, 75 if another owner holds it (with --no-wait or after --wait),
 124 after --max, 126 if the program cannot be executed, and 127 if it was not found.`,
-		Example: `  raftlease run nightly-report --ttl 30s -- /usr/local/bin/report --all
+		Example: `  raftlease run nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
+  raftlease run nightly-report --ttl 30s -- /usr/local/bin/report --all
   raftlease run migrate --no-wait -- ./migrate up
   raftlease run poller --on-lost "logger -t poller lost" -- ./poll
   raftlease run import --slots 3 -- ./import --from queue
   raftlease run --shards orders --count 16 -- ./consume --partition {shard}
-  raftlease run nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
   0 3 * * *    raftlease run nightly --once 24h --max 2h -- /opt/nightly
   0 3-8 * * *  raftlease run backup --once 24h --until-success -- /opt/backup`,
 		Args: cobra.ArbitraryArgs,
