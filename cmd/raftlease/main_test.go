@@ -78,7 +78,13 @@ func runCLI(t testing.TB, env map[string]string, args ...string) cliResult {
 // openSingleNode opens a cluster of one node and returns its address.
 func openSingleNode(t testing.TB) string {
 	t.Helper()
-	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})
+	return openNodeWithSecret(t, "")
+}
+
+// openNodeWithSecret is like openSingleNode, but the node requires the secret unless it is empty.
+func openNodeWithSecret(t testing.TB, secret string) string {
+	t.Helper()
+	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone(), Secret: secret})
 	if err != nil {
 		t.Fatal(err)
 	}

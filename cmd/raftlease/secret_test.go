@@ -1,33 +1,14 @@
 package main
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/transport/secure"
 )
-
-// openNodeWithSecret opens a cluster of one node and returns its address.
-func openNodeWithSecret(t testing.TB, secret string) string {
-	t.Helper()
-	n, err := raftlease.Open(raftlease.Config{ID: "a", Dir: t.TempDir(), Listen: loopback.Addr(t), Cluster: raftlease.Alone(), Secret: secret})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
-	defer cancel()
-	if err := n.Ready(ctx); err != nil {
-		t.Fatal(err)
-	}
-	return n.Addr()
-}
 
 func writeTempFile(t testing.TB, name, text string, mode os.FileMode) string {
 	t.Helper()
