@@ -22,7 +22,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// This file has the code of README.md, docs/getting-started.md and docs/RECIPES.md.
+// This file has the code of README.md and docs/RECIPES.md.
 
 type jobFunc = func(context.Context, *jobs.Run) error
 
@@ -129,7 +129,7 @@ func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Cont
 		}
 		var errs []error
 		for name, expression := range wanted {
-			if known[name] == expression {
+			if expression != "" && known[name] == expression { // SetCron rejects an empty one
 				continue
 			}
 			options := jobs.Options{Attempts: 3, Restartable: true, Jitter: 10 * time.Minute}
@@ -200,6 +200,14 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 		start()
 		followForAnHour(nil, "invoices/core")
 		s.wantEvents("02:15 invoices/core")
+
+		// An empty expression is an error, both for a new tenant and for one that keeps its previous schedule.
+		table = map[string]string{"invoices/core": "15 * * * *", "invoices/blank": ""}
+		followForAnHour(lease.ErrInvalid, "invoices/core")
+		s.wantEvents("03:15 invoices/core")
+		table = map[string]string{"invoices/core": ""}
+		followForAnHour(lease.ErrInvalid, "invoices/core")
+		s.wantEvents("04:15 invoices/core")
 	})
 }
 
