@@ -1,7 +1,7 @@
 // Package raftlease lets the replicas of a Go service agree on which of them runs a job. Each
 // replica embeds a [Node]. The nodes form a Raft cluster, whose replicated state holds leases.
 //
-// Call [Open] in every replica, and pass the node to [lease.RunLoop]:
+// Call [Open] in every replica, and pass the node to package [github.com/raftlease/raftlease/jobs]:
 //
 //	node, err := raftlease.Open(raftlease.Config{
 //		Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
@@ -11,10 +11,28 @@
 //		return err
 //	}
 //	defer node.Close()
-//	return lease.RunLoop(ctx, node, lease.Job{Name: "orders"}, poll)
+//	r := jobs.New(node, jobs.Config{ShutdownTimeout: 20 * time.Second})
+//	r.Cron("nightly", "30 2 * * *", report, jobs.Options{Attempts: 3, Restartable: true})
+//	return r.Run(ctx)
 //
 // A lease is the exclusive right to a name. A grant gives it to one owner for a time to live (TTL),
 // and carries a fencing token. "Leader" always means the Raft leader, never the holder of a lease.
+//
+// # Which packages you need
+//
+// Most services import only this package and jobs, which runs cron schedules, loops, shards and
+// start-up tasks. Add the others when you need them:
+//
+//   - kube forms the cluster from the pods of a Kubernetes workload.
+//   - client, sqlstore and memstore take the place of a node: in a process outside the cluster, with a
+//     SQL table instead of a cluster, and in tests. A variable of type jobs.Store can hold any of them.
+//   - fence rejects the late writes of a former holder.
+//   - lease has the grant and the errors that all stores share. Call its functions for a lock around one
+//     piece of work, a semaphore, or several leases at once.
+//   - envconfig reads a [Config] from the environment, and integration/prometheus exports metrics.
+//
+// The remaining packages are adapters for other libraries, or are for those who write their own store,
+// registry or transport.
 //
 // # Guarantees
 //
@@ -29,14 +47,14 @@
 // No lease can stop a process that pauses between its check and its write. The protected resource
 // must check the token (see package fence), or the data must be stored with [Node.Put]. Without a
 // majority of the voters, nothing is granted or renewed. The clocks of all machines must run at the
-// same rate within 0.1 %; they need not show the same time.
+// same rate within 0.1 %; they need not show the same time. [Node.Break] can make holders overlap, and
+// so can the operating mistakes that create a second cluster, which docs/design/lifecycle.md lists.
 //
-// # Finding your way
+// # The methods of a node
 //
 //   - Lifecycle: [Open], [Config], [Node.Ready], [Node.Done], [Node.Close].
-//   - Jobs: package jobs runs loops, shards, cron schedules and start-up tasks, with safe defaults.
-//   - Leases: package lease is the lower level. [Node.Acquire], [Node.Renew] and [Node.Release] are the calls
-//     underneath; [Node.Get], [Node.List], [Node.Watch] and [Node.History] read.
+//   - Leases: [Node.Acquire], [Node.Renew] and [Node.Release] are the calls underneath jobs;
+//     [Node.Get], [Node.List], [Node.Watch] and [Node.History] read.
 //   - Monitoring: [Node.Handler], [Node.Status], [Node.Health], [Node.Started], [Node.Metrics].
 //   - Administration: [Node.Break], [Node.Handover], [Node.Transfer], [Node.RemoveMember], [Node.SetSecret].
 //   - Backup and recovery: [Node.SaveSnapshot], [RestoreSnapshot], [Recover].

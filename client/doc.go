@@ -1,7 +1,8 @@
 // Package client gives a process access to the leases of a raftlease cluster without making it a
 // member.
 //
-// Call [Open], or [Dial] for a cluster on the same machine, and pass the [Client] to [lease.Run]:
+// Call [Open], or [Dial] for a cluster on the same machine, and pass the [Client] to package jobs,
+// or to [lease.Run] for a lock:
 //
 //	c, err := client.Open(client.Config{
 //		Addrs:  []string{"leases.example:7400"},
@@ -11,7 +12,9 @@
 //		return err
 //	}
 //	defer c.Close()
-//	return lease.Run(ctx, c, lease.Job{Name: "nightly-report"}, report)
+//	r := jobs.New(c, jobs.Config{})
+//	r.Cron("nightly", "30 2 * * *", report)
+//	return r.Run(ctx)
 //
 // A Client implements [lease.FullStore] and has the administrative calls of a cluster, such as
 // [Client.Status], [Client.Break] and [Client.SaveSnapshot]. Package [lease] defines the terms lease,

@@ -1,5 +1,6 @@
 // Package cluster defines how the nodes of a service find each other, and the types in which they
-// report their status and metrics.
+// report their status and metrics. Most services need not import it, because package raftlease has
+// Founders and Alone too.
 //
 // # Choosing a cluster
 //

@@ -60,7 +60,7 @@ type Options struct {
 	//
 	//   - Cron: per scheduled time, in the whole cluster. The default, 1, means at most once.
 	//   - Startup: in the whole cluster, before Run returns the error. Defaults to no limit.
-	//   - Loop and Shards: in a row on one replica, before another goes first. Defaults to 3.
+	//   - Loop and Shards: only failed runs, in a row on one replica, before another goes first. Defaults to 3.
 	Attempts int
 
 	// Restartable makes a run of a cron job or a start-up task start again on another replica if an orderly shutdown

@@ -3,15 +3,15 @@
 //
 // For a service's loops, shards, cron schedules and migrations, start with package jobs. It builds on
 // this package, survives errors and panics, and lets operators inspect and pause the jobs. Use this
-// package for a lock around one piece of work, a semaphore, several leases at once, or names that are
-// known only at run time.
+// package for a lock around one piece of work, a semaphore, or several leases at once. For that you
+// need only [Run] or [RunAll], [Job] and [Grant], and [CommonStore] as the type of your store.
 //
 // The basic function is [Run]. It acquires a lease, calls your function, renews the lease in the background,
 // and releases it when the function returns:
 //
-//	job := lease.Job{Name: "nightly report", TTL: 30 * time.Second}
+//	job := lease.Job{Name: "account/42", TTL: 30 * time.Second}
 //	err := lease.Run(ctx, store, job, func(ctx context.Context, g lease.Grant) error {
-//		return writeReport(ctx, g.Token) // ctx is canceled if the lease is lost
+//		return closeAccount(ctx, g.Token) // ctx is canceled if the lease is lost
 //	})
 //
 // The store comes from another package of this module:
@@ -56,19 +56,24 @@
 //
 // # Running jobs
 //
-//   - [Run] runs a function once under a lease, and [RunLoop] runs it whenever this replica holds
-//     the lease (leader election).
-//   - [RunSchedule] runs a function for each slot of a [Schedule]; see [Every], [Daily] and
-//     [InZone]. [Once] runs a single slot, for callers that have their own scheduler.
-//   - [Spread] distributes [Shards] among the replicas.
+//   - [Run] runs a function once under a lease.
 //   - [RunAll] holds several leases together.
 //   - [Job.Slots] lets several replicas run a job at once, like a semaphore.
 //   - [HoldEvent] and [Outcome] report what happens to a job.
 //
+// The following functions are the lower level of the loops, cron jobs and shards of package jobs:
+//
+//   - [RunLoop] runs a function whenever this replica holds the lease (leader election).
+//   - [RunSchedule] runs a function for each slot of a [Schedule]; see [Every], [Daily] and
+//     [InZone]. [Once] runs a single slot, for callers that have their own scheduler.
+//   - [Spread] distributes [Shards] among the replicas.
+//
 // # Calling a store directly
 //
-// [Store] has the basic operations: Acquire, Renew and Release. A store can also implement these
-// interfaces:
+// Declare a variable as [CommonStore] to accept every store of this module, or as [FullStore] to
+// accept all but the SQL store. The other interfaces are their parts, so that a function can ask for
+// no more than it uses. [Store] has the basic operations: Acquire, Renew and Release. A store can also
+// implement these interfaces:
 //
 //   - [Waiter] blocks until a lease is free.
 //   - [MultiStore] acquires several leases atomically.
@@ -77,8 +82,7 @@
 //   - [DataStore] keeps a small value, such as a checkpoint, with each lease.
 //   - [Watcher] streams changes as [Event] values.
 //
-// Declare a variable as [CommonStore] to accept every store of this module, or as [FullStore] to
-// accept all but the SQL store. [NewSingleton] wraps a store in a simpler interface without tokens.
+// [NewSingleton] wraps a store in a simpler interface without tokens.
 // [Limits] configures the TTLs that a store accepts. [Holding] and [Waiting] describe a cluster's
 // past holders and current waiters.
 //

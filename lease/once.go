@@ -27,8 +27,9 @@ const (
 var errSlotAlreadyMarked = errors.New("the slot has already run")
 
 // Once runs f for one slot of a schedule, unless that slot or a later one has already run on any
-// replica. It holds the lease as [Run] does, and reports whether it called f. Use it with your own
-// scheduler; [RunSchedule] includes one.
+// replica. It holds the lease as [Run] does, and reports whether it called f. Use it if you must
+// keep your own scheduler. Otherwise prefer jobs.Runner.Cron, which also catches up on a missed time
+// and records each outcome.
 //
 // slot is the scheduled time, such as the full hour that a report covers, and not the current time.
 // All replicas must compute the same slots. Once records the slots in the lease's data, which

@@ -5,7 +5,8 @@ import (
 )
 
 // Run acquires the lease job.Name, calls f, and releases the lease after f returns. It renews the
-// lease in the background while f runs.
+// lease in the background while f runs. Use it as a lock around one piece of work. For work that
+// repeats or always runs, prefer package jobs.
 //
 // Run waits while another owner holds the lease, and retries while the store is unavailable.
 // [Job.NoWait] and [Job.MaxWait] limit the wait.
@@ -41,9 +42,12 @@ func Run(ctx context.Context, store Store, job Job, f func(context.Context, Gran
 	return r.runTenure(ctx).err
 }
 
-// RunLoop calls f whenever this replica holds the lease, until ctx ends. Use it for leader election
-// and for work that should always be running on one replica. Each iteration acquires the lease,
-// calls f and releases the lease as [Run] does. [Job.Pause] separates the iterations.
+// RunLoop calls f whenever this replica holds the lease, until ctx ends (leader election). Prefer
+// jobs.Runner.Loop, which also survives errors and panics and can be paused, unless an error of f
+// should end the loop or you need settings that only [Job] has.
+//
+// Each iteration acquires the lease, calls f and releases the lease as [Run] does. [Job.Pause]
+// separates the iterations.
 //
 // The loop continues when f returns nil. It also continues, ignoring the error of f, when the lease
 // was lost or handed over, or when f has failed [Job.MaxFailures] times under [Job.Retry]. After a

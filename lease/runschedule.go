@@ -13,9 +13,11 @@ import (
 const maxRepeatDelay = 5 * time.Minute
 
 // RunSchedule calls f for each slot of schedule, on one of the replicas that call RunSchedule with
-// the same job name. It blocks until ctx or the schedule ends, and then returns nil. Each run
-// follows the rules of [Once], so the store must be a [DataStore] and an [Inspector]. Package jobs has
-// a scheduler that also recovers panics, counts attempts across replicas and records each outcome.
+// the same job name. Prefer jobs.Runner.Cron, which also recovers panics, counts attempts across
+// replicas and records each outcome, unless no cron expression describes your schedule.
+//
+// RunSchedule blocks until ctx or the schedule ends, and then returns nil. Each run follows the rules
+// of [Once], so the store must be a [DataStore] and an [Inspector].
 //
 // By default, a slot runs at most once. An error from f ends RunSchedule on this replica, unless
 // [Job.Retry] requests another attempt.

@@ -9,11 +9,12 @@ import (
 
 // SingletonStore is a lease interface without fencing tokens. A lease is identified by its name
 // and owner alone, so a restarted process can renew or release it. [NewSingleton] implements it
-// on top of any store of this module.
+// on top of any store of this module. Use it for code that is written against such an interface. In
+// new code prefer package jobs, or [Run] for a lock, which renew the lease and cancel the work by
+// themselves.
 //
 // Without a token, nothing stops an owner that was paused past its lease from writing after the
-// next owner has started, and two processes with the same owner both hold the lease. Prefer [Run]
-// where that matters.
+// next owner has started, and two processes with the same owner both hold the lease.
 //
 // All methods are safe for concurrent use and safe to repeat. Errors are those of [Store], except
 // that [ErrHeld] and [ErrLost] are reported as false. The result is false whenever there is an error.

@@ -69,9 +69,12 @@ func (s Shards) Validate() error {
 }
 
 // Spread distributes shards among all replicas that call it with the same job.Name, and calls f
-// concurrently for each shard assigned to this replica. Each shard has its own lease, so one
-// replica works on it at a time. Each replica's number of shards is proportional to its weight,
-// within one shard.
+// concurrently for each shard assigned to this replica. Prefer jobs.Runner.Shards, which also
+// recovers panics, has checkpoints and can be paused, unless you need the settings of [Shards], such as
+// names and weights.
+//
+// Each shard has its own lease, so one replica works on it at a time. Each replica's number of shards
+// is proportional to its weight, within one shard.
 //
 // Spread blocks until ctx ends or the store closes, and then waits for all calls of f. It returns
 // nil in the first case and [ErrClosed] in the second.

@@ -1,11 +1,11 @@
 // Package memstore is a lease store that keeps leases in the memory of one process. Use it in
 // tests, and in a service that runs as a single instance.
 //
-// [New] returns a store that is ready to use:
+// [New] returns a store that is ready for package jobs or [lease.Run]:
 //
 //	store := memstore.New()
 //	defer store.Close()
-//	err := lease.Run(ctx, store, lease.Job{Name: "report"}, writeReport)
+//	r := jobs.New(store, jobs.Config{})
 //
 // Use [Open] to allow TTLs shorter than a second. Package [lease] defines the terms lease, owner,
 // grant and fencing token. [Store] implements [lease.FullStore], and is the reference

@@ -1,13 +1,16 @@
 // Package sqlstore is a lease store that keeps leases in a table of PostgreSQL, MariaDB, MySQL, SQL
 // Server or SQLite. It uses [database/sql] and imports no driver.
 //
-// Call [Open] with your database, create the table, and pass the store to [lease.Run]:
+// Call [Open] with your database, create the table, and pass the store to package jobs, or to
+// [lease.Run] for a lock:
 //
 //	store, err := sqlstore.Open(db, sqlstore.Postgres)
 //	…
 //	err = store.Migrate(ctx) // or run store.Schema() in a migration
 //	…
-//	err = lease.Run(ctx, store, lease.Job{Name: "report"}, writeReport)
+//	r := jobs.New(store, jobs.Config{})
+//	r.Cron("nightly", "30 2 * * *", report)
+//	err = r.Run(ctx)
 //
 // [Connect] performs the first two steps with its own connection pool. A [Dialect] selects the SQL
 // for a kind of database. Package [lease] defines the terms lease, owner, grant, holder and fencing
@@ -43,8 +46,8 @@
 // A failover that loses a release revives that grant until it expires, and Acquire returns its old
 // token to its owner. If a resource rejects the token, release the grant and acquire again.
 //
-// If overlaps are unacceptable, use a Raft cluster and set [lease.Job.Require] to
-// [lease.Exclusive].
+// If overlaps are unacceptable, use a Raft cluster and set jobs.Config.Require or
+// [lease.Job.Require] to [lease.Exclusive].
 //
 // # Time and locks
 //

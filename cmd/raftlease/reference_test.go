@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -104,11 +105,13 @@ func inspectSource(t *testing.T, dir string, visit func(ast.Node)) {
 
 func configurationReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Configuration")
-	page.paragraph("These structs configure the Go API. The [command line](cli.md) has its own page.")
+	page.paragraph("These structs configure the Go API: first the jobs, and then the store that they use. The [command line](cli.md) has its own page.\n" +
+		"For the settings of the lower-level [package `lease`](../RECIPES.md#package-lease), run `go doc github.com/raftlease/raftlease/lease.Job`.")
 	for _, s := range []struct{ dir, name, about string }{
+		{"jobs", "jobs.Config", "The argument of `jobs.New`, for all jobs of a replica. No field is required."},
+		{"jobs", "jobs.Options", "The last argument of `Cron`, `Loop`, `Shards` and `Startup`, for one job. No field is required."},
 		{".", "raftlease.Config", "The argument of `raftlease.Open`. `Dir`, `Listen` and `Cluster` are required. `Validate` reports all invalid fields at once."},
 		{".", "raftlease.Quota", "See [Limits](limits.md#quotas)."},
-		{"lease", "lease.Job", "The argument of `lease.Run` and the other [job functions](../RECIPES.md). Only `Name` is required."},
 		{"client", "client.Config", "The argument of `client.Open`. Only `Addrs` is required."},
 		{"sqlstore", "sqlstore.Config", "The settings of the [SQL store](../SQL.md)."},
 	} {
@@ -124,10 +127,18 @@ func configurationReference(t *testing.T, page *markdownPage) {
 				if text == "" {
 					t.Errorf("%s.%s has no comment", s.name, name)
 				}
-				page.row(codeSpan(name.Name), codeSpan(types.ExprString(field.Type)), escapeMarkdown(text))
+				page.row(codeSpan(name.Name), codeSpan(types.ExprString(field.Type)), commentAsMarkdown(text))
 			}
 		}
 	}
+}
+
+// docLink matches a link of a Go comment, such as [lease.Job].
+var docLink = regexp.MustCompile(`\[([\w.]+)\]`)
+
+// commentAsMarkdown converts a Go comment for a table cell, in which only <br> can start an item of a list.
+func commentAsMarkdown(text string) string {
+	return strings.ReplaceAll(escapeMarkdown(docLink.ReplaceAllString(text, "`$1`")), "\n  - ", "<br>• ")
 }
 
 func structFields(t *testing.T, dir, qualified string) (fields []*ast.Field) {

@@ -1,5 +1,7 @@
 // Package clientgo runs the leader election of k8s.io/client-go on a raftlease store instead of the
-// Kubernetes API server.
+// Kubernetes API server. Use it for code that must keep client-go's elector. In new code prefer
+// Runner.Loop of package [github.com/raftlease/raftlease/jobs], which waits for the work to stop before it
+// releases the lease, honors handovers and does not need client-go.
 //
 // Call [New], and use the result as the lock in the elector's configuration:
 //
@@ -28,7 +30,4 @@
 //   - With ReleaseOnCancel, client-go releases the lease when its context is canceled, without
 //     waiting for the work to stop.
 //   - An elector ignores handover requests.
-//
-// [lease.RunLoop] waits for the work, honors handovers and does not need client-go. Prefer it in
-// new code.
 package clientgo
