@@ -13,6 +13,9 @@ const documentPath = "../docs/SQL.md"
 // schemaSection matches the part of the document that has the schema of one dialect.
 var schemaSection = regexp.MustCompile("(?s)### [^\n]*: `(\\w+)`\n\n```sql\n(.*?)```\n")
 
+// columnComment matches the comment on a column. The document explains the columns once, in a table.
+var columnComment = regexp.MustCompile(` +-- .*`)
+
 func TestDocument_SchemaMatchesCode(t *testing.T) {
 	printed := map[string]string{}
 	for _, m := range schemaSection.FindAllStringSubmatch(readDocument(t), -1) {
@@ -23,6 +26,7 @@ func TestDocument_SchemaMatchesCode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		want = columnComment.ReplaceAllString(want, "")
 		if got := printed[d.String()]; got != want {
 			t.Errorf("%s has for %s\n%s\nbut the code has, and `raftlease sql schema --dialect %s` prints\n%s", documentPath, d, got, d, want)
 		}
