@@ -44,7 +44,11 @@ func (c *cronPlanner) plan(p *plan) {
 	if (due.IsZero() || !afterRequest) && c.planRequest(p) {
 		return
 	}
-	p.wakeAt(c.schedule.next(p.now.Add(-c.offset)).Add(c.offset))
+	next := c.schedule.next(p.now.Add(-c.offset))
+	if due.IsZero() { // sleep until the turn, instead of waking once more when the time is due
+		next = next.Add(c.turns.forScheduledTime(c.job, r, next))
+	}
+	p.wakeAt(next.Add(c.offset))
 	if !c.hasSchedule(r) && !r.Next.IsZero() && !c.takeOverSchedule(p) {
 		return
 	}

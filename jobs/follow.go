@@ -24,13 +24,32 @@ const maxIndividualReads = 16
 // feed holds the version of a job's record that a replica has seen last. That version only decides when the replica
 // competes for the lease: it reads the record again before it changes it.
 type feed struct {
-	data    atomic.Pointer[[]byte] // nil if the record must be read from the store
-	changed chan struct{}          // signaled when data has changed
-	writing chan struct{}          // a semaphore, so that one replica's shards do not compete for the companion lease
+	data    atomic.Pointer[[]byte]        // nil if the record must be read from the store
+	decoded atomic.Pointer[decodedRecord] // the last result of decode
+	changed chan struct{}                 // signaled when data has changed
+	writing chan struct{}                 // a semaphore, so that one replica's shards do not compete for the companion lease
+}
+
+type decodedRecord struct {
+	data   []byte
+	record *jobrecord.Record
 }
 
 func newFeed() *feed {
 	return &feed{changed: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
+}
+
+// decode is jobrecord.Decode, but returns the previous result if data is the same. The caller must not modify the record.
+// A job has usually decoded its record long before a run is due, so the start of the run need not decode it again.
+func (f *feed) decode(data []byte) (*jobrecord.Record, error) {
+	if last := f.decoded.Load(); last != nil && bytes.Equal(last.data, data) {
+		return last.record, nil
+	}
+	record, err := jobrecord.Decode(data)
+	if err == nil {
+		f.decoded.Store(&decodedRecord{data, record})
+	}
+	return record, err
 }
 
 // set stores a version that the watch or a poll has delivered. It may be older than one from a read, but then the newer

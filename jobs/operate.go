@@ -185,7 +185,7 @@ func applyOperatorChange(ctx context.Context, store Store, verb, name string, ch
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
 		err = awaitOtherWriters(ctx, func() error {
-			_, err := updateRecord(ctx, store, name, recordTTL(record), func(r *jobrecord.Record) error {
+			_, err := updateRecord(ctx, store, name, recordTTL(record), jobrecord.Decode, func(r *jobrecord.Record) error {
 				if r.Kind == "" {
 					return notFoundError{}
 				}

@@ -76,7 +76,7 @@ func (j *job) awaitWork(ctx context.Context, planner func(*plan)) *plan {
 			return &plan{jobFinished: true}
 		}
 		for unchanged := true; unchanged; {
-			p := &plan{record: record, now: jobrecord.Now(ctx), isPreview: true, wait: maxIdleTime}
+			p := &plan{record: record.Clone(), now: jobrecord.Now(ctx), isPreview: true, wait: maxIdleTime}
 			if record.Current != nil {
 				unchanged = j.idle(ctx, j.config.pollInterval())
 				if unchanged && !j.isHeld(ctx) {
@@ -103,7 +103,6 @@ func (j *job) isHeld(ctx context.Context) bool {
 // compete acquires the job's lease and calls execute. If the lease is held, it returns lease.ErrHeld instead of waiting.
 // It returns nil without the lease if the record has changed since the preview.
 func (j *job) compete(ctx context.Context, preview *plan, planner func(*plan)) error {
-
 	if j.kind == jobrecord.KindCron {
 		leaveRuns := j.runner.runs.enter(ctx, preview.dueSince, j.feed.changed)
 		if leaveRuns == nil {

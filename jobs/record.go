@@ -11,8 +11,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// readRecord returns a copy of the latest version of the record that this replica has seen, and reads the store only if
-// there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered.
+// readRecord returns the latest version of the record that this replica has seen, and reads the store only if
+// there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered. The caller must not modify
+// the record.
 func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
 	// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
 	// the processor time that they need, and a later version often replaces it in the meantime.
@@ -32,7 +33,7 @@ func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err err
 			j.feed.data.CompareAndSwap(nil, data)
 		}
 		j.lastRead = *data
-		record, err = jobrecord.Decode(*data)
+		record, err = j.feed.decode(*data)
 		if err != nil {
 			j.feed.data.CompareAndSwap(data, nil)
 		}
@@ -75,7 +76,7 @@ func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecor
 	}
 	err := awaitOtherWriters(ctx, func() error {
 		return j.runner.call(ctx, since, func(ctx context.Context) (err error) {
-			stored, err = updateRecord(ctx, store, j.name, j.config.TTL, func(r *jobrecord.Record) error {
+			stored, err = updateRecord(ctx, store, j.name, j.config.TTL, j.feed.decode, func(r *jobrecord.Record) error {
 				for _, o := range j.unconfirmed { // the response to the previous write was lost
 					if r.Has(o.Result) {
 						recorded = append(recorded, o)

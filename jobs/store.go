@@ -39,11 +39,14 @@ func readRecord(ctx context.Context, store Store, name string) (*jobrecord.Recor
 	return jobrecord.Decode(companion.Data)
 }
 
+// decoder is jobrecord.Decode or feed.decode.
+type decoder func(data []byte) (*jobrecord.Record, error)
+
 // updateRecord applies change to the record of a job atomically, and returns the data that the record has then. It reads
 // and writes the record under one grant of the companion lease, and the store rejects the write if that grant has ended.
 // It calls change at most once, and writes nothing if change returns an error or changes nothing. The error is
 // errOtherWriter if the companion lease is held.
-func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, change func(*jobrecord.Record) error) (data []byte, err error) {
+func updateRecord(ctx context.Context, store Store, name string, ttl time.Duration, decode decoder, change func(*jobrecord.Record) error) (data []byte, err error) {
 	locked := false
 	err = withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, g lease.Grant) error {
 		locked = true
@@ -51,10 +54,11 @@ func updateRecord(ctx context.Context, store Store, name string, ttl time.Durati
 		if err != nil {
 			return err
 		}
-		record, err := jobrecord.Decode(companion.Data)
+		record, err := decode(companion.Data)
 		if err != nil {
 			return err
 		}
+		record = record.Clone()
 		if err := change(record); err != nil {
 			return err
 		}

@@ -1,0 +1,23 @@
+package jobrecord
+
+import (
+	"maps"
+	"slices"
+)
+
+// Clone returns a copy of r that can be changed without affecting r. It takes a fraction of the time of Decode.
+func (r *Record) Clone() *Record {
+	c := *r
+	c.Retry, c.Pause, c.Conflict, c.Control = clonePointer(r.Retry), clonePointer(r.Pause), clonePointer(r.Conflict), clonePointer(r.Control)
+	c.Current, c.LastSuccess, c.LastFailure = clonePointer(r.Current), clonePointer(r.LastSuccess), clonePointer(r.LastFailure)
+	c.Versions, c.Recent, c.Waiting = slices.Clone(r.Versions), slices.Clone(r.Recent), slices.Clone(r.Waiting)
+	c.Checkpoint, c.URLs = slices.Clone(r.Checkpoint), maps.Clone(r.URLs)
+	return &c
+}
+
+func clonePointer[T any](p *T) *T {
+	if p == nil {
+		return nil
+	}
+	return new(*p)
+}
