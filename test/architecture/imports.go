@@ -76,7 +76,7 @@ var ImportRules = []ImportRule{
 	{Path: "test/platform", NotImportable: true},
 	{Path: "test/nodetest", Allowed: []string{
 		".", "client", "cluster", "cluster/clustertest", "lease", "internal/base/clock", "internal/node/host", "internal/node/testhook", "transport/memnet",
-		"test/bubble", "test/loopback", hclog, "go.uber.org/goleak",
+		"test/bubble", "test/loopback", "test/poll", hclog, "go.uber.org/goleak",
 	}},
 	{Path: "test/busy", NotImportable: true},
 	{Path: "test/kubernetes", Recursive: true, NotImportable: true, Allowed: []string{anyPackage, anyModule}},
@@ -89,6 +89,8 @@ var ImportRules = []ImportRule{
 	{Path: "bench", NotImportable: true},
 	{Path: "test/bubble"},
 	{Path: "test/loopback"},
+	{Path: "test/poll"},
+	{Path: "test/process", Allowed: []string{"test/loopback"}},
 	{Path: "test/servers", Allowed: []string{"test/loopback"}},
 	{Path: "spec", Recursive: true, NotImportable: true},
 
