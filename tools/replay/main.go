@@ -1,7 +1,7 @@
 // Command replay runs simulations deterministically, so that a seed repeats every event. On its own,
 // a seed repeats only the faults: Go's runtime still chooses the order of goroutines, select cases
 // and map keys. replay therefore builds the tests with an overlay that removes this randomness from
-// the runtime, and runs each seed in its own process.
+// the runtime, and runs each seed in its own process. Several seeds run at once.
 //
 //	go -C tools run ./replay -seed 51 -runs 100
 //	go -C tools run ./replay -seed 51 -twice
@@ -16,7 +16,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,6 +41,9 @@ func main() {
 	}
 }
 
+// maxWorkers limits the seeds that run at once, because each may use 3 GiB of memory.
+const maxWorkers = 4
+
 func replay() error {
 	dir, err := os.MkdirTemp("", "replay")
 	if err != nil {
@@ -49,19 +55,38 @@ func replay() error {
 		return err
 	}
 	began := time.Now()
-	for s := *seed; s < *seed+*runs; s++ {
-		first, err := run(binary, s)
-		if err != nil {
-			return err
-		}
-		fmt.Println(first)
-		if *twice {
-			if err := checkRepeatable(binary, s, first); err != nil {
-				return err
+	var (
+		workers sync.WaitGroup
+		started atomic.Uint64
+		failure atomic.Pointer[error]
+	)
+	for range min(runtime.GOMAXPROCS(0), maxWorkers) {
+		workers.Go(func() {
+			for n := started.Add(1); n <= *runs && failure.Load() == nil; n = started.Add(1) {
+				if err := replaySeed(binary, *seed+n-1); err != nil {
+					failure.CompareAndSwap(nil, &err)
+				}
 			}
-		}
+		})
+	}
+	workers.Wait()
+	if err := failure.Load(); err != nil {
+		return *err
 	}
 	fmt.Printf("%d seeds, no failure, %v\n", *runs, time.Since(began).Round(time.Second))
+	return nil
+}
+
+// replaySeed runs one seed, and prints its summary.
+func replaySeed(binary string, seed uint64) error {
+	first, err := run(binary, seed)
+	if err != nil {
+		return err
+	}
+	fmt.Println(first)
+	if *twice {
+		return checkRepeatable(binary, seed, first)
+	}
 	return nil
 }
 
