@@ -22,17 +22,35 @@ func findBreaksBehindAliases(released, current []*types.Package) (breaks []strin
 	}
 	for _, old := range released {
 		names := exposed[old.Path()]
-		i := slices.IndexFunc(current, func(p *types.Package) bool { return p.Path() == old.Path() })
-		if len(names) == 0 || i < 0 { // if the package is gone, apidiff reports the alias or field that referred to it
+		if len(names) == 0 {
 			continue
 		}
-		for _, change := range apidiff.Changes(old, current[i]).Changes {
+		successor := findSuccessor(old, current)
+		if successor == nil {
+			breaks = append(breaks, "."+strings.TrimPrefix(old.Path(), module)+": no internal package has this name, so its exposed types cannot be compared")
+			continue
+		}
+		for _, change := range apidiff.Changes(old, successor).Changes {
 			if !change.Compatible && slices.Contains(names, changedName(change.Message)) {
 				breaks = append(breaks, "."+strings.TrimPrefix(old.Path(), module)+"."+change.Message)
 			}
 		}
 	}
 	return breaks
+}
+
+// findSuccessor returns the package in current that has the path of old, or else an internal one with its name, because
+// internal packages may move. It returns nil if there is none.
+func findSuccessor(old *types.Package, current []*types.Package) (successor *types.Package) {
+	for _, p := range current {
+		if p.Path() == old.Path() {
+			return p
+		}
+		if internal(p.Path()) && p.Name() == old.Name() {
+			successor = p
+		}
+	}
+	return successor
 }
 
 // exposedTypes holds the names of internal types, by package path.
