@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 )
 
 const (
@@ -50,6 +51,9 @@ func buildRelease(ctx context.Context, dir, commit, cacheDir string) (*build, er
 			return nil, err
 		}
 	}
+	if err := useFlatImports(tree); err != nil {
+		return nil, err
+	}
 	b := &build{name: commit, binary: filepath.Join(dir, commit+".test"), resultDir: filepath.Join(dir, commit+"-results")}
 	if err := b.compile(ctx, tree); err != nil || cacheDir == "" {
 		return b, err
@@ -61,6 +65,30 @@ func buildRelease(ctx context.Context, dir, commit, cacheDir string) (*build, er
 	// The binary is reproducible, so its hash changes exactly when the scenarios or the toolchain do.
 	b.resultDir = filepath.Join(cacheDir, fmt.Sprintf("%s-%.8x", commit, sha256.Sum256(binary)))
 	return b, nil
+}
+
+// groupedImport matches the path of an internal package, with its group.
+var groupedImport = regexp.MustCompile(`(raftlease/internal/)\w+/(\w+")`)
+
+// useFlatImports adapts the scenarios in tree to a release whose internal packages are not in groups.
+func useFlatImports(tree string) error {
+	if _, err := os.Stat(filepath.Join(tree, "internal/base")); err == nil {
+		return nil
+	}
+	files, err := filepath.Glob(filepath.Join(tree, scenarioPackage, "*.go"))
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, groupedImport.ReplaceAll(source, []byte("$1$2")), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *build) compile(ctx context.Context, tree string) error {
