@@ -31,10 +31,32 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: .ci/run pr
 
+  stages:
+    if: github.event_name != 'pull_request'
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      main: ${{ steps.list.outputs.main }}
+      scheduled: ${{ steps.list.outputs.scheduled }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        shell: bash
+        run: |
+          for group in main scheduled; do
+            stages=$(.ci/run --list "$group" | jq -Rnc '[inputs] - ["setup"]')
+            echo "$group=$stages" >>"$GITHUB_OUTPUT"
+          done
+
   main:
     if: github.event_name == 'push'
+    needs: stages
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.main) }}
     container:
       image: golang:1.26-bookworm
       # The tests create network namespaces, mounts and cgroups, and wait for orphaned processes to end.
@@ -49,16 +71,17 @@ jobs:
           init-shell: none
           generate-run-shell: false
       - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
-      - run: .ci/run main
+      - run: .ci/run setup ${{ matrix.stage }}
 
   scheduled:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: stages
     runs-on: ubuntu-latest
     timeout-minutes: 130
     strategy:
       fail-fast: false
       matrix:
-        stage: [hostile, sim, regressions, mutants, fuzz, vuln]
+        stage: ${{ fromJSON(needs.stages.outputs.scheduled) }}
     steps:
       - uses: actions/checkout@v5
         with:
