@@ -38,7 +38,7 @@ func main() {
 func findBreaks(released, current []*types.Package) []string {
 	breaks := findBreaksBehindAliases(released, current)
 	for _, change := range apidiff.ModuleChanges(publicModule(released), publicModule(current)).Changes {
-		if !change.Compatible {
+		if !change.Compatible && !isOnlyAMove(change.Message, released, current) {
 			breaks = append(breaks, change.Message)
 		}
 	}
