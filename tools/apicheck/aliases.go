@@ -54,17 +54,17 @@ func findSuccessor(old *types.Package, current []*types.Package) (successor *typ
 }
 
 // isOnlyAMove reports whether a message of apidiff describes a type that differs only in the paths of internal packages
-// that have moved. No program can name such a path, and findBreaksBehindAliases compares the types themselves.
+// that have moved. No program can name such a path, and findBreaksBehindAliases compares the types themselves. A
+// signature that mentions the alias of such a type is printed the same on both sides; any real change is reported for the alias.
 func isOnlyAMove(message string, released, current []*types.Package) bool {
 	_, change, _ := strings.Cut(message, ": changed from ")
 	from, to, ok := strings.Cut(change, " to ")
-	moved := from
 	for _, old := range released {
 		if successor := findSuccessor(old, current); successor != nil && internal(old.Path()) {
-			moved = strings.ReplaceAll(moved, old.Path()+".", successor.Path()+".")
+			from = strings.ReplaceAll(from, old.Path()+".", successor.Path()+".")
 		}
 	}
-	return ok && moved != from && moved == to
+	return ok && from == to
 }
 
 // exposedTypes holds the names of internal types, by package path.

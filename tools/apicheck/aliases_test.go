@@ -21,7 +21,7 @@ type Private struct { Unused int }
 		dir := filepath.Join(t.TempDir(), "module")
 		err := os.CopyFS(dir, fstest.MapFS{
 			"go.mod":            {Data: []byte("module " + module + "\ngo 1.26.0\n")},
-			"jobs/jobs.go":      {Data: []byte("package jobs\nimport \"" + module + "/" + path + "\"\ntype Status = record.Status\n")},
+			"jobs/jobs.go":      {Data: []byte("package jobs\nimport \"" + module + "/" + path + "\"\ntype Status = record.Status\nfunc Get() *Status { return nil }\n")},
 			path + "/record.go": {Data: []byte(record)},
 		})
 		if err != nil {
