@@ -42,6 +42,7 @@ func TestCommand_AuthCheck(t *testing.T) {
 
 // A node process enforces its access rules, and reloads them while it runs.
 func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
+	skipIfShort(t, "waits for the rules to be reloaded")
 	t.Parallel()
 	nodeSecret := runCLI(t, nil, "secret").want(t, exitOK).out
 	secret, rules, addr := writeTempFile(t, "secret", nodeSecret, 0o600), writeTempFile(t, "rules", sampleRules, 0o600), loopback.Addr(t)

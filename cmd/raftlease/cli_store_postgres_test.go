@@ -88,7 +88,6 @@ func (c *countingStore) Acquire(ctx context.Context, name, owner string, ttl tim
 
 // The command must not pass libpq's own parameters on to the server, which would reject the connection.
 func TestCommand_LibpqParameters(t *testing.T) {
-	skipServerTestIfShort(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

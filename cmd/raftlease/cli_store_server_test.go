@@ -13,13 +13,6 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-func skipServerTestIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: starts a database server")
-	}
-}
-
 // execAsAdmin runs statements as the server's administrator.
 func execAsAdmin(t *testing.T, s *servers.Server, statements ...string) *sql.DB {
 	t.Helper()
@@ -39,7 +32,6 @@ func execAsAdmin(t *testing.T, s *servers.Server, statements ...string) *sql.DB 
 // An ordinary URL works behind a transaction pooler. The commands leave no LISTEN channel and no prepared statement on
 // the shared server connection.
 func TestCommand_StoreBehindPgBouncer(t *testing.T) {
-	skipServerTestIfShort(t)
 	postgres := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	pooler := startServer(t, func() (*servers.Server, error) { return servers.PgBouncer(postgres, 1) })
 	at := func(s *servers.Server) map[string]string {
@@ -71,7 +63,6 @@ func wantAdvice(t *testing.T, store, advice string) {
 }
 
 func TestCommand_AdviceOnPostgres(t *testing.T) {
-	skipServerTestIfShort(t)
 	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	at := func(user, database string) string {
 		return "postgres://" + user + "@" + url.QueryEscape(s.Dir) + "/" + database
@@ -108,7 +99,6 @@ func TestCommand_AdviceOnPostgres(t *testing.T) {
 }
 
 func TestCommand_AdviceAndTLSOnMySQL(t *testing.T) {
-	skipServerTestIfShort(t)
 	s := startServer(t, func() (*servers.Server, error) {
 		s, err := servers.MySQL()
 		if _, missing := exec.LookPath("micromamba"); errors.Is(err, servers.ErrNotInstalled) && missing != nil {

@@ -13,7 +13,6 @@ import (
 
 // The lease commands work on a SQL store, with the same exit codes as on a cluster.
 func TestCommand_Store(t *testing.T) {
-	skipServerTestIfShort(t)
 	for name, storeURL := range map[string]func(t testing.TB) string{
 		"sqlite": func(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDir(), "leases ?#%.db") },
 		"postgres": func(t testing.TB) string {
@@ -124,6 +123,7 @@ func TestCommand_StoreHidesPasswords(t *testing.T) {
 // startServer starts a private database server.
 func startServer(t testing.TB, start func() (*servers.Server, error)) *servers.Server {
 	t.Helper()
+	skipIfShort(t, "starts a database server")
 	s := servers.Require(t, start)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {

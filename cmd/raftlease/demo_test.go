@@ -12,6 +12,7 @@ import (
 // The demo runs every scenario, passes every check and leaves no files behind. Three of its checks have a time limit,
 // which a slow machine may exceed. The test tolerates that kind of failure only, and then expects exit code 1.
 func TestCommand_Demo(t *testing.T) {
+	skipIfShort(t, "runs the whole demo")
 	t.Parallel()
 	cmd := newProcess(t, "demo", "--once", "--json")
 	dir := t.TempDir()

@@ -27,6 +27,7 @@ var (
 // The commands in the documents run as written, apart from addresses and directories, and print what the page
 // shows below them.
 func TestDocuments_CommandsWork(t *testing.T) {
+	skipIfShort(t, "installs the command, and needs curl")
 	found := 0
 	for path, text := range readDocuments(t) {
 		for _, m := range indentedCommand.FindAllStringSubmatch(commandBlock.ReplaceAllString(text, ""), -1) {

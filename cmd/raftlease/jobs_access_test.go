@@ -10,9 +10,7 @@ import (
 )
 
 func TestJobs_AccessRulesApply(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: starts a node as a process")
-	}
+	skipIfShort(t, "starts a node as a process")
 	t.Parallel()
 	secret, addr := writeTempFile(t, "secret", runCLI(t, nil, "secret").want(t, exitOK).out, 0o600), loopback.Addr(t)
 	rules := writeTempFile(t, "rules", "oncall hold billing/report\nreports read billing\n", 0o600)

@@ -32,9 +32,7 @@ func sqliteFlags(t testing.TB) []string {
 
 // forEachJobStore runs test twice: with the flags that select a cluster, and with the flags that select a SQL store.
 func forEachJobStore(t *testing.T, test func(t *testing.T, storeFlags []string)) {
-	if testing.Short() {
-		t.Skip("slow: waits for runners")
-	}
+	skipIfShort(t, "waits for runners")
 	t.Parallel()
 	t.Run("raft", func(t *testing.T) { test(t, []string{"--addr", openSingleNode(t)}) })
 	t.Run("sqlite", func(t *testing.T) { test(t, sqliteFlags(t)) })

@@ -87,9 +87,7 @@ var jobScripts = map[string][]jobStep{
 // Every view reports the state and the outcome that the script expects: the commands jobs, why, history and top, the
 // status page, the metrics, the dashboard and the alerts.
 func TestJobs_AllViewsAgree(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: simulates two hours, and runs promtool")
-	}
+	skipIfShort(t, "simulates two hours, and runs promtool")
 	var recorded metricRecording
 	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
 		c.open("a", raftlease.Alone())

@@ -7,6 +7,7 @@ import (
 )
 
 func TestHandover_ExplainsAFreeLease(t *testing.T) {
+	skipIfShort(t, "waits for a handover target that does not exist")
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": openSingleNode(t)}
 	token := mustAcquire(t, env, "nightly", "a")

@@ -46,6 +46,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// skipIfShort leaves a test out of the quick tier, because it takes more than about a second or needs a program other
+// than Go, bash and the base utilities of Linux.
+func skipIfShort(t testing.TB, reason string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("not in the quick tier: " + reason)
+	}
+}
+
 // cliResult is the exit code and the output of one raftlease invocation.
 type cliResult struct {
 	code     int

@@ -59,9 +59,7 @@ func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 }
 
 func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: starts several commands")
-	}
+	skipIfShort(t, "starts several commands")
 	t.Parallel()
 	addr := openSingleNode(t)
 	storeFlags := []string{"--addr", addr}

@@ -49,9 +49,7 @@ func TestRunCron_ShutdownTimeoutLetsARunFinish(t *testing.T) {
 
 // However the wait for a run ends, the run starts again on the next host as the same attempt.
 func TestRunCron_RestartsAnInterruptedRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: starts several commands")
-	}
+	skipIfShort(t, "starts several commands")
 	t.Setenv(everySignalCountsVariable, "1")
 	addr := openSingleNode(t)
 	backend := openStore(t, []string{"--addr", addr})

@@ -48,9 +48,7 @@ func startDelayProxy(t *testing.T, addr string, delay time.Duration) string {
 
 // This test uses real connections. TestRun_NoWaitAllowsForADistantCluster checks the default timeout, in virtual time.
 func TestRun_NoWaitOnADistantCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: every round trip takes 600 ms")
-	}
+	skipIfShort(t, "every round trip takes 600 ms")
 	t.Parallel()
 	addr := startDelayProxy(t, openSingleNode(t), 300*time.Millisecond)
 	r := startRun(t, "job", "--addr", addr, "--no-wait", "--timeout", "1h", "--", "echo", "ran")

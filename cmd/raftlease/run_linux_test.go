@@ -36,6 +36,11 @@ func TestRun_PassesExitCodeThrough(t *testing.T) {
 	withGrowingLimit(t, 300*time.Millisecond, func(wait time.Duration) error {
 		return startRun(t, "job", "--addr", addr, "--wait", wait.String(), "--", "true").wait().checkExit(exitHeld, `held by "another"`)
 	})
+}
+
+func TestRun_NoWaitGivesUpOnAnUnreachableCluster(t *testing.T) {
+	skipIfShort(t, "waits for the default timeout")
+	t.Parallel()
 	startRun(t, "free", "--addr", loopback.Addr(t), "--no-wait", "--", "true").wantExit(exitUnavailable)
 }
 

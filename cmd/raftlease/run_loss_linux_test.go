@@ -61,6 +61,7 @@ func TestRun_StopsProgramWhenLeaseIsBroken(t *testing.T) {
 
 // Case 30 (G4): the cluster stops responding. The local clock stops the program.
 func TestRun_StopsProgramWhenClusterIsUnreachable(t *testing.T) {
+	skipIfShort(t, "waits for the lease to expire")
 	t.Parallel()
 	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
 		addr, node, _ := startNode(t)
@@ -76,6 +77,7 @@ func TestRun_StopsProgramWhenClusterIsUnreachable(t *testing.T) {
 }
 
 func TestRun_HandsOver(t *testing.T) {
+	skipIfShort(t, "starts several commands")
 	t.Parallel()
 	addr := openSingleNode(t)
 	env := map[string]string{"RAFTLEASE_ADDR": addr}

@@ -43,6 +43,7 @@ func TestRun_Once(t *testing.T) {
 }
 
 func TestRun_Limits(t *testing.T) {
+	skipIfShort(t, "waits for real time limits")
 	t.Parallel()
 	addr := openSingleNode(t)
 	began := time.Now()

@@ -87,6 +87,7 @@ func TestRun_NothingOutlivesAFrozenKeeper(t *testing.T) {
 // The kill timer is armed before the program starts. Otherwise a keeper that is frozen just as the program starts would
 // never be killed, and the program would run forever. The test runs ten commands at once to make that timing likely.
 func TestRun_KeeperFrozenAsTheProgramStarts(t *testing.T) {
+	skipIfShort(t, "waits for the kill timer")
 	t.Parallel()
 	addr := openSingleNode(t)
 	var commands []*cliProcess
@@ -100,6 +101,7 @@ func TestRun_KeeperFrozenAsTheProgramStarts(t *testing.T) {
 
 // The command names the background processes that it kills when the program exits, and is silent if there are none.
 func TestRun_ReportsKilledBackgroundProcesses(t *testing.T) {
+	skipIfShort(t, "starts several commands")
 	t.Parallel()
 	addr := openSingleNode(t)
 	const script = `sleep 1000 & until [ "$(cat /proc/$!/comm)" = sleep ]; do :; done; echo $!`

@@ -13,6 +13,7 @@ import (
 
 // This test covers cases in which a shell script calls "raftlease run", or is the program that it runs.
 func TestRun_InScripts(t *testing.T) {
+	skipIfShort(t, "waits for grace periods")
 	t.Parallel()
 	addr := openSingleNode(t)
 	// The worker needs a while to stop after its script has exited.

@@ -66,6 +66,7 @@ func shardCounts(t testing.TB, dir string, shards int) (counts []int) {
 // G1, G4: the shards are spread over the live replicas, and every process of a shard's program has exited before the
 // shard starts elsewhere. This holds when a replica joins, gets SIGTERM, is killed, is frozen or loses a guard.
 func TestRunShards_RebalancesWithoutOverlap(t *testing.T) {
+	skipIfShort(t, "moves shards between several commands")
 	t.Parallel()
 	addr := startThreeNodes(t)
 	withGrowingLimit(t, 4*time.Second, func(ttl time.Duration) error {
@@ -171,6 +172,7 @@ func (s *shardScenario) killAll() {
 
 // A program that exits is restarted on the same replica. If it keeps exiting, the replica gives up the shard.
 func TestRunShards_RestartsExitedProgram(t *testing.T) {
+	skipIfShort(t, "waits for the restart delay")
 	addr := openSingleNode(t)
 	r := startRun(t, "--shards", "x", "--count", "1", "--addr", addr, "--", "sh", "-c", "echo $1; exit 3", "program", "shard={shard}")
 	r.wantLine("shard=0")
@@ -195,9 +197,7 @@ func TestRunShards_RestartsExitedProgram(t *testing.T) {
 }
 
 func TestRunShards_PauseStopsThePrograms(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: waits twice for the shard to be assigned")
-	}
+	skipIfShort(t, "waits twice for the shard to be assigned")
 	t.Parallel()
 	storeFlags := []string{"--addr", openSingleNode(t)}
 	r := startRun(t, slices.Concat([]string{"--shards", "orders", "--count", "1"}, storeFlags, []string{"--", "sh", "-c", "echo $$; exec sleep 1000"})...)
@@ -216,9 +216,7 @@ func TestRunShards_PauseStopsThePrograms(t *testing.T) {
 
 // Rules that cover exactly the leases of the shards and their hosts are enough.
 func TestRunShards_NeedsNoRightToTheJobRecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: starts a node as a process")
-	}
+	skipIfShort(t, "starts a node as a process")
 	t.Parallel()
 	secret, addr := writeTempFile(t, "secret", runCLI(t, nil, "secret").want(t, exitOK).out, 0o600), loopback.Addr(t)
 	rules := writeTempFile(t, "rules", "worker hold orders/shard\nworker hold orders/replica\n", 0o600)

@@ -15,6 +15,7 @@ trap 'sleep 0.2; kill -0 $worker && ! grep -q "^State:.*Z" /proc/$worker/status 
 echo ready; while :; do sleep 0.02; done`
 
 func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
+	skipIfShort(t, "waits for grace periods")
 	t.Parallel()
 	addr := openSingleNode(t)
 	r := startRun(t, "job", "--addr", addr, "--", "sh", "-c", serverWithWorkerScript)

@@ -89,6 +89,7 @@ func TestCommand_Secret(t *testing.T) {
 
 // A running process reloads the secret when its file changes.
 func TestCommand_ReloadsSecretFile(t *testing.T) {
+	skipIfShort(t, "waits for the file to be reloaded")
 	t.Parallel()
 	file := writeTempFile(t, "secret", "old", 0o600)
 	var stderr strings.Builder

@@ -14,6 +14,7 @@ import (
 // The test saves a backup from a running node. It then creates new clusters from the backup and from the node's data
 // directory.
 func TestCommand_Snapshot(t *testing.T) {
+	skipIfShort(t, "restores a cluster")
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
 	node, err := raftlease.Open(raftlease.Config{ID: "a", Dir: at("a"), Listen: loopback.Addr(t), Cluster: raftlease.Alone()})

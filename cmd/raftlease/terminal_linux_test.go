@@ -272,6 +272,7 @@ func TestTerminal_CtrlCInAContainer(t *testing.T) {
 }
 
 func TestTerminal_Top(t *testing.T) {
+	skipIfShort(t, "waits for the screen to refresh")
 	t.Parallel()
 	addr := openSingleNode(t)
 	tty := openTerminal(t, addr)
