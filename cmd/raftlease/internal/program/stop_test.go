@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 // fakeJob is a program that ignores SIGTERM. It records when it gets each signal.
