@@ -52,10 +52,10 @@ type billingCall struct {
 
 // deployment is a service that is only ever changed in an orderly way.
 type deployment struct {
+	script
 	t         *testing.T
 	store     jobs.Store
 	seed      uint64
-	random    *rand.Rand
 	firstTime time.Time // the first scheduled time of "billing"
 	current   release
 	previous  release
@@ -63,11 +63,10 @@ type deployment struct {
 	running   []*process
 	work      sync.WaitGroup
 
-	mu         sync.Mutex
+	// The fields below are guarded by mu.
 	processes  []*process // all that were ever started
 	calls      []*billingCall
 	savedSteps map[int64]int // the acknowledged checkpoints of "billing", by scheduled time
-	timeline   []string
 }
 
 // RunDeployments checks the deployment guarantee. It makes the given number of rollouts, rollbacks, canaries and
@@ -75,7 +74,7 @@ type deployment struct {
 // has room to finish must succeed exactly once. Five minutes after the last change, every record must describe the
 // release that is running, and no job may need attention. Call it inside a synctest bubble.
 func RunDeployments(t *testing.T, seed uint64, changes int, store jobs.Store) {
-	d := &deployment{t: t, store: store, seed: seed, random: rand.New(rand.NewPCG(seed, 1)), savedSteps: map[int64]int{}}
+	d := &deployment{t: t, store: store, seed: seed, script: script{random: rand.New(rand.NewPCG(seed, 1))}, savedSteps: map[int64]int{}}
 	d.firstTime = time.Now().Add(10 * time.Second).Truncate(billingPeriod).Add(billingPeriod)
 	d.current = d.newRelease()
 	d.previous = d.current
@@ -203,22 +202,6 @@ func (d *deployment) awaitBilling() {
 	next := time.Now().Truncate(billingPeriod).Add(billingPeriod)
 	time.Sleep(time.Until(next))
 	d.sleepUpTo(time.Duration(d.billingSteps(next)) * billingStep)
-}
-
-func (d *deployment) sleepUpTo(limit time.Duration) {
-	time.Sleep(time.Duration(d.random.Int64N(int64(limit))))
-}
-
-func (d *deployment) withLock(f func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	f()
-}
-
-func (d *deployment) note(format string, args ...any) {
-	d.withLock(func() {
-		d.timeline = append(d.timeline, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
-	})
 }
 
 // start starts a process. Like a container, it is restarted if its runner fails.

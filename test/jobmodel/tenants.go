@@ -61,19 +61,18 @@ type registration struct {
 
 // tenants is a service with a job per tenant.
 type tenants struct {
+	script
 	t         *testing.T
 	store     jobs.Store
-	random    *rand.Rand
 	followers [3]*follower
 	started   int
 	work      sync.WaitGroup
 
-	mu            sync.Mutex
+	// The fields below are guarded by mu.
 	table         map[string]definition
 	calls         []*tenantCall
 	registrations []*registration
 	faults        []interval
-	timeline      []string
 }
 
 // RunTenants checks jobs that are added, changed and removed while the runners run. It makes the given number of
@@ -82,7 +81,7 @@ type tenants struct {
 // alert. It ends with all tenants removed. If awaitDeletion is set, it then waits for hours of virtual time, after which
 // no data may be left. Call it inside a synctest bubble.
 func RunTenants(t *testing.T, seed uint64, changes int, store jobs.Store, awaitDeletion bool) {
-	w := &tenants{t: t, store: store, random: rand.New(rand.NewPCG(seed, 2)), table: map[string]definition{}}
+	w := &tenants{t: t, store: store, script: script{random: rand.New(rand.NewPCG(seed, 2))}, table: map[string]definition{}}
 	w.editTable(tenantPrefix+"0", tenantDefinitions[0])
 	for i := range w.followers {
 		w.start(i)
@@ -174,22 +173,6 @@ func (w *tenants) recordFault(what string, fault func()) {
 	fault()
 	w.note("%s ends", what)
 	w.faults = append(w.faults, interval{from, time.Now(), what})
-}
-
-func (w *tenants) sleepUpTo(limit time.Duration) {
-	time.Sleep(time.Duration(w.random.Int64N(int64(limit))))
-}
-
-func (w *tenants) withLock(f func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	f()
-}
-
-func (w *tenants) note(format string, args ...any) {
-	w.withLock(func() {
-		w.timeline = append(w.timeline, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
-	})
 }
 
 func (w *tenants) start(i int) {

@@ -20,9 +20,7 @@ func TestClient_FollowsMembersThatAreReplaced(t *testing.T) {
 		t.Skip("slow")
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		cl, err := client.Open(client.Config{Addrs: []string{"a:7400"}, Dial: s.Network.Host("client").Dial})

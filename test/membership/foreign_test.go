@@ -71,9 +71,7 @@ func TestRecord_RollingUpdateWithWrongRegistryStops(t *testing.T) {
 		other := clustertest.NewMemory(2)
 		staging := startOtherService(s, other)
 		ids := []string{"a", "b", "c"}
-		for _, id := range ids {
-			s.StartReplica(id)
-		}
+		s.StartReplicas(ids...)
 		ctx := nodetest.Context(t)
 		for _, id := range ids {
 			if err := s.Nodes[id].Ready(ctx); err != nil {
@@ -103,9 +101,7 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 				s.Ready()
 				record := s.Memory.Record()
 				ids := []string{"a", "b", "c"}
-				for _, id := range ids {
-					s.StartReplica(id)
-				}
+				s.StartReplicas(ids...)
 				s.Ready()
 				s.Retire("old")
 				s.AwaitVoters(3)
@@ -137,9 +133,7 @@ func TestRecord_RolledBackWhileAllAreDown(t *testing.T) {
 // ready.
 func TestReady_WaitsUntilLostVoterIsReplaced(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		for _, id := range []string{"a", "b", "c"} {

@@ -18,18 +18,14 @@ func replaceAllReplicas(s *nodetest.Replicas) {
 	for id := range s.Nodes {
 		s.Destroy(id)
 	}
-	for _, id := range []string{"next1", "next2", "next3"} {
-		s.StartReplica(id)
-	}
+	s.StartReplicas("next1", "next2", "next3")
 }
 
 // G1: the record is deleted while a long grant is live, and the leader changes. Then all replicas are lost, and the
 // next cluster still waits for that grant.
 func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		g, err := s.Leader().Acquire(nodetest.Context(t), "job", "owner", 2*time.Minute)
@@ -57,17 +53,13 @@ func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
 // lost cluster: they form the next one without the survivor.
 func TestRecord_SurvivorCannotReachRegistry(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		s.Places["a"].SetLink(clustertest.Link{Cut: true})
 		s.Destroy("b")
 		s.Destroy("c")
-		for _, id := range []string{"d", "e"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("d", "e")
 		for _, id := range []string{"d", "e"} {
 			if err := s.Nodes[id].Ready(nodetest.Context(t)); err != nil {
 				t.Errorf("node %s: %v", id, err)
@@ -80,9 +72,7 @@ func TestRecord_SurvivorCannotReachRegistry(t *testing.T) {
 // continues, a new replica joins it, and the record names it again.
 func TestRecord_RolledBackToPreviousCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		old := s.Memory.Record()
@@ -109,9 +99,7 @@ func TestRecord_RolledBackToPreviousCluster(t *testing.T) {
 func TestRecord_SlowRegistryStillReplacesCluster(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		all := []string{"a", "b", "c", "d", "e"}
-		for _, id := range all {
-			s.StartReplica(id)
-		}
+		s.StartReplicas(all...)
 		s.Ready()
 		s.AwaitVoters(3)
 		for _, id := range all {
@@ -148,9 +136,7 @@ func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 // still name those places, or no later cluster could form.
 func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		for _, p := range s.Places {
@@ -178,9 +164,7 @@ func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
 // G1: the record is rolled back to its state before a rolling update, whose voters are all gone.
 func TestRecord_RolledBackToBeforeAnUpdate(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		old := s.Memory.Record()
@@ -305,9 +289,7 @@ func TestRecord_DeletedBeforeASlowStart(t *testing.T) {
 		t.Skip("slow")
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		for i := range 5 { // the leader checks the record every 5 s
@@ -372,9 +354,7 @@ func TestRecord_HasTheGenerationOfItsTokensAtOnce(t *testing.T) {
 // Two voters tolerate no failure, so the promotion of a standby does not wait for the next periodic round of probes.
 func TestRecord_StandbyTakesTheVoteOfARemovedMember(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c", "d"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c", "d")
 		s.Ready()
 		s.AwaitVoters(3)
 		time.Sleep(11 * time.Second)

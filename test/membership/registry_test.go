@@ -21,9 +21,7 @@ import (
 // G1: replicas that start at the same time, with the same configuration, form one cluster.
 func TestRegistry_FirstStart(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c", "d"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c", "d")
 		s.Ready()
 		s.AwaitVoters(3)
 		id := s.Nodes["a"].Status().Cluster
@@ -73,9 +71,7 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 		t.Skip("slow")
 	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c", "d", "e"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c", "d", "e")
 		s.Ready()
 		s.AwaitVoters(3)
 		for _, m := range s.Leader().Status().Members {
@@ -92,9 +88,7 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 		}
 		s.AwaitVoters(1)
 		nodetest.Acquire(t, s.Leader(), "job", "owner")
-		for _, id := range []string{"f", "g"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("f", "g")
 		s.Ready()
 		s.AwaitVoters(3)
 	})
@@ -104,9 +98,7 @@ func TestRegistry_VotesFollowTheReplicas(t *testing.T) {
 // voters that stop at the same time hand their votes to the remaining replicas.
 func TestRegistry_StoppingVotersHandOverVotes(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c", "d", "e"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c", "d", "e")
 		s.Ready()
 		s.AwaitVoters(3)
 		var stopping sync.WaitGroup
@@ -128,9 +120,7 @@ var errSawNewGrant = errors.New("seen")
 // has expired, and then grants larger tokens.
 func TestRegistry_NextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		g := nodetest.Acquire(t, s.Leader(), "job", "owner")
@@ -170,9 +160,7 @@ func TestRegistry_NextGeneration(t *testing.T) {
 		for _, id := range []string{"a", "b", "c"} {
 			s.Destroy(id)
 		}
-		for _, id := range []string{"d", "e", "f"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("d", "e", "f")
 		next, err := s.Nodes["d"].AcquireWait(nodetest.Context(t), "job", "another", nodetest.TTL)
 		if err != nil {
 			t.Fatal(err)
@@ -210,9 +198,7 @@ func TestRegistry_NextGeneration(t *testing.T) {
 func TestRegistry_SilenceFormsNothing(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		old := []string{"a", "b", "c"}
-		for _, id := range old {
-			s.StartReplica(id)
-		}
+		s.StartReplicas(old...)
 		s.Ready()
 		s.AwaitVoters(3)
 		s.Eventually("the record has all of them", func() bool {
@@ -228,9 +214,7 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 		if st := d.Status(); st.Cluster != "" || !strings.Contains(st.Waiting, "3 of 3 voters") {
 			t.Errorf("a new replica whose peers are silent is in cluster %q, and waits for %q", st.Cluster, st.Waiting)
 		}
-		for _, id := range old {
-			s.StartReplica(id)
-		}
+		s.StartReplicas(old...)
 		s.Ready()
 		if r, err := d.Get(nodetest.Context(t), "job"); err != nil || r.Token != g.Token {
 			t.Errorf("the lease from before: %+v, %v", r, err)
@@ -241,9 +225,7 @@ func TestRegistry_SilenceFormsNothing(t *testing.T) {
 // Changes of the voters need the registry, but leases do not.
 func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		for _, p := range s.Places {
@@ -276,9 +258,7 @@ func TestRegistry_LeasesContinueDuringOutage(t *testing.T) {
 // transfer leadership to that ID, it probes the other members instead of rejecting the request.
 func TestRegistry_TransferToMemberThatJoinedDuringDowntime(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		restarted := s.Follower()

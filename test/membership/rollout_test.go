@@ -16,9 +16,7 @@ import (
 // startThreeVoters starts the replicas a, b and c, and waits until all of them vote.
 func startThreeVoters(s *nodetest.Replicas) {
 	s.T.Helper()
-	for _, id := range nodetest.ABC {
-		s.StartReplica(id)
-	}
+	s.StartReplicas(nodetest.ABC...)
 	s.Ready()
 	s.AwaitVoters(3)
 }
@@ -54,9 +52,7 @@ func TestRollout_AllVotersStop(t *testing.T) {
 					partition(s, "dead", slices.Concat(nodetest.ABC, next)...)
 				}
 				time.Sleep(time.Second)
-				for _, id := range next {
-					s.StartReplica(id)
-				}
+				s.StartReplicas(next...)
 				s.Ready()
 				time.Sleep(c.pause)
 				var stopping sync.WaitGroup

@@ -112,9 +112,7 @@ func TestRepair_NeedsAMajorityWithoutTheNode(t *testing.T) {
 
 func TestRepair_WithARegistry(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range nodetest.ABC {
-			s.StartReplica(id)
-		}
+		s.StartReplicas(nodetest.ABC...)
 		s.AwaitVoters(3)
 		var grants grantLedger
 		grants.acquireMore(t, s.Leader(), 3)

@@ -115,9 +115,7 @@ func TestSnapshot_StartsANewCluster(t *testing.T) {
 // G1, G2: with a registry, a restored backup starts the next generation, but only once the old cluster is lost.
 func TestSnapshot_StartsTheNextGeneration(t *testing.T) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
-		for _, id := range []string{"a", "b", "c"} {
-			s.StartReplica(id)
-		}
+		s.StartReplicas("a", "b", "c")
 		s.Ready()
 		s.AwaitVoters(3)
 		g := nodetest.Acquire(t, s.Leader(), "kept", "owner")

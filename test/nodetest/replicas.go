@@ -94,6 +94,14 @@ func (s *Replicas) StartReplica(id string) *raftlease.Node {
 	return n
 }
 
+// StartReplicas starts replicas in the given order.
+func (s *Replicas) StartReplicas(ids ...string) {
+	s.T.Helper()
+	for _, id := range ids {
+		s.StartReplica(id)
+	}
+}
+
 // OpenAt opens the node of replica id at the given host name.
 func (s *Replicas) OpenAt(id, address string, in raftlease.Cluster) (*raftlease.Node, error) {
 	on := host.Machine(filepath.Join(s.Dir, id))
