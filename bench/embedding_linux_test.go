@@ -1,8 +1,6 @@
 package bench
 
 import (
-	"bufio"
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -56,14 +55,14 @@ func measureServices(b *testing.B, bin string, record func(unit string, value fl
 	var nodes []*serviceProcess
 	for i := range addrs {
 		nodes = append(nodes, startNode(i))
-		defer nodes[i].stop()
+		defer nodes[i].Kill()
 	}
 	record("new-cluster-grant-ms", nodes[2].awaitRunning())
 	client := startProcess(b, filepath.Join(bin, "client"), founders, "client")
-	defer client.stop()
+	defer client.Kill()
 	record("client-grant-ms", client.awaitRunning())
 	plain := startProcess(b, filepath.Join(bin, "plain"))
-	defer plain.stop()
+	defer plain.Kill()
 	plain.awaitRunning()
 
 	<-time.After(5 * time.Second)
@@ -76,38 +75,20 @@ func measureServices(b *testing.B, bin string, record func(unit string, value fl
 
 // serviceProcess is a running instance of one of the services in testdata.
 type serviceProcess struct {
+	*process.Dialog
 	tb        testing.TB
-	cmd       *exec.Cmd
-	output    *bufio.Reader
 	startedAt time.Time
-	kill      context.CancelFunc
 }
 
-// startProcess starts a program, which is killed after a minute at the latest.
 func startProcess(tb testing.TB, path string, args ...string) *serviceProcess {
-	ctx, kill := context.WithTimeout(tb.Context(), time.Minute)
-	p := &serviceProcess{tb: tb, cmd: exec.CommandContext(ctx, path, args...), startedAt: time.Now(), kill: kill}
-	output, err := p.cmd.StdoutPipe()
-	if err == nil {
-		err = p.cmd.Start()
-	}
-	if err != nil {
-		tb.Fatal(err)
-	}
-	p.output = bufio.NewReader(output)
-	return p
-}
-
-func (p *serviceProcess) stop() {
-	p.kill()
-	_ = p.cmd.Wait() // reports the kill
+	startedAt := time.Now()
+	return &serviceProcess{process.StartDialog(tb, exec.Command(path, args...)), tb, startedAt}
 }
 
 // awaitRunning waits until the program runs its job, and returns the milliseconds since its start.
 func (p *serviceProcess) awaitRunning() float64 {
-	_, err := p.output.ReadString('\n')
-	if err != nil {
-		p.tb.Fatalf("%v did not start its job: %v", p.cmd, err)
+	if _, err := p.ReadLine(); err != nil {
+		p.tb.Fatalf("the job did not start: %v", err)
 	}
 	return time.Since(p.startedAt).Seconds() * 1000
 }
@@ -115,7 +96,7 @@ func (p *serviceProcess) awaitRunning() float64 {
 // residentMB returns the resident memory in MB, including the pages of the binary.
 func (p *serviceProcess) residentMB() float64 {
 	var size, resident int
-	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid))
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	if err == nil {
 		_, err = fmt.Sscan(string(statm), &size, &resident)
 	}

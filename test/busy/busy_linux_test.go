@@ -41,7 +41,7 @@ func TestLoad(t *testing.T) {
 				}
 			}
 			for _, r := range all {
-				fmt.Fprintln(r.commands, "compute", c.workers)
+				fmt.Fprintln(r.Stdin, "compute", c.workers)
 			}
 			began := time.Now()
 			if c.kills {
@@ -55,7 +55,7 @@ func TestLoad(t *testing.T) {
 				if delay, _ := strconv.ParseFloat(s[2], 64); s[3] != "<nil>" || delay < 0.05 {
 					t.Errorf("status %q, want a live grant and a scheduling delay", s)
 				}
-				if n := strings.Count(r.logText(), "CPU starvation"); n > 1 || n == 0 && c.workers >= 32 {
+				if n := strings.Count(r.Log(), "CPU starvation"); n > 1 || n == 0 && c.workers >= 32 {
 					t.Errorf("%d warnings of CPU starvation", n)
 				}
 			}
@@ -68,11 +68,11 @@ func BenchmarkFailover(b *testing.B) {
 	var took []time.Duration
 	for b.Loop() {
 		rest, killed := killLeader(b, startReplicas(b, 2))
-		fmt.Fprintln(rest[0].commands, "renew")
+		fmt.Fprintln(rest[0].Stdin, "renew")
 		rest[0].expectLine(b, "renewed <nil>")
 		took = append(took, time.Since(killed))
 		for _, r := range rest {
-			r.kill()
+			r.Kill()
 		}
 	}
 	slices.Sort(took)
@@ -87,7 +87,7 @@ func BenchmarkIdle(b *testing.B) {
 	all := startReplicas(b, 2)
 	used := func() (cpu time.Duration, wakeups int64) {
 		for _, r := range all {
-			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", r.cmd.Process.Pid))
+			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", r.PID()))
 			for _, path := range threads {
 				var ran, waited, turns int64
 				text, _ := os.ReadFile(path)

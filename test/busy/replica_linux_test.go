@@ -4,14 +4,11 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,27 +16,26 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
-// replicaEnv is the environment variable that makes the test binary run as a replica. Its value is the data
-// directory, the replica's address and the founders.
+// replicaEnv is the environment variable that makes the test binary run as a replica.
 const replicaEnv = "RAFTLEASE_TEST_REPLICA"
 
+type replicaSpec struct {
+	Dir, Listen string
+	Founders    []string
+}
+
 func TestMain(m *testing.M) {
-	if spec := strings.Fields(os.Getenv(replicaEnv)); len(spec) > 0 {
-		if err := runReplica(spec[0], spec[1], spec[2:]); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		return
-	}
-	os.Exit(m.Run())
+	process.RunIfChild(replicaEnv, runReplica)
+	m.Run()
 }
 
 // runReplica runs a node with default settings and one job, and executes commands from standard input.
-func runReplica(dir, listen string, founders []string) error {
+func runReplica(s replicaSpec) error {
 	ctx := context.Background()
-	node, err := raftlease.Open(raftlease.Config{ID: filepath.Base(dir), Dir: dir, Listen: listen, Cluster: raftlease.Founders(founders...)})
+	node, err := raftlease.Open(raftlease.Config{ID: filepath.Base(s.Dir), Dir: s.Dir, Listen: s.Listen, Cluster: raftlease.Founders(s.Founders...)})
 	if err != nil {
 		return err
 	}
@@ -79,26 +75,7 @@ func spinForever() {
 }
 
 // replica is a running process.
-type replica struct {
-	cmd         *exec.Cmd
-	commands    io.Writer
-	outputLines chan string
-
-	mu  sync.Mutex
-	log strings.Builder
-}
-
-func (r *replica) Write(b []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.log.Write(b)
-}
-
-func (r *replica) logText() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.log.String()
-}
+type replica struct{ *process.Dialog }
 
 // startReplicas starts three replicas with the given number of processors each, and waits until each holds its
 // lease.
@@ -107,28 +84,11 @@ func startReplicas(t testing.TB, processors int) []*replica {
 	addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 	var all []*replica
 	for i, addr := range addrs {
-		r := &replica{cmd: exec.Command(os.Args[0]), outputLines: make(chan string, 100)}
-		spec := strings.Join(append([]string{filepath.Join(t.TempDir(), fmt.Sprint("r", i)), addr}, addrs...), " ")
-		r.cmd.Env = append(os.Environ(), replicaEnv+"="+spec, fmt.Sprint("GOMAXPROCS=", processors))
-		r.cmd.Stderr, r.cmd.SysProcAttr = r, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		r.commands, _ = r.cmd.StdinPipe()
-		out, _ := r.cmd.StdoutPipe()
-		if err := r.cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		go func() {
-			defer close(r.outputLines)
-			for lines := bufio.NewScanner(out); lines.Scan(); {
-				r.outputLines <- lines.Text()
-			}
-		}()
-		t.Cleanup(func() {
-			r.kill()
-			if t.Failed() {
-				t.Log(r.logText())
-			}
-		})
-		all = append(all, r)
+		cmd := process.Self(t, replicaEnv, replicaSpec{filepath.Join(t.TempDir(), fmt.Sprint("r", i)), addr, addrs})
+		cmd.Env = append(cmd.Env, fmt.Sprint("GOMAXPROCS=", processors))
+		cmd.Stderr = nil // the tests read the log
+		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		all = append(all, &replica{process.StartDialog(t, cmd)})
 	}
 	for _, r := range all {
 		r.expectLine(t, "holds")
@@ -136,30 +96,20 @@ func startReplicas(t testing.TB, processors int) []*replica {
 	return all
 }
 
-func (r *replica) kill() {
-	_ = r.cmd.Process.Kill()
-	_ = r.cmd.Wait()
-}
-
 // expectLine reads the replica's next output line, which must start with word, and returns the fields after the first.
 func (r *replica) expectLine(t testing.TB, word string) []string {
 	t.Helper()
-	select {
-	case line := <-r.outputLines:
-		if !strings.HasPrefix(line, word) {
-			t.Fatalf("got %q, want %s", line, word)
-		}
-		return strings.Fields(line)[1:]
-	case <-time.After(time.Minute):
-		t.Fatalf("no line with %q within a minute", word)
-		return nil
+	line, err := r.ReadLine()
+	if !strings.HasPrefix(string(line), word) {
+		t.Fatalf("got %q, %v; want %s", line, err, word)
 	}
+	return strings.Fields(string(line))[1:]
 }
 
 // status returns the state, the term, the scheduling delay and the result of Grant.Check.
 func (r *replica) status(t testing.TB) []string {
 	t.Helper()
-	fmt.Fprintln(r.commands, "status")
+	fmt.Fprintln(r.Stdin, "status")
 	return r.expectLine(t, "status")
 }
 
@@ -169,7 +119,7 @@ func killLeader(t testing.TB, all []*replica) ([]*replica, time.Time) {
 	for range 100 {
 		if i := slices.IndexFunc(all, func(r *replica) bool { return r.status(t)[0] == "leader" }); i >= 0 {
 			killed := time.Now()
-			all[i].kill()
+			all[i].Kill()
 			return slices.Delete(slices.Clone(all), i, i+1), killed
 		}
 	}
@@ -184,15 +134,15 @@ func (r *replica) limitCPU(t testing.TB, millicores int) {
 	if _, err := os.Stat(root); err != nil {
 		root, file = "/sys/fs/cgroup", "cpu.max"
 	}
-	group := filepath.Join(root, fmt.Sprint("raftlease-test-", r.cmd.Process.Pid))
+	group := filepath.Join(root, fmt.Sprint("raftlease-test-", r.PID()))
 	if err := os.Mkdir(group, 0o755); err != nil {
 		t.Skipf("needs root and writable cgroups: %v", err)
 	}
 	t.Cleanup(func() {
-		r.kill()
+		r.Kill()
 		os.Remove(group)
 	})
-	for name, value := range map[string]int{file: millicores * 100, "cgroup.procs": r.cmd.Process.Pid} { // the quota is in microseconds per period of 100 ms
+	for name, value := range map[string]int{file: millicores * 100, "cgroup.procs": r.PID()} { // the quota is in microseconds per period of 100 ms
 		if err := os.WriteFile(filepath.Join(group, name), []byte(strconv.Itoa(value)), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -134,11 +134,7 @@ func (c *chaos) leader() (id string) {
 func (c *chaos) killAndRestart(ids ...string) {
 	var wg sync.WaitGroup
 	for _, id := range ids {
-		p := c.running[id]
-		wg.Go(func() {
-			_ = p.cmd.Process.Kill()
-			<-p.done
-		})
+		wg.Go(c.running[id].Kill)
 	}
 	wg.Wait()
 	for _, id := range ids {
@@ -156,11 +152,11 @@ func (c *chaos) freezeAndThaw(ids ...string) {
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	for _, id := range ids {
-		c.freeze(c.running[id])
+		c.running[id].Freeze()
 	}
 	c.wait(c.randomDuration(chaosTTL/4, 2*chaosTTL))
 	for _, id := range ids {
-		c.thaw(c.running[id])
+		c.running[id].Thaw()
 	}
 }
 
@@ -211,7 +207,7 @@ func (c *chaos) checkKeptGrants() {
 }
 
 // collectReports adds the holds and freeze results that p has reported to the totals in c.
-func (c *chaos) collectReports(p *process) {
+func (c *chaos) collectReports(p *nodeProcess) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c.holds = append(c.holds, p.holds...)

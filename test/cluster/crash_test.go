@@ -84,7 +84,7 @@ func TestProcesses_LeaderIsKilled(t *testing.T) {
 	const ttl = 6 * time.Second
 	job := nodeSpec{Job: "of the dead", TTL: ttl}
 	c := startCluster(t, map[string]nodeSpec{"a": job, "b": job, "c": job}, "a", "b", "c")
-	var leader *process
+	var leader *nodeProcess
 	c.eventually("some node has the job", func() bool {
 		for id, p := range c.running {
 			if p.countReports("renewed") > 3 {
@@ -167,7 +167,7 @@ func TestProcesses_AllAreKilled(t *testing.T) {
 		defer mu.Unlock()
 		return len(granted) > 200
 	})
-	for _, p := range []*process{c.running["a"], c.running["b"], c.running["c"]} {
+	for _, p := range []*nodeProcess{c.running["a"], c.running["b"], c.running["c"]} {
 		c.kill(p) // while acquires are in flight
 	}
 	stop()
@@ -213,7 +213,7 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 		t.Fatal(err)
 	}
 	renewals := startRenewing(t, cl, 10*time.Second, "kept")
-	c.freeze(frozen)
+	frozen.Freeze()
 	old, _ := frozen.lastReport("renewed")
 	g, err := cl.AcquireWait(testContext(t), job.Job, "successor", ttl)
 	if err != nil {
@@ -225,7 +225,7 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 	if g.Token <= old.Token {
 		t.Errorf("G2: token %d after %d", g.Token, old.Token)
 	}
-	c.thaw(frozen)
+	frozen.Thaw()
 	c.eventually("the frozen holder reports that its grant is lost", func() bool { return frozen.countReports("lost") > 0 })
 	for _, r := range frozen.allReports() {
 		if r.What == "renewed" && r.Sent > old.Sent+ttl.Nanoseconds() {

@@ -34,7 +34,7 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 			t.Fatalf("put %q: %v", name, err)
 		}
 		kept[name] = data
-		if hasExited(full) {
+		if full.Exited() {
 			break
 		}
 		if i > 1000 {
@@ -53,14 +53,5 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 		if err != nil || r.Owner != "owner" || !bytes.Equal(r.Data, data) {
 			t.Errorf("G5: %q is held by %q with %d bytes, %v; want %d bytes", name, r.Owner, len(r.Data), err, len(data))
 		}
-	}
-}
-
-func hasExited(p *process) bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
 	}
 }

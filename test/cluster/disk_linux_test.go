@@ -81,9 +81,9 @@ func (v *volume) setFrozen(frozen bool) error {
 
 // injectSyncFault makes the sync calls of a running process fail or stall until undo is called. fault is in the
 // syntax of strace's inject option. It returns an error if tracing is not allowed.
-func injectSyncFault(t *testing.T, p *process, fault string) (undo func(), err error) {
+func injectSyncFault(t *testing.T, p *nodeProcess, fault string) (undo func(), err error) {
 	t.Helper()
-	cmd := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-p", fmt.Sprint(p.cmd.Process.Pid),
+	cmd := exec.Command("strace", "-f", "-qq", "-o", "/dev/null", "-p", fmt.Sprint(p.PID()),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+fault)
 	var errs strings.Builder
 	cmd.Stderr = &errs
@@ -96,7 +96,7 @@ func injectSyncFault(t *testing.T, p *process, fault string) (undo func(), err e
 		_ = cmd.Wait()
 	}()
 	attached := func() bool {
-		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 		return !strings.Contains(string(b), "TracerPid:\t0\n")
 	}
 	for !attached() {
@@ -116,7 +116,7 @@ func injectSyncFault(t *testing.T, p *process, fault string) (undo func(), err e
 
 // checkLeaderDiskFault injects a disk fault into the leader, node a, under load. Another node must take over, and
 // holders there must keep their leases. No acknowledged grant may be lost, even on node a after its restart (G5).
-func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*process) (undo func())) {
+func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*nodeProcess) (undo func())) {
 	t.Helper()
 	bad := c.running["a"]
 	others := c.client("b", "c")
@@ -146,7 +146,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*process) 
 	before := renewals.count()
 	c.eventually("renewals", func() bool { return renewals.count() > before+3 })
 	undo()
-	c.eventually("the node with the bad disk has stopped", func() bool { return hasExited(bad) })
+	c.eventually("the node with the bad disk has stopped", bad.Exited)
 	delete(c.running, "a")
 	c.startAll("a")
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
@@ -180,7 +180,7 @@ func TestProcesses_DiskHangs(t *testing.T) {
 		specs["a"] = nodeSpec{Dir: filepath.Join(v.dir, "a")}
 	}
 	c := startCluster(t, specs, "a", "b", "c")
-	checkLeaderDiskFault(t, c, func(p *process) func() {
+	checkLeaderDiskFault(t, c, func(p *nodeProcess) func() {
 		if v != nil {
 			if err := v.setFrozen(true); err != nil {
 				t.Fatal(err)
@@ -206,7 +206,7 @@ func TestProcesses_SyncFails(t *testing.T) {
 	}
 	t.Parallel()
 	c := startCluster(t, nil, "a", "b", "c")
-	checkLeaderDiskFault(t, c, func(p *process) func() {
+	checkLeaderDiskFault(t, c, func(p *nodeProcess) func() {
 		undo, err := injectSyncFault(t, p, "error=EIO")
 		if err != nil {
 			t.Skipf("processes cannot be traced here; the simulation has disks that fail: %v", err)
@@ -235,9 +235,9 @@ func TestProcesses_SyncFailsAtALeaderChange(t *testing.T) {
 	if _, err := others.Transfer(testContext(t), "b"); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually("the node with the bad disk has stopped", func() bool { return hasExited(bad) })
+	c.eventually("the node with the bad disk has stopped", bad.Exited)
 	undo()
-	if code := bad.cmd.ProcessState.ExitCode(); code != 0 && code != 1 {
+	if code := bad.Wait(); code != 0 && code != 1 {
 		t.Errorf("exit status: got %d, want 0 or 1", code)
 	}
 	c.startAll("c")
@@ -273,7 +273,7 @@ func TestProcesses_LeaderWithASlowDiskHandsOver(t *testing.T) {
 			t.Fatal("the node with the slow disk still leads")
 		}
 	}
-	if hasExited(c.running["a"]) {
+	if c.running["a"].Exited() {
 		t.Error("the node with the slow disk has stopped, want it to follow")
 	}
 }
@@ -299,18 +299,18 @@ func TestProcesses_AllArePausedUnderWrites(t *testing.T) {
 	}
 	for range 3 {
 		for _, p := range c.running {
-			c.freeze(p)
+			p.Freeze()
 		}
 		<-time.After(5 * time.Second)
 		for _, p := range c.running {
-			c.thaw(p)
+			p.Thaw()
 		}
 		if _, err := cl.Acquire(testContext(t), "afterwards", "the test", time.Hour); err != nil {
 			t.Errorf("acquire after the pause: %v", err)
 		}
 	}
 	for id, p := range c.running {
-		if hasExited(p) {
+		if p.Exited() {
 			t.Errorf("node %s has stopped after a pause", id)
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
+	"github.com/raftlease/raftlease/test/poll"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -255,14 +256,11 @@ func (d *drill) awaitOneCluster() {
 
 func (d *drill) eventually(what string, ok func() bool) {
 	d.t.Helper()
-	for began := time.Now(); !ok(); time.Sleep(drillPollInterval) {
-		if time.Since(began) > 5*time.Minute {
-			for id, n := range d.nodes {
-				d.t.Logf("node %s: %+v", id, n.Status())
-			}
-			d.t.Fatalf("timed out waiting until: %s", what)
+	poll.Every(drillPollInterval, 5*time.Minute)(d.t, what, ok, func() {
+		for id, n := range d.nodes {
+			d.t.Logf("node %s: %+v", id, n.Status())
 		}
-	}
+	})
 }
 
 // checkValues checks that each name in the new cluster has at least the value that minValues gives for it.

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // Thousands of connections send garbage to the leader. It must remain the leader, and free the connections' resources
@@ -20,24 +22,24 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lead := b.running[before.Leader]
-	fds, memory := lead.openFileCount(), lead.residentBytes()
+	lead := b.Nodes[before.Leader]
+	fds, memory := openFileCount(lead), residentBytes(lead)
 	ctx, stop := context.WithCancel(context.Background())
 	var slowSenders sync.WaitGroup
 	for _, payload := range garbagePayloads[1:] {
-		slowSenders.Go(func() { sendSlowly(ctx, b.peers[before.Leader], payload) })
+		slowSenders.Go(func() { sendSlowly(ctx, b.Addrs[before.Leader], payload) })
 	}
-	closeConns := openGarbageConns(t, b.peers[before.Leader], 3000)
+	closeConns := openGarbageConns(t, b.Addrs[before.Leader], 3000)
 	for i := range 50 {
 		if _, err := b.client.Acquire(testContext(t), fmt.Sprint("meanwhile ", i), "the test", time.Hour); err != nil {
 			t.Errorf("acquire: %v", err)
 		}
 	}
-	peakFDs, peakMemory := lead.openFileCount(), lead.residentBytes()
+	peakFDs, peakMemory := openFileCount(lead), residentBytes(lead)
 	closeConns()
 	stop()
 	slowSenders.Wait()
-	eventually(t, "the leader closes them", func() bool { return lead.openFileCount() < fds+50 })
+	eventually(t, "the leader closes them", func() bool { return openFileCount(lead) < fds+50 })
 	after, err := b.client.Status(testContext(t), "")
 	if err != nil || after.Term != before.Term || after.Leader != before.Leader {
 		t.Errorf("the leader of term %d was %q; now it is %q in term %d, %v", before.Term, before.Leader, after.Leader, after.Term, err)
@@ -45,19 +47,19 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	if peakMemory > memory+256<<20 {
 		t.Errorf("memory went from %d to %d MiB", memory>>20, peakMemory>>20)
 	}
-	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, lead.openFileCount(), memory>>20, peakMemory>>20, lead.residentBytes()>>20)
+	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, openFileCount(lead), memory>>20, peakMemory>>20, residentBytes(lead)>>20)
 }
 
 // openFileCount returns the number of the process's open file descriptors.
-func (d *daemon) openFileCount() int {
-	open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", d.cmd.Process.Pid))
+func openFileCount(p *process.Process) int {
+	open, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
 	return len(open)
 }
 
 // residentBytes returns the resident memory of the process.
-func (d *daemon) residentBytes() int64 {
+func residentBytes(p *process.Process) int64 {
 	var size, resident int64
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", d.cmd.Process.Pid))
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	_, _ = fmt.Sscan(string(b), &size, &resident)
 	return resident * int64(os.Getpagesize())
 }

@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,8 +17,8 @@ import (
 func testHostNames(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	named := strings.NewReplacer("127.0.0.1", "localhost").Replace
-	b.clusterFlag = named(b.clusterFlag)
-	ids := slices.Sorted(maps.Keys(b.peers))
+	b.Setting = named(b.Setting)
+	ids := slices.Sorted(maps.Keys(b.Addrs))
 	haveNames := func() {
 		t.Helper()
 		b.awaitVoters(ids...)
@@ -27,14 +26,14 @@ func testHostNames(t *testing.T, b *binaryCluster) {
 			var s client.Status
 			eventually(t, "node "+id+" knows all members by name", func() bool {
 				var err error
-				s, err = b.client.Status(testContext(t), b.peers[id])
-				return err == nil && !slices.ContainsFunc(s.Members, func(m client.Member) bool { return m.Address != named(b.peers[m.ID]) })
+				s, err = b.client.Status(testContext(t), b.Addrs[id])
+				return err == nil && !slices.ContainsFunc(s.Members, func(m client.Member) bool { return m.Address != named(b.Addrs[m.ID]) })
 			}, func() { t.Logf("its members: %+v", s.Members) })
 		}
 	}
 	b.startAndAwaitJoin(ids...)
 	haveNames()
-	cl, err := client.Dial(named(b.peers["a"]))
+	cl, err := client.Dial(named(b.Addrs["a"]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +43,10 @@ func testHostNames(t *testing.T, b *binaryCluster) {
 		t.Fatal(err)
 	}
 
-	b.stop("b")
+	b.Stop("b")
 	b.startAndAwaitJoin("b")
-	b.stop("a")
-	if err := os.RemoveAll(b.dirOf("a")); err != nil {
-		t.Fatal(err)
-	}
+	b.Stop("a")
+	b.Wipe("a")
 	b.startAndAwaitJoin("a")
 	haveNames()
 	if _, err := cl.Renew(testContext(t), kept, time.Hour); err != nil {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/raftlease/raftlease/boltstore"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // nodeEnv is the environment variable that makes this test binary run as a node. Its value is a nodeSpec in JSON.
@@ -53,24 +53,14 @@ type report struct {
 }
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(nodeEnv); spec != "" {
-		if err := runNode(spec); err != nil {
-			fmt.Fprintln(os.Stderr, "node process:", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+	process.RunIfChild(nodeEnv, runNode)
 	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes; with package test/bubble the default may be 1
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	goleak.VerifyTestMain(m)
 }
 
 // runNode is the main function of a node process. It shuts down gracefully when its standard input is closed.
-func runNode(spec string) error {
-	var p nodeSpec
-	if err := json.Unmarshal([]byte(spec), &p); err != nil {
-		return err
-	}
+func runNode(p nodeSpec) error {
 	if err := limitFileSize(p.MaxFileSize); err != nil {
 		return err
 	}

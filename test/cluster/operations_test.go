@@ -6,10 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -53,8 +51,8 @@ func testRandomOperations(t *testing.T, b *binaryCluster) {
 		seed = rand.Uint64()
 	}
 	t.Logf("reproduce with: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
-	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, databasePath: filepath.Join(b.dir, "app.db")}
-	b.clusterFlag = "sqlite:" + s.databasePath + "#orders"
+	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, databasePath: filepath.Join(b.Dir, "app.db")}
+	b.Setting = "sqlite:" + s.databasePath + "#orders"
 	operations := s.prepareOperations()
 	s.startAndAwaitJoin(s.ids...)
 	var err error
@@ -136,7 +134,7 @@ func (s *service) awaitThreeVoters() {
 	eventually(s.t, "all nodes know the same three voters", func() bool {
 		votes := map[string]int{}
 		for _, id := range s.ids {
-			status, err = s.client.Status(testContext(s.t), s.peers[id])
+			status, err = s.client.Status(testContext(s.t), s.Addrs[id])
 			if err != nil || status.Leader == "" {
 				return false
 			}
@@ -165,7 +163,7 @@ func (s *service) addNode() {
 }
 
 func (s *service) stopNodes(nodes int) {
-	s.stop(s.ids[:nodes]...)
+	s.Stop(s.ids[:nodes]...)
 	s.ids = s.ids[nodes:]
 }
 
@@ -185,7 +183,7 @@ func (s *service) shrink() {
 	s.stopNodes(len(s.ids) - 3)
 	s.awaitThreeVoters()
 	for _, id := range s.ids[1:] {
-		s.stop(id)
+		s.Stop(id)
 		if err := s.client.RemoveMember(testContext(s.t), id); err != nil {
 			s.t.Fatal(err)
 		}
@@ -207,15 +205,15 @@ func (s *service) rollingUpdate() {
 
 func (s *service) rollingRestart() {
 	for _, id := range s.ids {
-		s.stop(id)
+		s.Stop(id)
 		s.startAndAwaitJoin(id)
 	}
 }
 
 func (s *service) crash(ids ...string) {
-	s.kill(ids...)
+	s.Kill(ids...)
 	for _, id := range ids {
-		s.running[id] = s.start(id)
+		s.Start(id)
 	}
 }
 
@@ -234,19 +232,16 @@ func (s *service) replaceDisk() {
 
 // killAndWipe kills a node and deletes its data directory.
 func (s *service) killAndWipe(id string) {
-	s.kill(id)
-	if err := os.RemoveAll(s.dirOf(id)); err != nil {
-		s.t.Fatal(err)
-	}
+	s.Kill(id)
+	s.Wipe(id)
 	s.checkServes()
 }
 
 // freeze stops and resumes a node. To the other nodes, that looks like a partition.
 func (s *service) freeze() {
-	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
-		if err := s.running[s.ids[0]].cmd.Process.Signal(signal); err != nil {
-			s.t.Fatal(err)
-		}
-		s.checkServes()
-	}
+	node := s.Nodes[s.ids[0]]
+	node.Freeze()
+	s.checkServes()
+	node.Thaw()
+	s.checkServes()
 }

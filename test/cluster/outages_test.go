@@ -30,14 +30,14 @@ func (s *service) useNamespaces() (err error) {
 	}
 	s.t.Cleanup(s.hosts.Close)
 	s.hostOf = map[string]string{}
-	s.launch = func(id string, cmd *exec.Cmd) error {
+	s.Launch = func(id string, cmd *exec.Cmd) error {
 		cmd.Args = append(cmd.Args, "--insecure")
 		return s.hosts.Start(s.hostOf[id], cmd)
 	}
 	cfg := client.Config{Dial: func(ctx context.Context, addr string) (net.Conn, error) { return s.hosts.Dial(ctx, "", addr) }}
 	for _, id := range s.ids {
 		s.assignAddress(id)
-		cfg.Addrs = append(cfg.Addrs, s.peers[id])
+		cfg.Addrs = append(cfg.Addrs, s.Addrs[id])
 	}
 	cl, err := client.Open(cfg)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *service) useNamespaces() (err error) {
 
 // assignAddress gives a node a new address for its next start.
 func (s *service) assignAddress(id string) {
-	s.peers[id] = loopback.Addr(s.t)
+	s.Addrs[id] = loopback.Addr(s.t)
 	if s.hosts == nil {
 		return
 	}
@@ -58,8 +58,8 @@ func (s *service) assignAddress(id string) {
 		return !slices.ContainsFunc(s.ids, func(id string) bool { return s.hostOf[id] == host })
 	})
 	s.hostOf[id] = serviceHosts[free]
-	_, port, _ := strings.Cut(s.peers[id], ":")
-	s.peers[id] = net.JoinHostPort(s.hosts.Addr(s.hostOf[id]), port)
+	_, port, _ := strings.Cut(s.Addrs[id], ":")
+	s.Addrs[id] = net.JoinHostPort(s.hosts.Addr(s.hostOf[id]), port)
 }
 
 // awaitStatus waits until the status of a node satisfies ok.
@@ -68,7 +68,7 @@ func (s *service) awaitStatus(id, what string, ok func(client.Status) bool) {
 	var status client.Status
 	var err error
 	eventually(s.t, fmt.Sprintf("node %s %s", id, what), func() bool {
-		status, err = s.client.Status(testContext(s.t), s.peers[id])
+		status, err = s.client.Status(testContext(s.t), s.Addrs[id])
 		return err == nil && ok(status)
 	}, func() { s.t.Logf("status %+v, %v", status, err) })
 }
@@ -93,7 +93,7 @@ func (s *service) replaceNodeWithoutRegistry() {
 	s.checkServes()
 	id := s.ids[0]
 	s.killAndWipe(id)
-	s.running[id] = s.start(id)
+	s.Start(id)
 	s.awaitStatus(id, "waits for the record", func(status client.Status) bool {
 		return strings.Contains(status.Waiting, "cannot read the cluster record")
 	})

@@ -3,26 +3,23 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/process"
 	"github.com/raftlease/raftlease/transport"
 )
 
@@ -32,19 +29,18 @@ const waitLimit = 60 * time.Second
 // processCluster is a cluster whose nodes are processes of the test binary.
 type processCluster struct {
 	t       testing.TB
+	scope   testing.TB // kills the nodes after the clients have been closed
 	dir     string
 	peers   map[string]string
 	links   *links              // nil for loopback
 	specs   map[string]nodeSpec // by node ID, what the process does besides running the node
-	running map[string]*process
+	running map[string]*nodeProcess
 }
 
-// process is a running node.
-type process struct {
-	id    string
-	cmd   *exec.Cmd
-	stdin io.Closer
-	done  chan struct{} // closed when the process has ended and its output is read
+// nodeProcess is a running node.
+type nodeProcess struct {
+	*process.Process
+	id string
 
 	mu      sync.Mutex
 	reports []report      // all reports except those of the kind "holds"
@@ -64,12 +60,7 @@ func startCluster(t testing.TB, specs map[string]nodeSpec, ids ...string) *proce
 // startClusterOn is like startCluster, for nodes with these links and addresses.
 func startClusterOn(t testing.TB, l *links, peers map[string]string, specs map[string]nodeSpec) *processCluster {
 	t.Helper()
-	c := &processCluster{t: t, dir: t.TempDir(), peers: peers, links: l, specs: specs, running: map[string]*process{}}
-	t.Cleanup(func() {
-		for _, p := range c.running {
-			c.kill(p)
-		}
-	})
+	c := &processCluster{t: t, scope: process.Scope(t), dir: t.TempDir(), peers: peers, links: l, specs: specs, running: map[string]*nodeProcess{}}
 	c.startAll(slices.Sorted(maps.Keys(peers))...)
 	return c
 }
@@ -87,7 +78,7 @@ func (c *processCluster) startAll(ids ...string) {
 }
 
 // launch starts a node without waiting for it. Within TestBoltDB, its log store is raft-boltdb.
-func (c *processCluster) launch(id string) *process {
+func (c *processCluster) launch(id string) *nodeProcess {
 	c.t.Helper()
 	spec := c.specs[id]
 	spec.ID, spec.Listen, spec.Peers = id, c.peers[id], c.peers
@@ -98,58 +89,34 @@ func (c *processCluster) launch(id string) *process {
 	if c.links != nil {
 		spec.Routes, spec.Insecure = c.links.routes[id], c.links.hosts != nil
 	}
-	b, err := json.Marshal(spec)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), nodeEnv+"="+string(b))
-	cmd.Stderr = os.Stderr
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if err := c.links.start(id, cmd); err != nil {
-		c.t.Fatal(err)
-	}
-	p := &process{id: id, cmd: cmd, stdin: stdin, done: make(chan struct{})}
-	go func() {
-		defer close(p.done)
-		p.readReports(stdout)
-		_ = cmd.Wait() // the test checks the exit status where it matters
-	}()
+	p := &nodeProcess{id: id}
+	p.Process = process.Options{
+		Launch: func(cmd *exec.Cmd) error { return c.links.start(id, cmd) },
+		OnLine: process.DecodeJSON(p.addReport),
+	}.Start(c.scope, process.Self(c.t, nodeEnv, spec))
 	c.running[id] = p
 	return p
 }
 
-func (p *process) readReports(r io.Reader) {
-	for lines := bufio.NewScanner(r); lines.Scan(); {
-		var r report
-		if json.Unmarshal(lines.Bytes(), &r) == nil {
-			p.mu.Lock()
-			if r.What == "holds" {
-				p.holds = oracle.Extend(p.holds, oracle.Hold{Name: r.Name, Owner: r.Owner, Token: r.Token, From: r.At, To: r.At})
-			} else {
-				p.reports = append(p.reports, r)
-			}
-			p.mu.Unlock()
-		}
+func (p *nodeProcess) addReport(r report) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.What == "holds" {
+		p.holds = oracle.Extend(p.holds, oracle.Hold{Name: r.Name, Owner: r.Owner, Token: r.Token, From: r.At, To: r.At})
+	} else {
+		p.reports = append(p.reports, r)
 	}
 }
 
 // allReports returns what the process has reported so far.
-func (p *process) allReports() []report {
+func (p *nodeProcess) allReports() []report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.reports)
 }
 
 // lastReport returns the last report of one kind.
-func (p *process) lastReport(what string) (report, bool) {
+func (p *nodeProcess) lastReport(what string) (report, bool) {
 	for _, r := range slices.Backward(p.allReports()) {
 		if r.What == what {
 			return r, true
@@ -158,7 +125,7 @@ func (p *process) lastReport(what string) (report, bool) {
 	return report{}, false
 }
 
-func (p *process) countReports(what string) int {
+func (p *nodeProcess) countReports(what string) int {
 	n := 0
 	for _, r := range p.allReports() {
 		if r.What == what {
@@ -169,22 +136,9 @@ func (p *process) countReports(what string) int {
 }
 
 // kill sends SIGKILL to a process and waits for it to exit.
-func (c *processCluster) kill(p *process) {
-	c.t.Helper()
-	_ = p.cmd.Process.Signal(syscall.SIGKILL)
-	<-p.done
+func (c *processCluster) kill(p *nodeProcess) {
+	p.Kill()
 	delete(c.running, p.id)
-}
-
-// freeze suspends a process with SIGSTOP until thaw is called.
-func (c *processCluster) freeze(p *process) { c.signal(p, syscall.SIGSTOP) }
-func (c *processCluster) thaw(p *process)   { c.signal(p, syscall.SIGCONT) }
-
-func (c *processCluster) signal(p *process, s syscall.Signal) {
-	c.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
-		c.t.Fatalf("signal node %s: %v", p.id, err)
-	}
 }
 
 // client returns a client that can reach only the nodes with these IDs, or all nodes if ids is empty.
@@ -224,21 +178,7 @@ func (c *processCluster) eventually(what string, ok func() bool) {
 	})
 }
 
-// eventually waits until ok returns true. After waitLimit, it calls the onTimeout functions and fails the test.
-func eventually(t testing.TB, what string, ok func() bool, onTimeout ...func()) {
-	t.Helper()
-	ctx := testContext(t)
-	for !ok() {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			for _, f := range onTimeout {
-				f()
-			}
-			t.Fatalf("timed out after %v waiting until: %s", waitLimit, what)
-		}
-	}
-}
+var eventually = poll.Every(10*time.Millisecond, waitLimit)
 
 func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)

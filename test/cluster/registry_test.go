@@ -5,20 +5,18 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // testLifecycleWithRegistry starts every node with the same configuration and a registry in a database. The service
@@ -26,10 +24,10 @@ import (
 // must keep their leases.
 func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	b.clusterFlag = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
+	b.Setting = "sqlite:" + filepath.Join(b.Dir, "app.db") + "#orders"
 
 	// The library is rolled out to a running service: the first node does not wait for the others.
-	b.running["a"] = b.start("a")
+	b.Start("a")
 	b.awaitStatusText("1 of 1 voters is up")
 	kept, err := b.client.Acquire(testContext(t), "kept", "the test", time.Hour)
 	if err != nil {
@@ -37,33 +35,31 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	}
 	b.startAndAwaitJoin("b", "c")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: a, b, c")
-	lost := runJobs(t, b.peers["a"], 100)
+	lost := runJobs(t, b.Addrs["a"], 100)
 
 	// A rolling update to new nodes with empty disks, until no original node is left.
 	b.startAndAwaitJoin("d", "e", "f")
 	for _, id := range []string{"a", "b", "c"} {
-		b.stop(id)
+		b.Stop(id)
 	}
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: d, e, f")
 
 	// The service scales from five nodes to three, and two voters stop at once.
 	b.startAndAwaitJoin("g", "h")
-	b.stop("d", "e")
+	b.Stop("d", "e")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 
 	// A former node returns with its old data directory, and stops again.
 	b.startAndAwaitJoin("d")
-	b.stop("d")
+	b.Stop("d")
 
 	// A disk is lost, and the node returns without it. Meanwhile, a live voter cannot be removed.
-	b.kill("f")
+	b.Kill("f")
 	b.awaitStatusText("2 of 3 voters are up: cannot tolerate a failure", "f has been unreachable for ")
 	if err := b.client.RemoveMember(testContext(t), "g"); err == nil || !strings.Contains(err.Error(), "f at ") {
 		t.Errorf("remove a live voter while another is down: %v, want a refusal that names f", err)
 	}
-	if err := os.RemoveAll(b.dirOf("f")); err != nil {
-		t.Fatal(err)
-	}
+	b.Wipe("f")
 	b.startAndAwaitJoin("f")
 	b.awaitStatusText("3 of 3 voters are up: can tolerate 1 failure", "voters: f, g, h")
 	if n := lost(); n > 0 {
@@ -71,14 +67,14 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 	}
 
 	// All addresses change at once, and a node of another service takes over one of the old addresses.
-	b.kill("f", "g", "h")
-	old := b.peers["f"]
+	b.Kill("f", "g", "h")
+	old := b.Addrs["f"]
 	for _, id := range []string{"f", "g", "h"} {
-		b.peers[id] = loopback.Addr(t)
+		b.Addrs[id] = loopback.Addr(t)
 	}
-	b.start("foreign", "--listen", old, "--cluster", strings.Replace(b.clusterFlag, "#orders", "#bills", 1))
+	process.Start(t, b.NodeCommand("foreign", "--listen", old, "--cluster", strings.Replace(b.Setting, "#orders", "#bills", 1)))
 	b.startAndAwaitJoin("f", "g", "h")
-	cl, err := client.Dial(b.peers["g"])
+	cl, err := client.Dial(b.Addrs["g"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,34 +96,33 @@ func testLifecycleWithRegistry(t *testing.T, b *binaryCluster) {
 // higher tokens (G2).
 func testLostMajority(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	b.clusterFlag = "sqlite:" + filepath.Join(b.dir, "app.db") + "#orders"
+	b.Setting = "sqlite:" + filepath.Join(b.Dir, "app.db") + "#orders"
 	b.startAndAwaitJoin("a", "b", "c")
 	b.awaitStatusText("3 of 3 voters are up")
 	before, err := b.client.Acquire(testContext(t), "job", "before", 15*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.kill("a", "b", "c")
+	b.Kill("a", "b", "c")
 	for _, id := range []string{"b", "c"} {
-		if err := os.RemoveAll(b.dirOf(id)); err != nil {
-			t.Fatal(err)
-		}
+		b.Wipe(id)
 	}
-	b.running["a"] = b.start("a")
+	b.Start("a")
 	b.awaitStatusText("1 of 3 voters is up: no quorum, so leases cannot be granted or renewed until 1 more voter is up", "a is waiting: ")
-	s, err := b.client.Status(testContext(t), b.peers["a"])
+	s, err := b.client.Status(testContext(t), b.Addrs["a"])
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone := []string{"cluster", "gone", "--cluster", b.clusterFlag}
+	gone := []string{"cluster", "gone", "--cluster", b.Setting}
 	for _, m := range s.Members {
 		if m.ID != "a" {
 			gone = append(gone, m.ID+"/"+m.Server)
 		}
 	}
-	eventually(t, "cluster gone accepts the lost disks", func() bool { return exec.Command(b.executable, gone...).Run() == nil })
-	b.awaitExit(b.running["a"], 67, "permanently lost its majority")
-	b.running["a"], b.running["b"] = b.start("a"), b.start("b") // restart the nodes, as a supervisor would
+	eventually(t, "cluster gone accepts the lost disks", func() bool { return b.Command(gone...).Run() == nil })
+	b.Nodes["a"].WantExit(67, "permanently lost its majority")
+	b.Start("a") // restart the nodes, as a supervisor would
+	b.Start("b")
 	b.awaitStatusText("1 of 1 voters is up: nothing is granted for another ")
 	after, err := b.client.AcquireWait(testContext(t), "job", "after", time.Minute)
 	if err != nil {
@@ -142,29 +137,13 @@ func testLostMajority(t *testing.T, b *binaryCluster) {
 func (b *binaryCluster) startAndAwaitJoin(ids ...string) {
 	b.t.Helper()
 	for _, id := range ids {
-		if b.peers[id] == "" {
-			b.peers[id] = loopback.Addr(b.t)
-		}
-		b.running[id] = b.start(id)
+		b.Start(id)
 	}
 	for _, id := range ids {
 		eventually(b.t, "node "+id+" is in the cluster", func() bool {
-			s, err := b.client.Status(testContext(b.t), b.peers[id])
+			s, err := b.client.Status(testContext(b.t), b.Addrs[id])
 			return err == nil && s.Leader != "" && s.AppliedIndex > 0
 		})
-	}
-}
-
-// stop shuts nodes down gracefully, all at once.
-func (b *binaryCluster) stop(ids ...string) {
-	b.t.Helper()
-	for _, id := range ids {
-		if err := b.running[id].cmd.Process.Signal(syscall.SIGTERM); err != nil {
-			b.t.Fatal(err)
-		}
-	}
-	for _, id := range ids {
-		b.awaitExit(b.running[id], 0)
 	}
 }
 

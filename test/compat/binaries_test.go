@@ -4,114 +4,76 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 var binariesDir = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"; NAME-replica is testdata/replica")
 
-// processCluster is a cluster of three node processes.
+// threeNodes holds the IDs of a cluster of three nodes.
+var threeNodes = []string{"a", "b", "c"}
+
+// processCluster is a cluster whose nodes may run different versions.
 type processCluster struct {
-	t       *testing.T
-	dir     string
-	addrs   []string
-	running [3]*exec.Cmd
-	client  *client.Client
+	*process.Cluster
+	t      *testing.T
+	addrs  string // the value of --addr
+	client *client.Client
 }
 
-func newProcessCluster(t *testing.T) *processCluster {
+// newProcessCluster returns a cluster with these node IDs. It starts no node.
+func newProcessCluster(t *testing.T, ids ...string) *processCluster {
 	if *binariesDir == "" {
 		t.Skip("needs the released binaries: run tools/check-compat")
 	}
-	p := &processCluster{t: t, dir: t.TempDir(), addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
-	t.Cleanup(func() {
-		for i := range p.running {
-			p.stop(i, syscall.SIGKILL)
-			if t.Failed() {
-				t.Logf("log of node %d:\n%s", i, p.readLog(i))
-			}
-		}
-	})
+	p := &processCluster{Cluster: process.NewCluster(t, "", ids...), t: t}
+	p.addrs = strings.Join(p.AddrList(), ",")
 	var err error
-	p.client, err = client.Dial(p.addrs...)
+	p.client, err = client.Dial(p.AddrList()...)
 	must(t, err)
 	t.Cleanup(func() { p.client.Close() })
 	return p
 }
 
-func nodeID(i int) string { return string(rune('a' + i)) }
+// programOf returns the path of the binary of a version.
+func programOf(version string) string { return filepath.Join(*binariesDir, version) }
 
-func (p *processCluster) readLog(i int) string {
-	b, _ := os.ReadFile(filepath.Join(p.dir, nodeID(i)+".log"))
-	return string(b)
-}
-
-// command returns a command that runs the binary of the given version. Its standard error goes to the file name.log,
-// which is truncated first.
-func (p *processCluster) command(version, name string, args ...string) *exec.Cmd {
-	log, err := os.Create(filepath.Join(p.dir, name+".log"))
-	must(p.t, err)
-	p.t.Cleanup(func() { log.Close() })
-	cmd := exec.Command(filepath.Join(*binariesDir, version), args...)
-	cmd.Stderr = log
-	return cmd
-}
-
-func (p *processCluster) nodeCommand(i int, version string, args ...string) *exec.Cmd {
-	return p.command(version, nodeID(i), append([]string{"node", "--id", nodeID(i), "--dir", filepath.Join(p.dir, nodeID(i)), "--listen", p.addrs[i]}, args...)...)
-}
-
-func (p *processCluster) start(i int, version string, args ...string) {
-	p.running[i] = p.nodeCommand(i, version, args...)
-	must(p.t, p.running[i].Start())
-}
-
-func (p *processCluster) stop(i int, s syscall.Signal) {
-	if cmd := p.running[i]; cmd != nil {
-		_ = cmd.Process.Signal(s)
-		if err := cmd.Wait(); err != nil && s != syscall.SIGKILL {
-			p.t.Errorf("stop node %d: %v\n%s", i, err, p.readLog(i))
-		}
-		p.running[i] = nil
-	}
-}
-
-func (p *processCluster) awaitReady(nodes ...int) {
+// start starts a node with the binary of the given version.
+func (p *processCluster) start(id, version string, flags ...string) *process.Process {
 	p.t.Helper()
-	for _, i := range nodes {
-		eventually(p.t, "node "+nodeID(i)+" is ready", func() bool { return strings.Contains(p.readLog(i), "node is ready") })
+	p.Program = programOf(version)
+	return p.Start(id, flags...)
+}
+
+func (p *processCluster) awaitReady(ids ...string) {
+	p.t.Helper()
+	for _, id := range ids {
+		eventually(p.t, "node "+id+" is ready", func() bool { return strings.Contains(p.Nodes[id].Log(), "node is ready") })
 	}
 }
 
 // runClient runs a client command of one version, and returns its output.
 func (p *processCluster) runClient(version string, args ...string) string {
 	p.t.Helper()
-	out, err := exec.Command(filepath.Join(*binariesDir, version), append(args, "--addr", strings.Join(p.addrs, ","), "--timeout", "1m")...).CombinedOutput()
+	out, err := exec.Command(programOf(version), append(args, "--addr", p.addrs, "--timeout", "1m")...).CombinedOutput()
 	if err != nil {
 		p.t.Fatalf("%s %v: %v\n%s", version, args, err, out)
 	}
 	return string(out)
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
+var eventually = poll.Every(20*time.Millisecond, testTimeout)
 
 // holders runs three goroutines that each keep renewing a lease. The test fails if a lease is lost.
 type holders struct {
@@ -165,31 +127,26 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newProcessCluster(t)
-			setting := "founders:" + strings.Join(p.addrs, ",")
+			p := newProcessCluster(t, threeNodes...)
 			if kind == "record" {
-				setting = "sqlite:" + filepath.Join(p.dir, "record.db") + "#orders"
+				p.Setting = "sqlite:" + filepath.Join(p.Dir, "record.db") + "#orders"
 			}
-			for i := range 3 {
-				p.start(i, release, "--cluster", setting)
+			for _, id := range threeNodes {
+				p.start(id, release)
 			}
-			p.awaitReady(0, 1, 2)
+			p.awaitReady("a", "b", "c")
 			h := startHolders(t, p.client)
 			// This job ends with exit code 0 when its input is closed, and with 74 if its lease is lost.
-			job := p.command(release, "job", "run", "job", "--ttl", holderTTL.String(), "--addr", strings.Join(p.addrs, ","), "--", "cat")
-			input, err := job.StdinPipe()
-			must(t, err, job.Start())
-			defer input.Close()
+			job := process.Start(t, exec.Command(programOf(release), "run", "job", "--ttl", holderTTL.String(), "--addr", p.addrs, "--", "cat"))
 
 			var grants []lease.Grant
-			replace := func(i int, version string, args ...string) {
-				t.Logf("node %s: %s %v", nodeID(i), version, args)
-				p.stop(i, syscall.SIGTERM)
-				p.start(i, version, append(args, "--cluster", setting)...)
-				p.awaitReady(i)
+			rejoin := func(id, version string, args ...string) {
+				t.Logf("node %s: %s %v", id, version, args)
+				p.start(id, version, args...)
+				p.awaitReady(id)
 				eventually(t, "the replaced node leads", func() bool {
-					leader, _ := p.client.Transfer(testContext(t), nodeID(i))
-					return leader == nodeID(i)
+					leader, _ := p.client.Transfer(testContext(t), id)
+					return leader == id
 				})
 				g, err := p.client.Acquire(testContext(t), fmt.Sprint("step/", len(grants)), "test", time.Hour)
 				must(t, err, p.client.Put(testContext(t), g, []byte(g.Name)))
@@ -199,23 +156,27 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 				grants = append(grants, g)
 				h.awaitRenewals()
 			}
-			for i := range 3 {
-				replace(i, "current")
+			replace := func(id, version string, args ...string) {
+				p.Stop(id)
+				rejoin(id, version, args...)
+			}
+			for _, id := range threeNodes {
+				replace(id, "current")
 			}
 			if release != "4d25bd2" { // later releases have both log stores
-				replace(0, "current", "--log-store", "boltdb")
-				replace(0, release, "--log-store", "boltdb")
-				replace(0, "current", "--log-store", "boltdb")
+				replace("a", "current", "--log-store", "boltdb")
+				replace("a", release, "--log-store", "boltdb")
+				replace("a", "current", "--log-store", "boltdb")
 			} else if kind == "founders" {
-				replace(0, "current", "--log-store", "boltdb")
-				p.stop(0, syscall.SIGTERM)
-				if err := p.nodeCommand(0, release, "--cluster", setting).Run(); err == nil || !strings.Contains(p.readLog(0), "format") {
-					t.Errorf("the release has to refuse a directory that uses boltdb: %v\n%s", err, p.readLog(0))
+				replace("a", "current", "--log-store", "boltdb")
+				p.Stop("a")
+				if n := p.start("a", release); n.Wait() == 0 || !strings.Contains(n.Log(), "format") {
+					t.Error("the release has to refuse a directory that uses boltdb")
 				}
-				replace(0, "current", "--log-store", "journal")
+				rejoin("a", "current", "--log-store", "journal")
 			}
-			for i := range 3 {
-				replace(i, release)
+			for _, id := range threeNodes {
+				replace(id, release)
 			}
 
 			for _, g := range grants {
@@ -226,7 +187,8 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 			if r, err := p.client.Get(testContext(t), "job"); err != nil || r.Token == 0 {
 				t.Errorf("the job's lease: %+v, %v", r, err)
 			}
-			must(t, input.Close(), job.Wait())
+			must(t, job.Stdin.Close())
+			job.WantExit(0)
 		})
 	}
 }
@@ -236,26 +198,27 @@ func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
 // and flushes.
 func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 	const release = "91b0821"
-	p := newProcessCluster(t)
-	flags := []string{"--peers", fmt.Sprintf("a=%s,b=%s,c=%s", p.addrs[0], p.addrs[1], p.addrs[2])}
-	for i := range 3 {
-		p.start(i, release, flags...)
+	p := newProcessCluster(t, threeNodes...)
+	p.Setting = "" // the first release has no --cluster
+	flags := []string{"--peers", fmt.Sprintf("a=%s,b=%s,c=%s", p.Addrs["a"], p.Addrs["b"], p.Addrs["c"])}
+	for _, id := range threeNodes {
+		p.start(id, release, flags...)
 	}
-	p.awaitReady(0, 1, 2)
+	p.awaitReady("a", "b", "c")
 	p.runClient(release, "acquire", "kept", "--owner", "holder", "--ttl", "1h")
 	p.runClient(release, "put", "kept", "--owner", "holder", "--token", "1", "--data", "cursor 7")
-	p.stop(2, syscall.SIGKILL)
+	p.Kill("c")
 	p.runClient(release, "acquire", "late", "--owner", "holder", "--ttl", "1h")
-	p.stop(1, syscall.SIGKILL)
-	p.stop(0, syscall.SIGKILL)
+	p.Kill("b")
+	p.Kill("a")
 
 	// Of the majority that starts first, only node b has the last grant.
-	p.crashAtEachWrite(1, flags...)
-	p.start(1, "current", flags...)
-	p.start(2, "current", flags...)
-	p.awaitReady(1, 2)
-	p.start(0, "current", flags...)
-	p.awaitReady(0)
+	p.crashAtEachWrite("b", flags...)
+	p.start("b", "current", flags...)
+	p.start("c", "current", flags...)
+	p.awaitReady("b", "c")
+	p.start("a", "current", flags...)
+	p.awaitReady("a")
 
 	if r, err := p.client.Get(testContext(t), "kept"); err != nil || r.Owner != "holder" || r.Token != 1 || string(r.Data) != "cursor 7" {
 		t.Errorf("got %+v, %v", r, err)
@@ -269,9 +232,9 @@ func TestBinaries_MigrateFromTheFirstRelease(t *testing.T) {
 
 	// Conversions between the log stores survive the same crashes.
 	for _, logStore := range []string{"boltdb", "journal"} {
-		p.stop(1, syscall.SIGTERM)
-		p.crashAtEachWrite(1, append(flags, "--log-store", logStore)...)
-		p.start(1, "current", append(flags, "--log-store", logStore)...)
-		p.awaitReady(1)
+		p.Stop("b")
+		p.crashAtEachWrite("b", append(flags, "--log-store", logStore)...)
+		p.start("b", "current", append(flags, "--log-store", logStore)...)
+		p.awaitReady("b")
 	}
 }

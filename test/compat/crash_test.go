@@ -5,23 +5,22 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/raftlease/raftlease"
 )
 
-// crashAtEachWrite starts this build on copies of the directory of stopped node i. For each kind of system call that
+// crashAtEachWrite starts this build on copies of the directory of a stopped node. For each kind of system call that
 // changes the directory, strace kills one run at the first call, another at the second call, and so on. The next start
 // must find the same state every time. strace counts calls per thread, so some calls may be skipped.
-func (p *processCluster) crashAtEachWrite(i int, args ...string) {
+func (p *processCluster) crashAtEachWrite(id string, args ...string) {
 	t := p.t
 	// The node opens its directory, and then ends because its port is taken.
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
 	open := func(dir string, strace ...string) (killed bool) {
-		line := append(strace, filepath.Join(*binariesDir, "current"), "node", "--id", nodeID(i), "--dir", dir, "--listen", taken.Addr().String())
+		line := append(strace, programOf("current"), "node", "--id", id, "--dir", dir, "--listen", taken.Addr().String())
 		cmd := exec.Command(line[0], append(line[1:], args...)...)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
@@ -37,7 +36,7 @@ func (p *processCluster) crashAtEachWrite(i int, args ...string) {
 	// returns what the copy then holds.
 	state := func(strace ...string) (_ string, killed bool) {
 		dir := t.TempDir()
-		must(t, os.CopyFS(dir, os.DirFS(filepath.Join(p.dir, nodeID(i)))))
+		must(t, os.CopyFS(dir, os.DirFS(p.DirOf(id))))
 		killed = open(dir, strace...)
 		if killed {
 			open(dir)

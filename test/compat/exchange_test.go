@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -18,19 +17,19 @@ func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
 		versions := []string{release, "current"}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newProcessCluster(t)
-			p.addrs = p.addrs[:1]
+			p := newProcessCluster(t, "a")
+			p.Setting = "alone"
 			begin := time.Now().Add(-time.Hour).UTC()
 			ran := func(version string, slot int) bool {
 				at := begin.Add(time.Duration(slot) * time.Minute).Format(time.RFC3339)
-				out, err := exec.Command(filepath.Join(*binariesDir, version), "run", "nightly", "--once", at, "--addr", p.addrs[0], "--", "echo", "has run").Output()
+				out, err := exec.Command(programOf(version), "run", "nightly", "--once", at, "--addr", p.addrs, "--", "echo", "has run").Output()
 				must(t, err)
 				return strings.Contains(string(out), "has run")
 			}
 			for turn := range 5 {
 				version, other := versions[turn%2], versions[1-turn%2]
-				p.start(0, version, "--cluster", "alone", "--log-store", logStore)
-				p.awaitReady(0)
+				p.start("a", version, "--log-store", logStore)
+				p.awaitReady("a")
 				_, err := p.client.Acquire(testContext(t), fmt.Sprint("turn/", turn), "test", time.Hour)
 				must(t, err)
 				all, err := p.client.List(testContext(t), "turn/")
@@ -45,11 +44,11 @@ func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
 				}
 				backup := filepath.Join(t.TempDir(), "backup")
 				p.runClient(version, "snapshot", "save", backup)
-				out, err := exec.Command(filepath.Join(*binariesDir, other), "snapshot", "restore", backup, "--dir", t.TempDir(), "--wait", "1h").CombinedOutput()
+				out, err := exec.Command(programOf(other), "snapshot", "restore", backup, "--dir", t.TempDir(), "--wait", "1h").CombinedOutput()
 				if err != nil {
 					t.Errorf("%s cannot restore a backup of %s: %v\n%s", other, version, err, out)
 				}
-				p.stop(0, syscall.SIGKILL)
+				p.Kill("a")
 			}
 		})
 	}

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"encoding/json"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // jobsRelease is the release whose replicas share jobs with those of this build.
@@ -27,9 +27,8 @@ type replicaSet struct {
 
 // replica is a process of testdata/replica. Its name starts with "old" for jobsRelease, and with "new" for this build.
 type replica struct {
-	name  string
-	cmd   *exec.Cmd
-	input io.Writer
+	*process.Process
+	name string
 }
 
 // call is an event of a replica: a job's function has started or returned.
@@ -42,10 +41,11 @@ type call struct {
 }
 
 func newReplicaSet(t *testing.T) *replicaSet {
-	p := newProcessCluster(t)
-	p.start(0, "current", "--cluster", "alone")
-	p.awaitReady(0)
-	events, err := os.OpenFile(filepath.Join(p.dir, "events"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	p := newProcessCluster(t, "a")
+	p.Setting = "alone"
+	p.start("a", "current")
+	p.awaitReady("a")
+	events, err := os.OpenFile(filepath.Join(p.Dir, "events"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	must(t, err)
 	t.Cleanup(func() { events.Close() })
 	return &replicaSet{p, events}
@@ -58,29 +58,21 @@ func (s *replicaSet) add(name string, shutdownTimeout time.Duration) *replica {
 	if strings.HasPrefix(name, "old") {
 		build = jobsRelease
 	}
-	cmd := s.command(build+"-replica", name, "-addr", s.addrs[0], "-name", name, "-version", build, "-shutdown-timeout", shutdownTimeout.String())
+	cmd := exec.Command(programOf(build+"-replica"), "-addr", s.addrs, "-name", name, "-version", build, "-shutdown-timeout", shutdownTimeout.String())
 	cmd.Stdout = s.events
-	input, err := cmd.StdinPipe()
-	must(s.t, err, cmd.Start())
-	s.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if s.t.Failed() {
-			log, _ := os.ReadFile(filepath.Join(s.dir, name+".log"))
-			s.t.Logf("log of %s:\n%s", name, log)
-		}
-	})
+	r := &replica{process.Start(s.t, cmd), name}
 	eventually(s.t, name+" competes for shards", func() bool {
 		leases, _ := s.client.List(testContext(s.t), "shards/")
 		return slices.ContainsFunc(leases, func(l lease.Record) bool { return strings.HasPrefix(l.Owner, name) })
 	})
-	return &replica{name, cmd, input}
+	return r
 }
 
 // remove shuts a replica down.
 func (s *replicaSet) remove(r *replica) {
 	s.t.Helper()
-	must(s.t, r.cmd.Process.Signal(syscall.SIGTERM), r.cmd.Wait())
+	r.Signal(syscall.SIGTERM)
+	r.WantExit(0)
 }
 
 // calls returns the events of a job so far.

@@ -112,7 +112,7 @@ func TestBinaries_ShareOneRun(t *testing.T) {
 	}
 	letSucceed := func(r *replica) {
 		t.Helper()
-		_, err := fmt.Fprintln(r.input)
+		_, err := fmt.Fprintln(r.Stdin)
 		must(t, err)
 		awaitOutcome("succeeded", "idle")
 	}
@@ -143,10 +143,10 @@ func TestBinaries_ShareOneRun(t *testing.T) {
 	trigger()
 	awaitStart(patient, 1)
 	old = s.add("old-c", 0)
-	must(t, patient.cmd.Process.Signal(syscall.SIGTERM))
+	patient.Signal(syscall.SIGTERM)
 	eventually(t, "the loop has moved", func() bool { return s.hasStarted("loop", old.name) })
 	letSucceed(patient)
-	must(t, patient.cmd.Wait())
+	patient.WantExit(0)
 
 	t.Log("a restartable run keeps its attempt on this build, and uses the next one on the release")
 	first := s.add("new-b", 0)

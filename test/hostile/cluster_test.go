@@ -1,7 +1,6 @@
 package hostile
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -16,10 +15,12 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // waitTimeout limits the wait for an expected event. It is long enough for a slow machine.
-var waitTimeout = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // cluster is a cluster of three nodes, each running as a process of the raftlease command.
 type cluster struct {
@@ -28,31 +29,27 @@ type cluster struct {
 	nodes       map[string]*node
 	id          string // the cluster ID
 	credentials clusterCredentials
-	addrs       []string // the nodes' addresses
+	processes   *process.Cluster
 	holders     *holderStats
 }
 
 // node is the process of one cluster member.
 type node struct {
+	*process.Process
 	id, addr, serverID string
-	cmd                *exec.Cmd
-	log                bytes.Buffer // read it only after the process has exited
-	done               chan struct{}
 }
 
 // startCluster starts three nodes with the credentials p and the extra flags, and waits until all know the leader.
 func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nodes: map[string]*node{}}
-	for _, id := range []string{"a", "b", "c"} {
-		n := &node{id: id, addr: loopback.Addr(t)}
-		c.nodes[id], c.addrs = n, append(c.addrs, n.addr)
-	}
-	for _, n := range c.nodes {
-		c.startNode(n, p, flags...)
+	ids := []string{"a", "b", "c"}
+	c := &cluster{t: t, nodes: map[string]*node{}, processes: process.NewCluster(t, programPath, ids...)}
+	c.processes.Env = p.environment()
+	for _, id := range ids {
+		c.nodes[id] = &node{Process: c.processes.Start(id, flags...), id: id, addr: c.processes.Addrs[id]}
 	}
 	var err error
-	c.client, err = p.open(c.addrs...)
+	c.client, err = p.open(c.processes.AddrList()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,31 +70,17 @@ func startCluster(t testing.TB, p credentials, flags ...string) *cluster {
 	return c
 }
 
-// startNode starts the process of n, which is killed at the end of the test.
-func (c *cluster) startNode(n *node, p credentials, flags ...string) {
-	n.cmd = exec.Command(programPath, append([]string{"node", "--id", n.id, "--dir", filepath.Join(c.t.TempDir(), n.id), "--listen", n.addr,
-		"--cluster", "founders:" + strings.Join(c.addrs, ",")}, flags...)...)
-	if *fullSize && c.nodes[n.id] == nil { // extra nodes run at low priority, or their CPU use would delay the renewals
-		n.cmd = exec.Command("nice", append([]string{"-n", "19"}, n.cmd.Args...)...)
+// startExtraNode starts a node that is not a founder, with an empty data directory.
+func (c *cluster) startExtraNode(id string) *node {
+	c.t.Helper()
+	addr := loopback.Addr(c.t)
+	cmd := c.processes.NodeCommand(id, "--dir", filepath.Join(c.t.TempDir(), id), "--listen", addr)
+	if *fullSize { // extra nodes run at low priority, or their CPU use would delay the renewals
+		nice := exec.Command("nice", append([]string{"-n", "19"}, cmd.Args...)...)
+		nice.Env = cmd.Env
+		cmd = nice
 	}
-	n.cmd.Env, n.cmd.Stderr = append(os.Environ(), p.environment()...), &n.log
-	must(c.t, n.cmd.Start())
-	n.done = make(chan struct{})
-	go func() {
-		defer close(n.done)
-		_ = n.cmd.Wait() // the node's log shows any failure
-	}()
-	c.t.Cleanup(func() {
-		n.kill()
-		if c.t.Failed() && c.nodes[n.id] == n {
-			c.t.Logf("log of node %s:\n%s", n.id, logTail(n.log.String()))
-		}
-	})
-}
-
-func (n *node) kill() {
-	_ = n.cmd.Process.Kill() // it may have exited already
-	<-n.done
+	return &node{Process: process.Start(c.t, cmd), id: id, addr: addr}
 }
 
 // limitUsage returns how much of the named resource limit n currently uses, or -1 if n does not report that limit.
@@ -109,8 +92,6 @@ func (c *cluster) limitUsage(n *node, of string) int {
 	}
 	return -1
 }
-
-func logTail(s string) string { return s[max(0, len(s)-8000):] }
 
 // status returns the status of a member, or the zero value if it does not respond.
 func (c *cluster) status(n *node) client.Status {
@@ -136,20 +117,10 @@ func (c *cluster) leaderAndFollower() (leader, follower *node, term uint64) {
 	return leader, follower, term
 }
 
-// alive reports whether the process of n is still running.
-func (n *node) alive() bool {
-	select {
-	case <-n.done:
-		return false
-	default:
-		return true
-	}
-}
-
 // memoryMiB returns the anonymous resident memory of n. It excludes file-backed pages, which the kernel can always
 // reclaim.
 func (n *node) memoryMiB() int {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	_, after, _ := strings.Cut(string(b), "RssAnon:")
 	kB := 0
 	_, _ = fmt.Sscan(after, &kB)
@@ -190,10 +161,5 @@ func (c *cluster) watchMemory() (peak func() int) {
 
 func (c *cluster) eventually(what string, ok func() bool) {
 	c.t.Helper()
-	for began := time.Now(); !ok(); {
-		if time.Since(began) > waitTimeout {
-			c.t.Fatalf("waited %v and it did not happen: %s", waitTimeout, what)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
+	poll.Every(20*time.Millisecond, waitTimeout)(c.t, what, ok)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // holderSpecEnv names the environment variable that makes this test binary run the holders' jobs instead of tests. Its
@@ -54,12 +54,8 @@ func (s timedClient) Renew(ctx context.Context, g lease.Grant, ttl time.Duration
 	return next, err
 }
 
-// runHolders runs the jobs of spec until standard input ends, and writes reports to standard output.
-func runHolders(spec string) error {
-	var c holderSpec
-	if err := json.Unmarshal([]byte(spec), &c); err != nil {
-		return err
-	}
+// runHolders runs the jobs of c until standard input ends, and writes reports to standard output.
+func runHolders(c holderSpec) error {
 	var mu sync.Mutex
 	var pending holderReport
 	report := func(f func(*holderReport)) {
@@ -169,27 +165,12 @@ type holderStats struct {
 // The jobs are distributed over all members.
 func (c *cluster) startHolders(spec holderSpec) {
 	c.t.Helper()
-	spec.Addrs = c.addrs
-	b, err := json.Marshal(spec)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), holderSpecEnv+"="+string(b)), os.Stderr
-	stdin, err := cmd.StdinPipe()
-	stdout, err2 := cmd.StdoutPipe()
-	if err := errors.Join(err, err2, cmd.Start()); err != nil {
-		c.t.Fatal(err)
-	}
-	h, done := &holderStats{}, make(chan struct{})
-	go func() {
-		defer close(done)
-		h.readReports(stdout)
-		_ = cmd.Wait() // the reports show any failure
-	}()
+	spec.Addrs = c.processes.AddrList()
+	h := &holderStats{}
+	p := process.Options{OnLine: process.DecodeJSON(h.addReport)}.Start(c.t, process.Self(c.t, holderSpecEnv, spec))
 	c.t.Cleanup(func() {
-		stdin.Close()
-		<-done
+		p.Stdin.Close()
+		<-p.Done() // the reports show any failure
 	})
 	c.holders = h
 	c.eventually("all jobs run", func() bool {
@@ -199,20 +180,14 @@ func (c *cluster) startHolders(spec holderSpec) {
 	})
 }
 
-func (h *holderStats) readReports(out io.Reader) {
-	for d := json.NewDecoder(out); ; {
-		var n holderReport
-		if d.Decode(&n) != nil {
-			return
-		}
-		h.mu.Lock()
-		h.startedJobs += n.Began
-		h.renewalCount += len(n.Took)
-		h.latencies = append(h.latencies, n.Took...)
-		for _, why := range n.Lost {
-			h.losses = append(h.losses, errors.New(why))
-		}
-		h.mu.Unlock()
+func (h *holderStats) addReport(r holderReport) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.startedJobs += r.Began
+	h.renewalCount += len(r.Took)
+	h.latencies = append(h.latencies, r.Took...)
+	for _, why := range r.Lost {
+		h.losses = append(h.losses, errors.New(why))
 	}
 }
 

@@ -4,10 +4,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/process"
 )
 
 var fullSize = flag.Bool("hostile.full", false, "run every load at full size, and check the latency of renewals")
@@ -30,13 +30,7 @@ const minLatencySamples = 1000
 var programPath string
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(holderSpecEnv); spec != "" {
-		if err := runHolders(spec); err != nil {
-			fmt.Fprintln(os.Stderr, "holders:", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+	process.RunIfChild(holderSpecEnv, runHolders)
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	flag.Parse()
 	if testing.Short() { // every test here needs the command, which is slow to build
@@ -51,9 +45,9 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	programPath = filepath.Join(dir, "raftlease")
-	if out, err := exec.Command("go", "build", "-o", programPath, "github.com/raftlease/raftlease/cmd/raftlease").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v: %s", err, out)
+	programPath, err = process.BuildIn(dir)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	code := m.Run()
@@ -188,7 +182,7 @@ func (c *cluster) checkWithstands(a attack, target *cluster) {
 		t.Fatalf("%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
 	for id, n := range c.nodes {
-		if !n.alive() {
+		if n.Exited() {
 			t.Fatalf("node %s has exited", id)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/loopback"
 )
 
 // sendForgedProbes sends discovery probes that claim new addresses for the members, or have made-up server IDs and
@@ -36,14 +35,13 @@ func addAndRemoveMembers(t testing.TB, c *cluster, to *node, size int) {
 	for left := size / 2; left > 0; left -= maxExtraNodes {
 		var joined []*node
 		for i := range min(left, maxExtraNodes) {
-			n := &node{id: fmt.Sprint("guest-", to.id, left-i), addr: loopback.Addr(t)}
-			c.startNode(n, credentials{})
+			n := c.startExtraNode(fmt.Sprint("guest-", to.id, left-i))
 			joined = append(joined, n)
 			c.eventually("a node has started", func() bool { return c.status(n).ID != "" })
 		}
 		c.eventually("the nodes have joined", func() bool { return len(c.status(to).Members) == len(c.nodes)+len(joined) })
 		for _, n := range joined {
-			n.kill()
+			n.Kill()
 			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			err := cl.RemoveMember(ctx, n.id)
 			cancel()

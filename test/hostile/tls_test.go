@@ -188,7 +188,7 @@ func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
 		}
 	}
 	<-time.After(3 * time.Second)
-	leader.kill()
+	leader.Kill()
 	flood.Wait()
 	if _, _, _, lost := c.holders.takeStats(); len(lost) > 0 {
 		t.Errorf("%d holders lost their leases, the first: %v", len(lost), lost[0])

@@ -14,19 +14,13 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/poll"
 )
 
 // Eventually waits for a condition, and fails the test after WaitTimeout.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	ctx := Context(t)
-	for !ok() {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("waited %v and it did not happen: %s", WaitTimeout, what)
-		}
-	}
+	poll.Every(5*time.Millisecond, WaitTimeout)(t, what, ok)
 }
 
 // Context returns a context that ends after WaitTimeout, or with the test.

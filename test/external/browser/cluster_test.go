@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -15,51 +12,35 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // ttl is the TTL of the test's leases.
 const ttl = 4 * time.Second
 
+var eventually = poll.Every(20*time.Millisecond, hangTimeout)
+
 // cluster is three node processes that can be killed, together with the holders of their leases.
 type cluster struct {
 	testing.TB
-	dir, binaryPath, founders string
-	listenAddrs, pageAddrs    map[string]string // by node
-	nodes                     map[string]*exec.Cmd
-	client                    *client.Client
-	crashByOwner              map[string]context.CancelFunc // by owner; calling the function simulates a crash of that owner
-	renewedLeases             sync.Map                      // the names of leases that have been renewed
-	holders                   sync.WaitGroup
+	nodes         *process.Cluster
+	pageAddrs     map[string]string // by node
+	client        *client.Client
+	crashByOwner  map[string]context.CancelFunc // by owner; calling the function simulates a crash of that owner
+	renewedLeases sync.Map                      // the names of leases that have been renewed
+	holders       sync.WaitGroup
 }
 
 func startCluster(t testing.TB, ids ...string) *cluster {
 	t.Helper()
-	c := &cluster{
-		TB: t, dir: t.TempDir(), listenAddrs: map[string]string{}, pageAddrs: map[string]string{}, nodes: map[string]*exec.Cmd{},
-		crashByOwner: map[string]context.CancelFunc{},
-	}
-	c.binaryPath = filepath.Join(c.dir, "raftlease")
-	build := exec.Command("go", "build", "-o", c.binaryPath, ".")
-	build.Dir = "../../../cmd/raftlease"
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the command: %v\n%s", err, out)
-	}
-	var all []string
+	c := &cluster{TB: t, nodes: process.NewCluster(t, process.Build(t), ids...), pageAddrs: map[string]string{}, crashByOwner: map[string]context.CancelFunc{}}
 	for _, id := range ids {
-		c.listenAddrs[id], c.pageAddrs[id] = loopback.Addr(t), loopback.Addr(t)
-		all = append(all, c.listenAddrs[id])
-	}
-	c.founders = "founders:" + strings.Join(all, ",")
-	t.Cleanup(func() {
-		for id := range c.nodes {
-			c.kill(id)
-		}
-	})
-	for _, id := range ids {
+		c.pageAddrs[id] = loopback.Addr(t)
 		c.start(id)
 	}
 	var err error
-	c.client, err = client.Dial(all...)
+	c.client, err = client.Dial(c.nodes.AddrList()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,39 +59,20 @@ func startCluster(t testing.TB, ids ...string) *cluster {
 
 func (c *cluster) start(id string) {
 	c.Helper()
-	cmd := exec.Command(c.binaryPath, "node", "--id", id, "--dir", filepath.Join(c.dir, id), "--listen", c.listenAddrs[id], "--http", c.pageAddrs[id],
-		"--cluster", c.founders, "--log-level", "error")
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		c.Fatal(err)
-	}
-	c.nodes[id] = cmd
-}
-
-// kill crashes a node.
-func (c *cluster) kill(id string) {
-	_ = c.nodes[id].Process.Kill()
-	_ = c.nodes[id].Wait() // reports the kill
-	delete(c.nodes, id)
+	c.nodes.Start(id, "--http", c.pageAddrs[id])
 }
 
 // awaitReady waits until the node's readiness probe succeeds.
 func (c *cluster) awaitReady(id string) {
 	c.Helper()
-	timeout := time.After(hangTimeout)
-	for {
-		if res, err := http.Get("http://" + c.pageAddrs[id] + "/readyz"); err == nil {
-			res.Body.Close()
-			if res.StatusCode == http.StatusOK {
-				return
-			}
+	eventually(c, "node "+id+" is ready", func() bool {
+		res, err := http.Get("http://" + c.pageAddrs[id] + "/readyz")
+		if err != nil {
+			return false
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-timeout:
-			c.Fatalf("node %s is not ready after %v", id, hangTimeout)
-		}
-	}
+		res.Body.Close()
+		return res.StatusCode == http.StatusOK
+	})
 }
 
 func (c *cluster) leader() string {
@@ -172,36 +134,22 @@ func (c *cluster) crashHoldersOn(host string) {
 // awaitGrant waits until the lease is held.
 func (c *cluster) awaitGrant(name string) {
 	c.Helper()
-	timeout := time.After(hangTimeout)
-	for {
+	var err error
+	eventually(c, name+" is held", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
-		_, err := c.client.Get(ctx, name)
-		cancel()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-timeout:
-			c.Fatalf("nobody has %s after %v: %v", name, hangTimeout, err)
-		}
-	}
+		defer cancel()
+		_, err = c.client.Get(ctx, name)
+		return err == nil
+	}, func() { c.Log(err) })
 }
 
 // awaitRenewal waits until a holder has renewed the lease.
 func (c *cluster) awaitRenewal(name string) {
 	c.Helper()
-	timeout := time.After(hangTimeout)
-	for {
-		if _, ok := c.renewedLeases.Load(name); ok {
-			return
-		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-timeout:
-			c.Fatalf("nobody has renewed %s after %v", name, hangTimeout)
-		}
-	}
+	eventually(c, name+" is renewed", func() bool {
+		_, ok := c.renewedLeases.Load(name)
+		return ok
+	})
 }
 
 // handOver hands the lease over to a waiter on the host, and returns when that waiter holds it.

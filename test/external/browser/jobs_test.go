@@ -49,13 +49,7 @@ func (b tab) resize(width, height int64) {
 // awaitElement waits until an element matches selector.
 func (b tab) awaitElement(selector string) {
 	b.Helper()
-	for timeout := time.After(hangTimeout); b.eval(fmt.Sprintf("!!document.querySelector(%q)", selector)) != "true"; {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-timeout:
-			b.Fatalf("nothing matches %s after %v", selector, hangTimeout)
-		}
-	}
+	eventually(b, "an element matches "+selector, func() bool { return b.eval(fmt.Sprintf("!!document.querySelector(%q)", selector)) == "true" })
 }
 
 func TestPage_Jobs(t *testing.T) {

@@ -57,7 +57,7 @@ func TestPage_ShowsFailover(t *testing.T) {
 
 	// The leader dies, together with the holders on its host.
 	c.crashHoldersOn(leader)
-	c.kill(leader)
+	c.nodes.Kill(leader)
 	b.awaitText("#side .ev", leader+" went down", "without a leader")
 	b.awaitText("h1", "Degraded: cannot tolerate another failure")
 	b.awaitText("#members .row", leader+" down for")
@@ -74,7 +74,7 @@ func TestPage_ShowsFailover(t *testing.T) {
 	}
 
 	// The node that serves the page dies, and the page reports that it is no longer live.
-	c.kill(others[0])
+	c.nodes.Kill(others[0])
 	b.awaitText("h1", others[0]+" is not responding")
 	c.start(others[0])
 	b.awaitText("#conn", "Connected to "+others[0])

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -73,26 +74,16 @@ func (b tab) text(selector string) string {
 }
 
 // awaitText waits until the elements that match selector contain all the given texts.
-func (b tab) awaitText(selector string, texts ...string) string {
+func (b tab) awaitText(selector string, texts ...string) (got string) {
 	b.Helper()
-	timeout := time.After(hangTimeout)
-	for {
-		got, missing := b.text(selector), ""
-		for _, want := range texts {
-			if !strings.Contains(got, want) {
-				missing = want
-			}
-		}
-		if missing == "" {
-			return got
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-timeout:
-			b.screenshot(b.TempDir() + "/late.png")
-			b.Fatalf("%s has no %q after %v:\n%s", selector, missing, hangTimeout, got)
-		}
-	}
+	eventually(b, fmt.Sprintf("%s contains %q", selector, texts), func() bool {
+		got = b.text(selector)
+		return !slices.ContainsFunc(texts, func(want string) bool { return !strings.Contains(got, want) })
+	}, func() {
+		b.Logf("it contains:\n%s", got)
+		b.screenshot(b.TempDir() + "/late.png")
+	})
+	return got
 }
 
 // pressKeys presses the keys in order. As with a real keyboard, no character is typed if the page consumes the key

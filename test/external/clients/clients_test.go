@@ -5,17 +5,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 const (
@@ -23,48 +22,29 @@ const (
 	typescriptDir = "../../../clients/typescript"
 )
 
+var eventually = poll.Every(50*time.Millisecond, time.Minute)
+
 // cluster is three processes that can be killed and frozen.
 type cluster struct {
 	testing.TB
-	binaryPath  string   // path of the raftlease binary
-	secretFile  string   // path of the nodes' secret file; empty in a cluster without one
-	pemFile     string   // path of the clients' credentials
-	killedIndex int      // index of the member that killLeader has ended
-	addresses   []string // of the members "0", "1" and "2"
-	processes   []*os.Process
+	nodes      *process.Cluster
+	secretFile string // path of the nodes' secret file; empty in a cluster without one
+	pemFile    string // path of the clients' credentials
+	killed     string // ID of the member that killLeader has ended
 }
 
 func startCluster(t testing.TB, secret bool) *cluster {
 	t.Helper()
-	dir := t.TempDir()
-	c := &cluster{TB: t, binaryPath: filepath.Join(dir, "raftlease"), addresses: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
-	c.output(exec.Command("go", "build", "-o", c.binaryPath, "github.com/raftlease/raftlease/cmd/raftlease"))
+	c := &cluster{TB: t, nodes: process.NewCluster(t, process.Build(t), "a", "b", "c")}
 	if secret {
-		first := c.output(c.command("secret"))
-		c.secretFile, c.pemFile = filepath.Join(dir, "secret"), filepath.Join(dir, "client.pem")
-		c.writeFile(c.secretFile, first)
+		c.secretFile, c.pemFile = filepath.Join(c.nodes.Dir, "secret"), filepath.Join(c.nodes.Dir, "client.pem")
+		c.writeFile(c.secretFile, c.output(c.nodes.Command("secret")))
 	}
-	for i, addr := range c.addresses {
-		id := fmt.Sprint(i)
-		node := c.command("node", "--id", id, "--dir", filepath.Join(dir, id), "--listen", addr,
-			"--cluster", "founders:"+strings.Join(c.addresses, ","), "--log-level", "error")
-		node.Stderr = os.Stderr
-		if err := node.Start(); err != nil {
-			t.Fatal(err)
-		}
-		c.processes = append(c.processes, node.Process)
-		t.Cleanup(func() {
-			_ = node.Process.Kill()
-			_ = node.Wait()
-		})
+	c.nodes.Env = []string{"RAFTLEASE_SECRET_FILE=" + c.secretFile}
+	for id := range c.nodes.Addrs {
+		c.nodes.Start(id)
 	}
 	return c
-}
-
-func (c *cluster) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(c.binaryPath, args...)
-	cmd.Env = append(os.Environ(), "RAFTLEASE_SECRET_FILE="+c.secretFile)
-	return cmd
 }
 
 // output runs cmd and returns its stdout. It ends the test if cmd fails.
@@ -84,7 +64,7 @@ func (c *cluster) credentials() []string {
 		return []string{"", ""}
 	}
 	var derived struct{ Name, PEM string }
-	if err := json.Unmarshal([]byte(c.output(c.command("secret", "--curl", "-o", "json"))), &derived); err != nil {
+	if err := json.Unmarshal([]byte(c.output(c.nodes.Command("secret", "--curl", "-o", "json"))), &derived); err != nil {
 		c.Fatal(err)
 	}
 	c.writeFile(c.pemFile, derived.PEM)
@@ -110,7 +90,7 @@ func (c *cluster) rotateSecret() {
 	if err != nil {
 		c.Fatal(err)
 	}
-	next := c.output(c.command("secret"))
+	next := c.output(c.nodes.Command("secret"))
 	c.writeFile(c.secretFile, next+string(old))
 	c.awaitSecret(next, true)
 	name := c.credentials()[1]
@@ -122,36 +102,28 @@ func (c *cluster) rotateSecret() {
 // awaitSecret waits until every running member accepts secret or, if accepted is false, until every one rejects it.
 func (c *cluster) awaitSecret(secret string, accepted bool) {
 	c.Helper()
-	for i, addr := range c.addresses {
-		for end := time.Now().Add(time.Minute); i != c.killedIndex; <-time.After(200 * time.Millisecond) {
-			probe := exec.Command(c.binaryPath, "ls", "--stale", "--addr", addr)
-			probe.Env = append(os.Environ(), "RAFTLEASE_SECRET="+secret)
-			if err := probe.Run(); (err == nil) == accepted {
-				break
-			}
-			if time.Now().After(end) {
-				c.Fatalf("member %d has not reloaded its secret within a minute", i)
-			}
+	for id, addr := range c.nodes.Addrs {
+		if id == c.killed {
+			continue
 		}
+		poll.Every(200*time.Millisecond, time.Minute)(c, "member "+id+" has reloaded its secret", func() bool {
+			probe := exec.Command(c.nodes.Program, "ls", "--stale", "--addr", addr)
+			probe.Env = append(os.Environ(), "RAFTLEASE_SECRET="+secret)
+			return (probe.Run() == nil) == accepted
+		})
 	}
 }
 
 // killLeader waits until there is a leader, and kills it.
 func (c *cluster) killLeader() {
 	c.Helper()
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(20 * time.Millisecond) {
-		var status struct{ LeaderID string }
-		out, _ := c.command("cluster", "status", "-o", "json", "--addr", strings.Join(c.addresses, ",")).Output()
-		if json.Unmarshal(out, &status) != nil || status.LeaderID == "" {
-			continue
-		}
-		c.killedIndex = int(status.LeaderID[0] - '0')
-		if err := c.processes[c.killedIndex].Kill(); err != nil {
-			c.Error(err)
-		}
-		return
-	}
-	c.Fatal("nobody leads within a minute")
+	var status struct{ LeaderID string }
+	eventually(c, "a member leads", func() bool {
+		out, _ := c.nodes.Command("cluster", "status", "-o", "json", "--addr", strings.Join(c.nodes.AddrList(), ",")).Output()
+		return json.Unmarshal(out, &status) == nil && status.LeaderID != ""
+	})
+	c.killed = status.LeaderID
+	c.nodes.Kill(c.killed)
 }
 
 // testVectors runs a client's program on the test vectors. It kills the leader after the first vector has
@@ -161,7 +133,7 @@ func testVectors(t *testing.T, program ...string) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, secret)
-			args := slices.Concat(program[1:], []string{vectorsFile}, c.credentials(), c.addresses)
+			args := slices.Concat(program[1:], []string{vectorsFile}, c.credentials(), c.nodes.AddrList())
 			cmd := exec.CommandContext(t.Context(), program[0], args...)
 			cmd.Stderr = os.Stderr
 			out, err := cmd.StdoutPipe()
@@ -184,8 +156,10 @@ func testVectors(t *testing.T, program ...string) {
 				case "rotate":
 					c.rotateSecret()
 				case "freeze":
-					for _, p := range c.processes {
-						_ = p.Signal(syscall.SIGSTOP) // fails for the killed leader
+					for id, node := range c.nodes.Nodes {
+						if id != c.killed {
+							node.Freeze()
+						}
 					}
 				}
 			}

@@ -19,9 +19,9 @@ func startClusterWithEnv(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	t.Setenv("MARKS", marks)
-	t.Setenv("RAFTLEASE_ADDR", strings.Join(c.addresses, ","))
-	for _, addr := range c.addresses {
-		c.output(c.command("run", "ready", "--addr", addr, "--", "true"))
+	t.Setenv("RAFTLEASE_ADDR", strings.Join(c.nodes.AddrList(), ","))
+	for _, addr := range c.nodes.AddrList() {
+		c.output(c.nodes.Command("run", "ready", "--addr", addr, "--", "true"))
 	}
 	return c
 }

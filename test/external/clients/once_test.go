@@ -18,7 +18,7 @@ import (
 // program share a schedule. The program takes a name and a slot, and prints "ran" if it has run the slot.
 func checkOnceExcludesGo(t *testing.T, c *cluster, program ...string) {
 	const name = "shared schedule"
-	store, err := client.Dial(c.addresses...)
+	store, err := client.Dial(c.nodes.AddrList()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func checkOnceExcludesGo(t *testing.T, c *cluster, program ...string) {
 			return lease.Once(t.Context(), store, lease.Job{Name: name}, slot, func(context.Context, lease.Grant) error { return nil })
 		},
 		func(slot time.Time) (bool, error) {
-			return printsRan(c.command("run", name, "--once", slot.Format(time.RFC3339), "--", "echo", "ran"))
+			return printsRan(c.nodes.Command("run", name, "--once", slot.Format(time.RFC3339), "--", "echo", "ran"))
 		},
 	}
 	// race calls all callers at the same time, and returns how many have run the slot.

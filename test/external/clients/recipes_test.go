@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -99,24 +100,24 @@ func checkLoopRecipe(s *service) {
 
 	s.setSlow(true)
 	s.awaitSlowWork(b.work)
-	b.terminate()
+	b.Signal(syscall.SIGTERM)
 	if s.recipe.finishesStep {
 		b.proxy.awaitRenewals(2)
 		s.checkNoWorkAfter(token, "the last step before an exit")
 	}
 	s.setSlow(false)
-	b.awaitExit()
+	b.Wait()
 	s.awaitWork(a, token)
 
 	a.proxy.down.Store(true)
-	a.terminate()
-	a.awaitExit()
+	a.Signal(syscall.SIGTERM)
+	a.Wait()
 }
 
 // checkScheduledRecipe checks that no slot runs twice, and that no stale slot runs after a delay.
 func checkScheduledRecipe(s *service) {
 	proxy := s.newProxy()
-	processes := []*process{s.start(proxy), s.start(proxy)}
+	processes := []*worker{s.start(proxy), s.start(proxy)}
 	awaitSkips := func(after int64) {
 		for _, p := range processes {
 			p.awaitSkippedSlot(after)
@@ -133,7 +134,7 @@ func checkScheduledRecipe(s *service) {
 	}
 	startOutage := func() (last int64) {
 		proxy.downAtRelease.Store(true)
-		s.await("the outage", proxy.down.Load)
+		eventually(s, "the outage", proxy.down.Load)
 		return s.lastWork().number
 	}
 
@@ -145,10 +146,10 @@ func checkScheduledRecipe(s *service) {
 
 	awaitSkips(startOutage())
 	for _, p := range processes {
-		p.terminate()
+		p.Signal(syscall.SIGTERM)
 	}
 	for _, p := range processes {
-		p.awaitExit()
+		p.Wait()
 	}
 	seen := map[int64]bool{}
 	for _, w := range s.work() {

@@ -15,9 +15,10 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // service is the processes that run one recipe.
@@ -25,22 +26,12 @@ type service struct {
 	*testing.T
 	cluster   *cluster
 	recipe    recipe
-	dir       string // has the processes' output, and the file that makes their jobs slow
-	processes []*process
+	dir       string // has the file that makes the jobs slow
+	processes []*worker
 }
 
 func newService(t *testing.T, c *cluster, r recipe) *service {
 	return &service{T: t, cluster: c, recipe: r, dir: t.TempDir()}
-}
-
-// await ends the test unless done returns true within a minute.
-func (s *service) await(what string, done func() bool) {
-	s.Helper()
-	for end := time.Now().Add(time.Minute); !done(); <-time.After(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.Fatalf("%s: not within a minute", what)
-		}
-	}
 }
 
 // setSlow makes each step that starts from now on last until setSlow(false).
@@ -79,7 +70,7 @@ func (s *service) lastWork() work {
 }
 
 // awaitWork returns the first number above after for which p has worked, or any process if p is nil.
-func (s *service) awaitWork(p *process, after int64) int64 {
+func (s *service) awaitWork(p *worker, after int64) int64 {
 	s.Helper()
 	steps := s.work
 	if p != nil {
@@ -91,7 +82,7 @@ func (s *service) awaitWork(p *process, after int64) int64 {
 // awaitStep returns the number of the first of steps that matches.
 func (s *service) awaitStep(what string, steps func() []work, matches func(work) bool) (number int64) {
 	s.Helper()
-	s.await(what, func() bool {
+	eventually(s, what, func() bool {
 		all := steps()
 		i := slices.IndexFunc(all, matches)
 		if i >= 0 {
@@ -126,7 +117,7 @@ type proxy struct {
 
 func (s *service) newProxy() *proxy {
 	p := &proxy{service: s}
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.cluster.addresses[0]})
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.cluster.nodes.AddrList()[0]})
 	forward.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch verb := path.Base(r.URL.Path); {
@@ -148,44 +139,23 @@ func (s *service) newProxy() *proxy {
 func (p *proxy) awaitRenewals(n int64) {
 	p.service.Helper()
 	n += p.renewals.Load()
-	p.service.await("renewals", func() bool { return p.renewals.Load() >= n })
+	eventually(p.service, "renewals", func() bool { return p.renewals.Load() >= n })
 }
 
-// process runs a recipe.
-type process struct {
+// worker is a process that runs a recipe.
+type worker struct {
+	*process.Process
 	service *service
 	proxy   *proxy
-	cmd     *exec.Cmd
-	output  string // path of the file with its stdout and stderr
-	exited  atomic.Bool
 }
 
-func (s *service) start(via *proxy) *process {
+func (s *service) start(via *proxy) *worker {
 	s.Helper()
-	output, err := os.CreateTemp(s.dir, "output")
-	if err != nil {
-		s.Fatal(err)
-	}
-	defer output.Close()
 	cmd := exec.Command(s.recipe.command[0], s.recipe.command[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.recipe.dir, output, output
+	cmd.Dir = s.recipe.dir
 	cmd.Env = append(os.Environ(), "RECIPE="+s.recipe.code, "PROXY="+via.address, "SLOW="+filepath.Join(s.dir, "slow"))
-	if err := cmd.Start(); err != nil {
-		s.Fatal(err)
-	}
-	p := &process{service: s, proxy: via, cmd: cmd, output: output.Name()}
+	p := &worker{process.Start(s, cmd), s, via}
 	s.processes = append(s.processes, p)
-	go func() {
-		_ = cmd.Wait() // some recipes end by the signal
-		p.exited.Store(true)
-	}()
-	s.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		p.awaitExit()
-		if s.Failed() {
-			s.Logf("output of process %d:\n%s", cmd.Process.Pid, readFile(s.T, p.output))
-		}
-	})
 	return p
 }
 
@@ -194,39 +164,27 @@ var (
 	skippedSlot = regexp.MustCompile(`skipped a run: slot (\S+) was still waiting`)
 )
 
-func (p *process) work() (steps []work) {
-	for _, match := range workLine.FindAllStringSubmatch(readFile(p.service.T, p.output), -1) {
+func (p *worker) work() (steps []work) {
+	for _, match := range workLine.FindAllStringSubmatch(p.Log(), -1) {
 		number, _ := strconv.ParseInt(match[2], 10, 64)
 		steps = append(steps, work{number, match[1] == "slow"})
 	}
 	return steps
 }
 
-func (p *process) awaitLog(pattern string) {
+func (p *worker) awaitLog(pattern string) {
 	p.service.Helper()
 	line := regexp.MustCompile(pattern)
-	p.service.await("the log line "+pattern, func() bool { return line.MatchString(readFile(p.service.T, p.output)) })
+	eventually(p.service, "the log line "+pattern, func() bool { return line.MatchString(p.Log()) })
 }
 
 // awaitSkippedSlot waits until p has given up a slot later than after, because a still later one was due.
-func (p *process) awaitSkippedSlot(after int64) {
+func (p *worker) awaitSkippedSlot(after int64) {
 	p.service.Helper()
-	p.service.await("a skipped slot", func() bool {
-		return slices.ContainsFunc(skippedSlot.FindAllStringSubmatch(readFile(p.service.T, p.output), -1), func(match []string) bool {
+	eventually(p.service, "a skipped slot", func() bool {
+		return slices.ContainsFunc(skippedSlot.FindAllStringSubmatch(p.Log(), -1), func(match []string) bool {
 			slot, err := time.Parse(time.RFC3339, match[1])
 			return err == nil && slot.Unix() > after
 		})
 	})
-}
-
-func (p *process) terminate() {
-	p.service.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.service.Fatalf("the process has ended early: %v", err)
-	}
-}
-
-func (p *process) awaitExit() {
-	p.service.Helper()
-	p.service.await("the exit", p.exited.Load)
 }

@@ -21,7 +21,7 @@ type raftCluster struct {
 	registryDSN string // the DSN of the registry's database; "" for a list of founders
 	dir         string
 	peers       map[string]string
-	n1, n2, n3  *process
+	n1, n2, n3  *childProcess
 	client      *client.Client
 }
 
@@ -63,7 +63,7 @@ func startCluster(t testing.TB, registryDSN string) (s *testbed, addrs []string)
 }
 
 // startNode starts a node process.
-func (s *testbed) startNode(id string) *process {
+func (s *testbed) startNode(id string) *childProcess {
 	s.t.Helper()
 	return s.startChild(childSpec{ID: id, DSN: s.registryDSN, Dir: s.dirOf(id), Listen: s.peers[id], Peers: s.peers})
 }
@@ -85,11 +85,11 @@ func (s *testbed) makeN1Leader() {
 
 // closeAll shuts all nodes down gracefully, at once.
 func (c *raftCluster) closeAll() {
-	for _, n := range []*process{c.n1, c.n2, c.n3} {
-		n.stdin.Close()
+	for _, n := range []*childProcess{c.n1, c.n2, c.n3} {
+		n.Stdin.Close()
 	}
-	for _, n := range []*process{c.n1, c.n2, c.n3} {
-		<-n.done
+	for _, n := range []*childProcess{c.n1, c.n2, c.n3} {
+		<-n.Done()
 	}
 }
 
@@ -107,24 +107,17 @@ func (s *testbed) restoreDir(id string) {
 }
 
 // awaitRejection waits until a node has exited because its directory is an outdated copy.
-func (s *testbed) awaitRejection(n *process) {
+func (s *testbed) awaitRejection(n *childProcess) {
 	s.t.Helper()
-	s.eventually(n.ID+" has exited", func() bool {
-		select {
-		case <-n.done:
-			return true
-		default:
-			return false
-		}
-	})
+	s.eventually(n.ID+" has exited", n.Exited)
 }
 
 // loseAllDisks kills all nodes and restarts them with empty disks. It declares the old disks gone in the registry,
 // as "raftlease cluster gone" does, until a new cluster has formed.
 func (s *testbed) loseAllDisks() {
 	s.t.Helper()
-	for _, n := range []*process{s.n1, s.n2, s.n3} {
-		n.kill()
+	for _, n := range []*childProcess{s.n1, s.n2, s.n3} {
+		n.Kill()
 		must(s.t, os.RemoveAll(s.dirOf(n.ID)))
 	}
 	db, err := sql.Open("pgx", s.registryDSN)

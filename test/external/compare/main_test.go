@@ -5,13 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // childEnv is the environment variable that makes this test binary run as a worker or a node. Its value is a
@@ -45,13 +46,7 @@ type report struct {
 var parallelScenarios = flag.Int("abreast", 4, "number of scenarios that run in parallel")
 
 func TestMain(m *testing.M) {
-	if spec := os.Getenv(childEnv); spec != "" {
-		if err := runChild(spec); err != nil {
-			fmt.Fprintln(os.Stderr, "child process:", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+	process.RunIfChild(childEnv, runChild)
 	flag.Parse()
 	if err := flag.Set("test.parallel", strconv.Itoa(*parallelScenarios)); err != nil {
 		panic(err)
@@ -72,11 +67,8 @@ type child struct {
 
 // runChild is the main function of a child process. It executes each line of standard input as a command, and shuts
 // down gracefully when standard input is closed.
-func runChild(spec string) error {
-	c := &child{network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), startContending: make(chan struct{})}
-	if err := json.Unmarshal([]byte(spec), &c.childSpec); err != nil {
-		return err
-	}
+func runChild(spec childSpec) error {
+	c := &child{childSpec: spec, network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), startContending: make(chan struct{})}
 	c.clock = &wallClock{offset: c.ClockOffset}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

@@ -41,7 +41,7 @@ var scenarios = []scenario{
 		}},
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
-			for _, n := range []*process{s.n1, s.n2, s.n3} {
+			for _, n := range []*childProcess{s.n1, s.n2, s.n3} {
 				n.send("step", "1h")
 			}
 		}},
@@ -68,12 +68,12 @@ var scenarios = []scenario{
 		name: "old backup restored",
 		sql:  script{wantOverlap: true, wantStale: staleRejected, run: restoreOldBackup},
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
-			s.n3.kill()
+			s.n3.Kill()
 			s.backUpDir("n3")
 			s.n3 = s.startNode("n3")
 			s.awaitReady(s.n3)
 			s.establishHolder()
-			s.n3.kill()
+			s.n3.Kill()
 			s.restoreDir("n3")
 			s.awaitRejection(s.startNode("n3"))
 			must(s.t, os.RemoveAll(s.dirOf("n3"))) // as the node's error advises
@@ -101,10 +101,10 @@ var scenarios = []scenario{
 			s.replaceDatabase(standby, func() { must(s.t, standby.Promote(testContext(s.t))) })
 		}},
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
-			s.n3.freeze() // so that it misses the latest grants
+			s.n3.Freeze() // so that it misses the latest grants
 			s.establishHolder()
-			s.n1.kill()
-			s.n3.thaw()
+			s.n1.Kill()
+			s.n3.Thaw()
 		}},
 	},
 	{
@@ -116,7 +116,7 @@ var scenarios = []scenario{
 		}},
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
-			s.n1.kill()
+			s.n1.Kill()
 		}},
 	},
 	{
@@ -136,7 +136,7 @@ var scenarios = []scenario{
 			s.n2.send("cut", s.peers["n1"])
 			s.n3.send("cut", s.peers["n1"])
 			taken()
-			for _, p := range []*process{s.a, s.n1, s.n2, s.n3} {
+			for _, p := range []*childProcess{s.a, s.n1, s.n2, s.n3} {
 				p.send("heal")
 			}
 		}},
@@ -153,8 +153,8 @@ var scenarios = []scenario{
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			lost := s.a.expectNext("lost")
-			s.n1.kill()
-			s.n2.kill()
+			s.n1.Kill()
+			s.n2.Kill()
 			lost()
 			s.n1, s.n2 = s.startNode("n1"), s.startNode("n2")
 		}},
@@ -165,10 +165,10 @@ var scenarios = []scenario{
 func freezeHolder(s *testbed) {
 	s.establishHolder()
 	taken := s.b.expectNext("act")
-	s.a.freeze()
+	s.a.Freeze()
 	taken()
 	act := s.a.expectNext("act")
-	s.a.thaw()
+	s.a.Thaw()
 	act()
 }
 

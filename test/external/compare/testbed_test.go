@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/test/poll"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 // to.
 type testbed struct {
 	t    testing.TB
-	a, b *process
+	a, b *childProcess
 	*database
 	*raftCluster
 
@@ -57,7 +58,7 @@ func (s *testbed) startWorkers(a, b childSpec) {
 	s.awaitReady(s.a, s.b)
 }
 
-func (s *testbed) awaitReady(all ...*process) {
+func (s *testbed) awaitReady(all ...*childProcess) {
 	s.t.Helper()
 	for _, p := range all {
 		s.eventually(p.ID+" is ready", func() bool { return p.reportCount("ready") > 0 })
@@ -115,16 +116,7 @@ func (s *testbed) awaitSettled() {
 
 func (s *testbed) eventually(what string, ok func() bool) {
 	s.t.Helper()
-	ctx := testContext(s.t)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			s.t.Fatalf("timed out after %v waiting until: %s", waitLimit, what)
-		}
-	}
+	poll.Every(5*time.Millisecond, waitLimit)(s.t, what, ok)
 }
 
 func testContext(t testing.TB) context.Context {

@@ -39,7 +39,7 @@ func TestStore_ClockSetBack(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				poll(t, "a grant to another owner", func() bool {
+				eventually(t, "a grant to another owner", func() bool {
 					next, err := s.Acquire(bg, g.Name, "b", time.Minute)
 					var held *lease.HeldError
 					switch {

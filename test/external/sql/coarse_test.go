@@ -82,7 +82,7 @@ func TestCoarseClock_IsDiagnosed(t *testing.T) {
 	_, s := openWithCoarseClock(t)
 	// Retry, because on a busy machine a round trip can take longer than a clock step, and Diagnose then cannot see the
 	// step.
-	poll(t, "a diagnosis with the clock's step", func() bool {
+	eventually(t, "a diagnosis with the clock's step", func() bool {
 		got, err := s.Diagnose(bg)
 		must(t, err)
 		return (got.ClockStep - windowsClockStep).Abs() <= time.Microsecond

@@ -22,7 +22,7 @@ func TestConnect(t *testing.T) {
 		acquire(t, s, "job", "a", time.Minute)
 		must(t, s.Close())
 		must(t, s.Close())
-		poll(t, "the end of the pool's goroutines", func() bool { return goleak.Find(before) == nil })
+		eventually(t, "the end of the pool's goroutines", func() bool { return goleak.Find(before) == nil })
 	})
 	if _, err := sqlstore.Connect(bg, "oracle", ""); !errors.Is(err, lease.ErrInvalid) {
 		t.Errorf("an unknown driver: error %v, want lease.ErrInvalid", err)
@@ -49,7 +49,7 @@ func TestConnect_BoundsItsPool(t *testing.T) {
 		})
 	}
 	blocked := "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%" + d.table + "%'"
-	poll(t, "a full pool", func() bool { return d.queryCount(t, blocked) >= bound })
+	eventually(t, "a full pool", func() bool { return d.queryCount(t, blocked) >= bound })
 
 	ctx, cancel := context.WithTimeout(bg, 200*time.Millisecond)
 	defer cancel()
@@ -102,7 +102,7 @@ func TestStore_CloseEndsCalls(t *testing.T) {
 	if err := awaitResult(t, "after Close", waiter); !errors.Is(err, lease.ErrClosed) {
 		t.Errorf("the waiting job: error %v, want lease.ErrClosed", err)
 	}
-	poll(t, "the end of the listener", func() bool { return d.countListeners(t) == 0 })
+	eventually(t, "the end of the listener", func() bool { return d.countListeners(t) == 0 })
 	must(t, d.newStore(t).Close())
 	must(t, d.PingContext(bg))
 }

@@ -187,7 +187,7 @@ func (d database) exec(t testing.TB, text string, args ...any) {
 		return ms
 	}
 	done := now()
-	poll(t, "the next millisecond", func() bool { return now() > done+1 })
+	eventually(t, "the next millisecond", func() bool { return now() > done+1 })
 }
 
 func (d database) begin(t testing.TB) *sql.Tx {

@@ -9,22 +9,13 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/poll"
 )
 
 // waitTimeout is how long a test waits for an expected event before it fails.
 const waitTimeout = 30 * time.Second
 
-// poll calls done until it returns true.
-func poll(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(waitTimeout); !done(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, waitTimeout)
-		}
-	}
-}
+var eventually = poll.Every(5*time.Millisecond, waitTimeout)
 
 // forceExpiry ends the lease of name as if its TTL had passed on the database's clock, or that clock had been set
 // forward.
@@ -50,7 +41,7 @@ func (d database) awaitExpiry(t testing.TB, name string) {
 		table += " WITH (NOLOCK)" // otherwise it would wait for a transaction that has locked the row
 	}
 	query := "SELECT count(*) FROM " + table + " WHERE name = '" + name + "' AND expires > " + clockExpression(d.dialect)
-	poll(t, "the end of "+name, func() bool { return d.queryCount(t, query) == 0 })
+	eventually(t, "the end of "+name, func() bool { return d.queryCount(t, query) == 0 })
 }
 
 func clockExpression(d sqlstore.Dialect) string {
@@ -90,7 +81,7 @@ func (d database) awaitLockWait(t testing.TB) {
 	case "mysql":
 		// This counter covers the whole server. INNODB_TRX would identify the transaction, but is not refreshed if it
 		// is read more than ten times a second, and the tables differ between MariaDB and MySQL.
-		poll(t, "a statement that waits for a lock", func() bool {
+		eventually(t, "a statement that waits for a lock", func() bool {
 			var name string
 			var n int64
 			if err := d.QueryRowContext(bg, "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'").Scan(&name, &n); err != nil {
@@ -102,7 +93,7 @@ func (d database) awaitLockWait(t testing.TB) {
 	default:
 		return
 	}
-	poll(t, "a statement that waits for a lock", func() bool { return d.queryCount(t, query) > 0 })
+	eventually(t, "a statement that waits for a lock", func() bool { return d.queryCount(t, query) > 0 })
 }
 
 // checkLost checks that err reports the loss of g for the given reason.

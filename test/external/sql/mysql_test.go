@@ -70,7 +70,7 @@ func TestMySQL_LockWaitTimeout(t *testing.T) {
 		_, err := s.Renew(bg, g, time.Minute)
 		done <- err
 	}()
-	poll(t, "a wait that the server ended", func() bool { return timeouts() > before })
+	eventually(t, "a wait that the server ended", func() bool { return timeouts() > before })
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // contenderEnv passes a JSON-encoded contender to a child process of this test binary.
@@ -88,49 +89,29 @@ func checkOneProcessWon(t testing.TB, outcomes []contenderResult, calls int, las
 // test.
 func startContender(t testing.TB, c contender) func(name string) contenderResult {
 	t.Helper()
-	job, err := json.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=^$")
-	cmd.Env = append(os.Environ(), contenderEnv+"="+string(job))
-	cmd.Stderr = os.Stderr
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		in.Close() // the child process exits when its input ends
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("contender %d: %v", c.ID, err)
-		}
-	})
-	responses := json.NewDecoder(out)
+	p := startDialog(t, process.Self(t, contenderEnv, c))
 	return func(name string) (o contenderResult) {
-		if _, err := fmt.Fprintln(in, name); err != nil {
-			return contenderResult{Errors: []string{err.Error()}}
-		}
-		if err := responses.Decode(&o); err != nil {
+		if err := p.Call([]byte(name), &o); err != nil {
 			return contenderResult{Errors: []string{err.Error()}}
 		}
 		return o
 	}
 }
 
+// startDialog starts a process that must exit cleanly when its input is closed at the end of the test.
+func startDialog(t testing.TB, cmd *exec.Cmd) *process.Dialog {
+	t.Helper()
+	p := process.StartDialog(t, cmd)
+	t.Cleanup(func() {
+		p.Stdin.Close()
+		p.WantExit(0)
+	})
+	return p
+}
+
 // runContender is the main function of a contender process. For each name that it reads, it makes concurrent calls and
 // writes their outcome.
-func runContender(job string) error {
-	var c contender
-	if err := json.Unmarshal([]byte(job), &c); err != nil {
-		return err
-	}
+func runContender(c contender) error {
 	store, closeDB, err := c.open()
 	if err != nil {
 		return err

@@ -160,21 +160,16 @@ var raftleaseModuleLine = regexp.MustCompile(`(?m)^.*github\.com/raftlease/raftl
 
 func startReplica(t *testing.T, program string, d database) storeCaller {
 	t.Helper()
-	cmd := exec.Command(program, d.driver, d.dsn, d.table)
-	cmd.Stderr = os.Stderr
-	stdin, err := cmd.StdinPipe()
-	must(t, err)
-	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
-	t.Cleanup(func() { must(t, errors.Join(stdin.Close(), cmd.Wait())) })
-	requests, responses := json.NewEncoder(stdin), json.NewDecoder(stdout)
+	p := startDialog(t, exec.Command(program, d.driver, d.dsn, d.table))
 	return func(call string, g lease.Grant) (lease.Grant, error) {
 		var response struct {
 			Grant lease.Grant
 			Error string
 		}
-		err := errors.Join(requests.Encode(map[string]any{"Call": call, "Grant": g}), responses.Decode(&response))
+		request, err := json.Marshal(map[string]any{"Call": call, "Grant": g})
+		if err == nil {
+			err = p.Call(request, &response)
+		}
 		if response.Error != "" {
 			err = errors.New(response.Error)
 		}

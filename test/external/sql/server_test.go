@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/raftlease/raftlease/test/process"
 	"github.com/raftlease/raftlease/test/servers"
 )
 
@@ -17,20 +18,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if job := os.Getenv(contenderEnv); job != "" {
-		if err := runContender(job); err != nil {
-			fmt.Fprintln(os.Stderr, "contender:", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
-	if job := os.Getenv(releaserEnv); job != "" {
-		if err := runReleaser(job); err != nil {
-			fmt.Fprintln(os.Stderr, "release:", err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
+	process.RunIfChild(contenderEnv, runContender)
+	process.RunIfChild(releaserEnv, runReleaser)
 	code := m.Run()
 	for _, s := range slices.Backward(runningServers) { // a pooler stops before its server
 		if err := s.Close(); err != nil {

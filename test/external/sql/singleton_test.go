@@ -70,7 +70,7 @@ func checkSingletonContract(t *testing.T, store lease.CommonStore) {
 	began := time.Now()
 	_, err := s().TryAcquire(bg, "job", "b", time.Second)
 	must(t, err)
-	poll(t, "the expiry", func() bool {
+	eventually(t, "the expiry", func() bool {
 		ok, err := s().TryAcquire(bg, "job", "a", time.Hour)
 		must(t, err)
 		return ok

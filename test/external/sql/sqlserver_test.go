@@ -69,7 +69,7 @@ func TestSQLServer_Snapshots(t *testing.T) {
 	for i := range contenders {
 		all.Go(func() {
 			for range grants {
-				poll(t, "a grant", func() bool {
+				eventually(t, "a grant", func() bool {
 					g, err := s.Acquire(bg, "job", fmt.Sprint("owner ", i), time.Minute)
 					if errors.Is(err, lease.ErrHeld) {
 						return false

@@ -46,7 +46,7 @@ func TestStore_RenewalsAreHOT(t *testing.T) {
 		return d.queryCount(t, "SELECT "+column+" FROM pg_stat_user_tables WHERE relname = '"+d.table+"'")
 	}
 	// A session reports its statistics only after it has been idle for a while.
-	poll(t, "the statistics of the table", func() bool { return stats("n_tup_upd") >= renewals })
+	eventually(t, "the statistics of the table", func() bool { return stats("n_tup_upd") >= renewals })
 	if all, hot := stats("n_tup_upd"), stats("n_tup_hot_upd"); hot < all*9/10 {
 		t.Errorf("%d of %d updates were HOT, want nearly all", hot, all)
 	}

@@ -2,11 +2,8 @@ package sqltest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // countingStore is a store that counts its Acquire calls.
@@ -32,7 +30,7 @@ func (w *countingStore) Acquire(ctx context.Context, name, owner string, ttl tim
 // awaitAcquires waits until n acquires have returned.
 func (w *countingStore) awaitAcquires(t testing.TB, n int64) {
 	t.Helper()
-	poll(t, fmt.Sprintf("%d tries", n), func() bool { return w.acquireCount.Load() >= n })
+	eventually(t, fmt.Sprintf("%d tries", n), func() bool { return w.acquireCount.Load() >= n })
 }
 
 const veryLongTime = time.Hour
@@ -98,23 +96,11 @@ const releaserEnv = "RAFTLEASE_TEST_RELEASER"
 
 func releaseInChildProcess(t testing.TB, r releaser) {
 	t.Helper()
-	text, err := json.Marshal(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), releaserEnv+"="+string(text))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	process.Start(t, process.Self(t, releaserEnv, r)).WantExit(0)
 }
 
 // runReleaser is the main function of a process that releaseInChildProcess starts.
-func runReleaser(text string) error {
-	var r releaser
-	if err := json.Unmarshal([]byte(text), &r); err != nil {
-		return err
-	}
+func runReleaser(r releaser) error {
 	db, err := openSmallPool("pgx", r.DSN)
 	if err != nil {
 		return err
@@ -185,7 +171,7 @@ func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	checkNoListener := func(what string) {
 		t.Helper()
-		poll(t, what+": the listener to stop", func() bool { return d.countListeners(t) == 0 })
+		eventually(t, what+": the listener to stop", func() bool { return d.countListeners(t) == 0 })
 		if err := goleak.Find(before); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -234,7 +220,7 @@ func TestWaiting_ManyWaiters(t *testing.T) {
 		}
 		return n
 	}
-	poll(t, "a first refusal of each", func() bool { return tries() >= processes*each })
+	eventually(t, "a first refusal of each", func() bool { return tries() >= processes*each })
 	release(t, stores[0], g)
 	for _, one := range all {
 		if err := awaitResult(t, "after all the releases", one); err != nil {
