@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 const sampleRules = "# client may leases\nbilling hold billing\nreports read billing\n"
@@ -47,18 +48,11 @@ func TestNode_EnforcesAndReloadsAccessRules(t *testing.T) {
 	nodeSecret := runCLI(t, nil, "secret").want(t, exitOK).out
 	secret, rules, addr := writeTempFile(t, "secret", nodeSecret, 0o600), writeTempFile(t, "rules", sampleRules, 0o600), loopback.Addr(t)
 	page := loopback.Addr(t)
-	cmd := newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
-		"--secret-file", secret, "--rules", rules, "--http", page)
-	var logs strings.Builder
-	cmd.Stderr = &logs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	node := process.Start(t, newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+		"--secret-file", secret, "--rules", rules, "--http", page))
 	defer func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		if err := cmd.Wait(); err != nil || !strings.Contains(logs.String(), "access rules reload failed, keeping the current rules") || t.Failed() {
-			t.Errorf("node: %v\n%s", err, logs.String())
-		}
+		node.Signal(os.Interrupt)
+		node.WantExit(exitOK, "access rules reload failed, keeping the current rules")
 	}()
 	as := func(args ...string) map[string]string {
 		derived := runCLI(t, nil, append([]string{"secret", "--secret-file", secret}, args...)...).want(t, exitOK).out

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 func TestJobs_AccessRulesApply(t *testing.T) {
@@ -14,15 +14,8 @@ func TestJobs_AccessRulesApply(t *testing.T) {
 	t.Parallel()
 	secret, addr := writeTempFile(t, "secret", runCLI(t, nil, "secret").want(t, exitOK).out, 0o600), loopback.Addr(t)
 	rules := writeTempFile(t, "rules", "oncall hold billing/report\nreports read billing\n", 0o600)
-	node := newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
-		"--secret-file", secret, "--rules", rules)
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = node.Process.Signal(os.Interrupt)
-		_ = node.Wait()
-	})
+	process.Start(t, newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone",
+		"--secret-file", secret, "--rules", rules))
 	as := func(role ...string) []string {
 		made := runCLI(t, nil, append([]string{"secret", "--secret-file", secret}, role...)...).want(t, exitOK).out
 		return []string{"--addr", addr, "--secret-file", writeTempFile(t, "secret", made, 0o600)}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // runMainVariable is the environment variable that makes this test binary run as the raftlease command.
@@ -208,31 +209,22 @@ func newProcess(t testing.TB, args ...string) *exec.Cmd {
 }
 
 // startNode starts a node process and waits until it serves.
-func startNode(t testing.TB) (addr string, cmd *exec.Cmd, logs *strings.Builder) {
+func startNode(t testing.TB) (addr string, node *process.Process) {
 	t.Helper()
-	addr, logs = loopback.Addr(t), &strings.Builder{}
-	cmd = newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone")
-	cmd.Stdout, cmd.Stderr = logs, logs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // both fail if the test has already stopped the node
-		_ = cmd.Wait()
-	})
+	addr = loopback.Addr(t)
+	node = process.Start(t, newProcess(t, "node", "--id", "a", "--dir", filepath.Join(t.TempDir(), "a"), "--listen", addr, "--cluster", "alone"))
 	runCLI(t, nil, "--addr", addr, "ls").want(t, exitOK)
-	return addr, cmd, logs
+	return addr, node
 }
 
 // A node process serves requests, and shuts down cleanly on SIGTERM.
 func TestCommand_Node(t *testing.T) {
 	t.Parallel()
-	addr, cmd, logs := startNode(t)
+	addr, node := startNode(t)
 	runCLI(t, nil, "--addr", addr, "acquire", "job", "--owner", "x", "--ttl", "10s").want(t, exitOK)
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Wait(); err != nil || strings.Contains(logs.String(), "[ERROR]") {
-		t.Errorf("node after SIGTERM: %v\n%s", err, logs.String())
+	node.Signal(syscall.SIGTERM)
+	node.WantExit(exitOK)
+	if strings.Contains(node.Log(), "[ERROR]") {
+		t.Error("the node has logged an error")
 	}
 }

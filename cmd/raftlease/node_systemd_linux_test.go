@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // A node notifies systemd that it has started, that it is alive, and that it is stopping.
@@ -20,11 +21,9 @@ func TestCommand_NodeUnderSystemd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer notifications.Close()
-	node := newProcess(t, "node", "--dir", filepath.Join(dir, "data"), "--listen", loopback.Addr(t), "--cluster", "alone")
-	node.Env = append(node.Env, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=300000")
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd := newProcess(t, "node", "--dir", filepath.Join(dir, "data"), "--listen", loopback.Addr(t), "--cluster", "alone")
+	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=300000")
+	node := process.Start(t, cmd)
 	expect := func(want string) {
 		t.Helper()
 		b := make([]byte, 100)
@@ -47,11 +46,7 @@ func TestCommand_NodeUnderSystemd(t *testing.T) {
 	expect("READY=1")
 	expect("WATCHDOG=1")
 	expect("WATCHDOG=1")
-	if err := node.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	node.Signal(syscall.SIGTERM)
 	expect("STOPPING=1")
-	if err := node.Wait(); err != nil {
-		t.Error(err)
-	}
+	node.WantExit(exitOK)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // A configuration that can never work is rejected at once, with the expected form.
@@ -32,11 +33,7 @@ func TestNode_RejectsInvalidFlags(t *testing.T) {
 func TestNode_ReportsFullQuota(t *testing.T) {
 	t.Parallel()
 	addr := loopback.Addr(t)
-	node := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--max-names", "1")
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = node.Process.Kill(), node.Wait() }()
+	process.Start(t, newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--max-names", "1"))
 	env := map[string]string{"RAFTLEASE_ADDR": addr}
 	runCLI(t, env, "acquire", "a", "--owner", "x", "--ttl", "1h").want(t, exitOK)
 	runCLI(t, env, "acquire", "b", "--owner", "x", "--ttl", "1h").want(t, exitUnavailable, "at most 1", "Check the limits")

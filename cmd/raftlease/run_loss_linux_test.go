@@ -64,12 +64,10 @@ func TestRun_StopsProgramWhenClusterIsUnreachable(t *testing.T) {
 	skipIfShort(t, "waits for the lease to expire")
 	t.Parallel()
 	withGrowingLimit(t, 3*time.Second, func(ttl time.Duration) error {
-		addr, node, _ := startNode(t)
+		addr, node := startNode(t)
 		r := startRun(t, "job", "--addr", addr, "--ttl", ttl.String(), "--", "sh", "-c", ignoreTermScript)
 		child := r.readLine()
-		if err := node.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		node.Freeze()
 		got := r.wait().want(t, exitLost)
 		wantPIDsDead(t, child)
 		return errors.Join(got.checkExit(exitLost, "expired", "jeopardy"), checkGotSIGTERM(got))

@@ -14,6 +14,7 @@ import (
 
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
 )
 
 // startThreeNodes starts a cluster of three processes and returns its addresses.
@@ -22,14 +23,7 @@ func startThreeNodes(t *testing.T) string {
 	addrs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}
 	all := strings.Join(addrs, ",")
 	for i, addr := range addrs {
-		node := newProcess(t, "node", "--id", fmt.Sprint("n", i), "--dir", t.TempDir(), "--listen", addr, "--cluster", "founders:"+all)
-		if err := node.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = node.Process.Kill()
-			_ = node.Wait()
-		})
+		process.Start(t, newProcess(t, "node", "--id", fmt.Sprint("n", i), "--dir", t.TempDir(), "--listen", addr, "--cluster", "founders:"+all))
 	}
 	runCLI(t, nil, "--addr", all, "ls").want(t, exitOK)
 	return all

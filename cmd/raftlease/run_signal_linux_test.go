@@ -64,13 +64,11 @@ func TestRun_OnLostAfterAFreeze(t *testing.T) {
 // does not wait for the release to time out.
 func TestRun_SignalEndsTheWaitWhileMembersAreFrozen(t *testing.T) {
 	t.Parallel()
-	addr, node, _ := startNode(t)
+	addr, node := startNode(t)
 	mustAcquire(t, map[string]string{"RAFTLEASE_ADDR": addr}, "job", "another")
 	r := startRun(t, "job", "--addr", addr, "--owner", "me", "--", "true")
 	waitForWaiter(t, addr, "job", "me/")
-	if err := node.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	node.Freeze()
 	r.signal(syscall.SIGTERM)
 	r.wantExit(-int(syscall.SIGTERM), "interrupted")
 }
