@@ -18,21 +18,20 @@ import (
 
 const (
 	dueJobCount = 5000
-	duePeriod   = 15 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
+	dueRounds   = 3                // the consecutive scheduled times that are measured
+	duePeriod   = 12 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
 )
 
 // BenchmarkDueTogether reports how late the last of 5,000 empty jobs starts when all are due in the same second. Each
-// of three nodes has all jobs. An iteration measures new jobs, lease.RunSchedule and jobs with full records, each on a new
-// cluster. The ratios are to lease.RunSchedule. Run it with -benchtime 1x -count 3.
+// of three nodes has all jobs. An iteration measures lease.RunSchedule and package jobs, each on a new cluster. It takes the
+// mean of several scheduled times, because a single one depends on when the garbage collector runs. Run it with
+// -benchtime 1x -count 3.
 func BenchmarkDueTogether(b *testing.B) {
 	for b.Loop() {
-		fresh := measureDue(b, openCluster(b), "new", scheduleWithRunner)
 		plain := measureDue(b, openCluster(b), "RunSchedule", scheduleWithRunSchedule)
 		c := openCluster(b)
 		storeFullRecords(c)
-		full := measureDue(b, c, "full", scheduleWithRunner)
-		b.ReportMetric(fresh.Seconds()/plain.Seconds(), "new-ratio")
-		b.ReportMetric(full.Seconds()/plain.Seconds(), "full-ratio")
+		b.ReportMetric(measureDue(b, c, "jobs", scheduleWithRunner).Seconds()/plain.Seconds(), "ratio")
 	}
 	b.ReportMetric(0, "ns/op")
 }
@@ -105,7 +104,7 @@ func scheduleWithRunSchedule(ctx context.Context, node *countingNode, first time
 	all.Wait()
 }
 
-// measureDue returns how late the last run of one scheduled time starts. It reports that, the largest share of the runs
+// measureDue returns how late the last run of a scheduled time starts, on average. It reports that, the largest share of the runs
 // that one node got, and the writes that the cluster accepted per run. It closes the cluster.
 func measureDue(b *testing.B, c *cluster, name string, schedule scheduler) time.Duration {
 	ctx, cancel := context.WithCancel(b.Context())
@@ -122,16 +121,16 @@ func measureDue(b *testing.B, c *cluster, name string, schedule scheduler) time.
 	var (
 		writes atomic.Int64
 		mu     sync.Mutex
-		delays []time.Duration
+		delays [dueRounds][]time.Duration
 		shares = make([]int, len(c.nodes))
 	)
 	for i, n := range c.nodes {
 		replicas.Go(func() {
 			schedule(ctx, &countingNode{n, b, &writes}, due, func(scheduled time.Time) {
-				if scheduled.Equal(due) {
+				if round := scheduled.Sub(due) / duePeriod; round >= 0 && round < dueRounds {
 					mu.Lock()
 					defer mu.Unlock()
-					delays = append(delays, time.Since(due))
+					delays[round] = append(delays[round], time.Since(scheduled))
 					shares[i]++
 				}
 			})
@@ -139,19 +138,23 @@ func measureDue(b *testing.B, c *cluster, name string, schedule scheduler) time.
 	}
 	<-time.After(time.Until(due) - time.Second)
 	writes.Store(0)
-	<-time.After(duePeriod)
+	<-time.After(dueRounds * duePeriod)
 
 	mu.Lock()
 	defer mu.Unlock()
-	if len(delays) != dueJobCount {
-		b.Fatalf("%s started %d runs within %v, want %d", name, len(delays), duePeriod, dueJobCount)
+	var mean time.Duration
+	for _, round := range delays {
+		if len(round) != dueJobCount {
+			b.Fatalf("%s started %d runs of one scheduled time, want %d", name, len(round), dueJobCount)
+		}
+		last := slices.Max(round)
+		b.Logf("%s: half of the runs started within %v, and all within %v", name, round[dueJobCount/2].Round(time.Millisecond), last.Round(time.Millisecond))
+		mean += last / dueRounds
 	}
-	last := slices.Max(delays)
-	b.Logf("%s: the nodes started %v runs, half of them within %v", name, shares, delays[dueJobCount/2].Round(time.Millisecond))
-	b.ReportMetric(last.Seconds(), name+"-last-s")
-	b.ReportMetric(100*float64(slices.Max(shares))/dueJobCount, name+"-%busiest")
-	b.ReportMetric(float64(writes.Load())/dueJobCount, name+"-writes/run")
-	return last
+	b.ReportMetric(mean.Seconds(), name+"-last-s")
+	b.ReportMetric(100*float64(slices.Max(shares))/(dueRounds*dueJobCount), name+"-%busiest")
+	b.ReportMetric(float64(writes.Load())/(dueRounds*dueJobCount), name+"-writes/run")
+	return mean
 }
 
 // countingNode counts the writes that the cluster accepts. Renewals and refused calls write nothing.

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// Clone returns a copy of r that can be changed without affecting r. It takes a fraction of the time of Decode.
+// Clone returns a copy of r that can be changed without affecting r. The two share the elements of Recent, which are most of
+// a record and which Add replaces instead of changing them.
 func (r *Record) Clone() *Record {
 	c := *r
 	c.Retry, c.Pause, c.Conflict, c.Control = clonePointer(r.Retry), clonePointer(r.Pause), clonePointer(r.Conflict), clonePointer(r.Control)
 	c.Current, c.LastSuccess, c.LastFailure = clonePointer(r.Current), clonePointer(r.LastSuccess), clonePointer(r.LastFailure)
-	c.Versions, c.Recent, c.Waiting = slices.Clone(r.Versions), slices.Clone(r.Recent), slices.Clone(r.Waiting)
+	c.Versions, c.Waiting = slices.Clone(r.Versions), slices.Clone(r.Waiting)
 	c.Checkpoint, c.URLs = slices.Clone(r.Checkpoint), maps.Clone(r.URLs)
 	return &c
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // The golden record sets every field, so a new field that Clone forgets fails this test.
-func TestClone_SharesNoMemory(t *testing.T) {
+func TestClone_SharesOnlyRecent(t *testing.T) {
 	data, err := os.ReadFile("testdata/record.json")
 	if err != nil {
 		t.Fatal(err)
@@ -24,9 +24,22 @@ func TestClone_SharesNoMemory(t *testing.T) {
 	checkNotShared(t, "Record", reflect.ValueOf(r), reflect.ValueOf(c))
 }
 
+func TestClone_AddLeavesTheOriginal(t *testing.T) {
+	skipped := func(hour int) Result {
+		return Result{Outcome: Skipped, ScheduledAt: timeAtHour(hour), Through: timeAtHour(hour), Times: 1}
+	}
+	for _, added := range []Result{skipped(2), {Outcome: Succeeded}} {
+		r := &Record{Recent: append(make([]Result, 0, MaxRecent), skipped(1))}
+		r.Clone().Add(added)
+		if r.Recent[0] != skipped(1) {
+			t.Errorf("adding a result that %s to a clone changed the original's to %+v", added.Outcome, r.Recent[0])
+		}
+	}
+}
+
 func checkNotShared(t *testing.T, path string, a, b reflect.Value) {
 	switch kind := a.Kind(); {
-	case a.Type() == reflect.TypeFor[time.Time]():
+	case a.Type() == reflect.TypeFor[time.Time]() || path == "Record.Recent":
 	case kind == reflect.Struct:
 		for i := range a.NumField() {
 			checkNotShared(t, path+"."+a.Type().Field(i).Name, a.Field(i), b.Field(i))

@@ -248,15 +248,15 @@ func (r *Record) Add(result Result) {
 	case Skipped:
 		r.Counts.Skipped += uint64(result.Times)
 		if len(r.Recent) > 0 && r.Current == nil { // do not merge skips from before and after a run that is still in progress
-			last := &r.Recent[0]
+			last := r.Recent[0]
 			if last.Outcome == Skipped && last.Error == result.Error && last.Through.Before(result.ScheduledAt) {
 				last.Through, last.Times, last.Ended = result.Through, last.Times+result.Times, result.Ended
+				r.Recent = slices.Concat([]Result{last}, r.Recent[1:])
 				return
 			}
 		}
 	}
-	r.Recent = slices.Insert(r.Recent, 0, result)
-	r.Recent = r.Recent[:min(len(r.Recent), MaxRecent)]
+	r.Recent = slices.Concat([]Result{result}, r.Recent[:min(len(r.Recent), MaxRecent-1)])
 }
 
 // Has reports whether result is among the outcomes that the record still keeps.
