@@ -77,6 +77,18 @@ func (o *oracle) lastPoll() (at time.Time, pod string) {
 	return o.lastPollAt, pod
 }
 
+// grantedSince returns an error unless a tenure of the lease has begun after the given time.
+func (o *oracle) grantedSince(lease string, since time.Time) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, t := range o.tenures {
+		if t.lease == lease && t.from.After(since) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no tenure has begun since %s", since.Format(timeOfDayLayout))
+}
+
 // work returns the invoices that the pods have written, and the number of their migrations.
 func (o *oracle) work() (invoices []logLine, migrations int) {
 	o.mu.Lock()

@@ -100,7 +100,7 @@ func kubeletsRejectPods(s *site) {
 	s.awaitTermination(voters[0])
 	s.awaitTermination(voters[1])
 	rejected := time.Now()
-	s.awaitPoller()
+	s.await("a new grant of the poller", func() error { return s.oracle.grantedSince("poller", rejected) })
 	s.t.Logf("the first grant came %v after the rejections", time.Since(rejected).Round(time.Second))
 	s.settle()
 	for _, p := range s.runningPods() {
