@@ -126,7 +126,7 @@ var ImportRules = []ImportRule{
 	{Path: "internal/network/deprecated", Forbidden: heavyOrConsensusDeps, Allowed: []string{"cluster", "lease"}},
 	{Path: "internal/node/service", Forbidden: heavyDeps, Allowed: []string{
 		"internal/node/access", "internal/base/async", "internal/network/deprecated", "internal/node/dispatch", "internal/leases/granter", "internal/membership", "internal/consensus/replica", "internal/leases/state",
-		"internal/network/protofield", "internal/network/wire", "transport", "transport/link", "transport/rpc", generatedPackage,
+		"internal/network/wire", "transport", "transport/link", "transport/rpc", generatedPackage,
 		"cluster", "lease", connect, protobuf,
 	}},
 	{Path: "internal/membership/votes"},
@@ -160,7 +160,6 @@ var ImportRules = []ImportRule{
 	{Path: "internal/network/dnscache"},
 	{Path: "internal/base/fsync"},
 	{Path: "internal/base/wait"},
-	{Path: "internal/network/protofield", Allowed: []string{protobuf}},
 	{Path: "internal/base/renewal", Allowed: []string{"internal/base/async"}},
 	{Path: "internal/jobstate/slotmark"},
 	{Path: "internal/network/wire", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease", generatedPackage, connect, protobuf}},
@@ -172,7 +171,7 @@ var ImportRules = []ImportRule{
 	{Path: "transport/secure", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/input"}},
 	{Path: "transport/memnet", Forbidden: heavyDeps, Allowed: []string{"transport"}},
 	{Path: "transport/rpc", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/async", "internal/base/input", "internal/network/admission", "internal/network/admission/httplimit",
-		"internal/network/protofield", "internal/base/renewal", "transport/link", "transport/secure", generatedPackage, connect, protobuf, hclog}},
+		"internal/base/renewal", "transport/link", "transport/secure", generatedPackage, connect, protobuf, hclog}},
 	{Path: generatedPackage, Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{connect, protobuf}},
 
 	// The state machine must depend on the log alone. Its own tests also check which

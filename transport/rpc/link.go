@@ -69,9 +69,6 @@ func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	case linkAcquire:
 		request = &pb.AcquireRequest{}
 	case linkRenew:
-		if r := decodeRenewal(message); r != nil {
-			return r, time.Duration(ns)
-		}
 		request = &pb.RenewRequest{}
 	case linkRelease:
 		request = &pb.ReleaseRequest{}
@@ -81,6 +78,9 @@ func decodeRequest(b []byte) (request proto.Message, timeout time.Duration) {
 	}
 	return request, time.Duration(ns)
 }
+
+// emptyResponse is the response to a call that succeeded and has no result, like nearly every renewal.
+var emptyResponse = []byte{linkSucceeded}
 
 // encodeResponse encodes the result of a handler. The caller must not modify the returned slice.
 func encodeResponse(m proto.Message, err error) []byte {
