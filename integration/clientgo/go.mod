@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261227074404-e7564489cd9b
+	github.com/raftlease/raftlease v0.0.0-20261227104030-bfc958589656
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
