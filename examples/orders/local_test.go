@@ -61,7 +61,7 @@ func TestLocal(t *testing.T) {
 		for !done() {
 			var l logLine
 			if !lines.Scan() || json.Unmarshal(lines.Bytes(), &l) != nil {
-				t.Fatalf("waiting for %s: the log ends with %q", what, lines.Text())
+				t.Fatalf("waiting for %s: the log ends with %q (error: %v)", what, lines.Text(), lines.Err())
 			}
 			switch l.Msg {
 			case "working":

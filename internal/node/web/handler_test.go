@@ -173,6 +173,9 @@ func openStream(t *testing.T, url, after string) func() message {
 				t.Fatalf("%v in %s", err, lines.Text())
 			}
 		}
+		if err := lines.Err(); err != nil {
+			t.Logf("read the stream: %v", err)
+		}
 		return m
 	}
 }
