@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -133,4 +134,38 @@ func TestRun_CheckpointIsFenced(t *testing.T) {
 			})
 		})
 	}
+}
+
+// refusingPuts is a store that fails each put while refuse is set.
+type refusingPuts struct {
+	jobs.Store
+	refuse *atomic.Bool
+}
+
+func (s refusingPuts) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	if s.refuse.Load() {
+		return lease.ErrUnavailable
+	}
+	return s.Store.Put(ctx, g, data)
+}
+
+// A change that the store has refused must not reach it with the next change of the record.
+func TestRun_RefusedCheckpointIsNotStoredLater(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		var refuse atomic.Bool
+		s.wrap = func(store jobs.Store) jobs.Store { return refusingPuts{store, &refuse} }
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
+			r.Cron("hourly", "@hourly", func(ctx context.Context, run *jobs.Run) error {
+				s.recordEvent("from %q", run.LastCheckpoint())
+				refuse.Store(true)
+				defer refuse.Store(false)
+				if err := run.Checkpoint(ctx, []byte("refused")); !errors.Is(err, lease.ErrUnavailable) {
+					t.Errorf("a checkpoint that the store refuses: %v", err)
+				}
+				return nil
+			})
+		})
+		time.Sleep(2*time.Hour + time.Minute)
+		s.wantEvents(`from ""`, `from ""`)
+	})
 }

@@ -35,6 +35,50 @@ func TestShutdown_LetsRunsFinishAndStartsNoMore(t *testing.T) {
 	})
 }
 
+// afterAcquire is a store that calls a function with each name that it has granted.
+type afterAcquire struct {
+	jobs.Store
+	granted func(name string)
+}
+
+func (s afterAcquire) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	g, err := s.Store.Acquire(ctx, name, owner, ttl)
+	if err == nil {
+		s.granted(name)
+	}
+	return g, err
+}
+
+// G11: a replica that has the job's lease when its shutdown begins, but has not started the run, leaves it to another.
+func TestShutdown_JustAfterTheAcquireStartsNoRun(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		register := func(r *jobs.Runner, replica string) {
+			r.Cron("hourly", "@hourly", func(context.Context, *jobs.Run) error {
+				s.recordEvent("%s", replica)
+				return nil
+			})
+		}
+		s.config.ShutdownTimeout = time.Minute
+		stopping, stop := context.WithCancel(t.Context())
+		defer stop()
+		s.wrap = func(store jobs.Store) jobs.Store {
+			return afterAcquire{store, func(name string) {
+				if name == "hourly" {
+					stop()
+					time.Sleep(time.Millisecond)
+				}
+			}}
+		}
+		s.startReplicas(1, register)
+		context.AfterFunc(stopping, s.replicas[0].cancel)
+		<-s.replicas[0].done
+		s.wrap = nil
+		s.startReplicas(1, register)
+		s.wantEvents("r1")
+		s.wantStatus("hourly", "idle {1 0 0 0 0}")
+	})
+}
+
 func TestShutdown_CancelsRunsAfterTheTimeoutOrAnInterrupt(t *testing.T) {
 	for _, c := range []struct {
 		timeout, want time.Duration
