@@ -158,7 +158,7 @@ func newClusterRecord(id raftstore.Identity, place string, previous cluster.Reco
 		Change:     previous.Change + 1,
 		Voters:     [][]cluster.Voter{{{Server: id.ServerID, Place: place}}},
 		TTL:        max(previous.TTL, minRecordedTTL, id.GrantDelay),
-		Token:      tokenBound(previous),
+		Token:      max(tokenBound(previous), id.MinToken), // a restore can set MinToken
 	}
 }
 
