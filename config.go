@@ -38,8 +38,8 @@ type Config struct {
 	Voters int
 
 	// Ephemeral states that Dir ends with the process, as in a container without a volume. Close then hands over the
-	// vote, saves the lease data if this node is the last voter, and declares Dir lost; a later start empties it. Set it
-	// only with sqlstore.Cluster, which cannot find this out.
+	// vote, saves the lease data if this node is the last voter, and declares Dir lost; a later start empties it. A voter
+	// that can do neither keeps Dir, as after a crash. Set it only with sqlstore.Cluster, which cannot find this out.
 	Ephemeral bool
 
 	// FirstToken is the lowest fencing token of a new cluster. It has no effect on a cluster that has
@@ -85,8 +85,8 @@ type Config struct {
 	// least 100 ms. Defaults to 4 s.
 	DiskTimeout time.Duration
 
-	// DrainTimeout limits how long Close waits for running jobs to return. With a registry, a closing voter waits up to
-	// 2.5 times as long for another node to take over its vote, or for the registry to accept the lease data. Defaults to 10 s.
+	// DrainTimeout limits how long Close waits for running jobs to return. It also sets the deadline of the whole
+	// stop, in which a voter hands over its vote or saves the lease data; see Node.Close. Defaults to 10 s.
 	DrainTimeout time.Duration
 
 	// Logger is a *slog.Logger or an hclog.Logger. The node logs changes of leader and membership at

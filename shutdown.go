@@ -45,17 +45,17 @@ func (n *Node) shutdown(cause error) error {
 	n.cancel(cause)
 	n.backgroundTasks.Wait()
 	var errs []error
-	raftStopped := true
+	raftStopped, retired := true, false
 	if n.replica != nil {
 		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
 		errs, raftStopped = append(errs, err), err == nil
 		if raftStopped {
-			n.members.Retire(n.replica)
+			retired = n.members.Retire(n.replica)
 		}
 	}
 	// A directory that Open or a later check has refused may be a copy, whose original still runs.
 	if raftStopped && n.opened && !errors.Is(n.Err(), ErrDirectory) {
-		n.members.Resign()
+		n.members.Resign(retired)
 	}
 	if n.peers != nil {
 		errs = append(errs, n.peers.Close())

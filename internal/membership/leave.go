@@ -14,9 +14,11 @@ const (
 	// voteHandoverTimeout is how long a server that will restart tries to hand over its vote. The timeout restarts when
 	// the voters change, because servers that stop together hand over their votes one at a time.
 	voteHandoverTimeout = 5 * time.Second
-	// maxLeaveExtensions is how many changes of the members extend the wait of a leaving voter. Without a limit, a
-	// crash loop elsewhere could extend it forever.
-	maxLeaveExtensions = 32
+	// stopMargin, added to three times the drain timeout, is the deadline of a stop.
+	stopMargin = 10 * time.Second
+	// finalStepsTime is the end of a stop, in which a node waits for no other. It allows retireTimeout for saving the
+	// data and again for resigning, and a second each for closing the server and flushing the log.
+	finalStepsTime = 2*retireTimeout + 2*time.Second
 	// restartStatusRetryInterval is the time between two attempts to learn the restartStatus from the registry.
 	restartStatusRetryInterval = time.Second
 )
@@ -33,8 +35,7 @@ const (
 )
 
 // leaveTimeout returns how long a stopping voter waits for the next membership change. An unknown status is treated as a
-// lost volume: a needless wait costs only seconds, but stopping too early can cost the cluster its majority. With the
-// default drain timeout the result is 25 s, which fits a pod's grace period.
+// lost volume: a needless wait costs only seconds, but stopping too early can cost the cluster its majority.
 func leaveTimeout(restart restartStatus, drainTimeout time.Duration) time.Duration {
 	if restart == restartsWithDisk {
 		return min(drainTimeout, voteHandoverTimeout)
@@ -53,48 +54,73 @@ type departure struct {
 }
 
 // leave implements Membership.Leave.
-func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration) {
+func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration, drained <-chan struct{}) {
 	if !d.cfg.hasRegistry() {
 		return
 	}
+	// Progress restarts each wait, but none goes beyond lastWaitEnd, so that the stop meets its deadline.
+	lastWaitEnd := time.Now().Add(3*drainTimeout + stopMargin - finalStepsTime)
+	startWait := func(restart restartStatus) time.Duration {
+		timeout := min(leaveTimeout(restart, drainTimeout), time.Until(lastWaitEnd))
+		d.local.setGraceDeadline(time.Now().Add(timeout))
+		return timeout
+	}
+	// A volume that ends with its replica counts as lost whatever the registry says, because the registry may not respond,
+	// and may not know of an eviction yet. Saving the data needlessly costs two writes. A node that has failed saves nothing.
+	presumedLost := ctx.Err() == nil && d.local.isEphemeral()
 	var polling sync.WaitGroup
 	defer polling.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stallTimer := time.AfterFunc(leaveTimeout(restartUnknown, drainTimeout), func() { cancel(errHandoverStalled) })
+	stallTimer := time.AfterFunc(startWait(restartUnknown), func() { cancel(errHandoverStalled) })
 	defer stallTimer.Stop()
 	// A standby announces at once that it is stopping, or it could get a vote while it waits for its jobs.
 	self := d.ids.serverID()
-	_, wasVoter := r.Members().Has(self)
-	leaving := !wasVoter
-	// A volume that ends with its replica counts as lost whatever the registry says, because the registry may not respond,
-	// and may not know of an eviction yet. Saving the data needlessly costs two writes. A node that has failed saves nothing.
-	presumedLost := ctx.Err() == nil && d.local.isEphemeral()
-	d.local.setGraceDeadline(time.Now().Add(leaveTimeout(restartUnknown, drainTimeout)))
+	leaving := !hasMember(d.roster.voters(), self)
 	d.announceLeaving(leaving, presumedLost)
+	if r == nil {
+		return
+	}
 	statuses := make(chan restartStatus)
 	polling.Go(func() { d.pollRestartStatus(ctx, statuses) })
 
 	ticker := time.NewTicker(busyInterval)
 	defer ticker.Stop()
 	restart, polled := restartUnknown, false // polled means that a registry request has succeeded or failed
-	previous, extensions := r.Members(), 0
+	previous, lastVoted := r.Members(), time.Now()
+	canSave := sync.OnceValue(func() bool { return d.cfg.Data.Check() == nil })
 	for {
 		raftChanged := r.Change()
 		members := r.Members()
-		progress := !slices.Equal(members.VoterIDs(), previous.VoterIDs()) ||
-			restart == leavesPermanently && !slices.Equal(members.All(), previous.All())
-		if progress && extensions < maxLeaveExtensions {
+		if !slices.Equal(members.VoterIDs(), previous.VoterIDs()) ||
+			restart == leavesPermanently && !slices.Equal(members.All(), previous.All()) {
 			previous = members
-			extensions++
-			stallTimer.Reset(leaveTimeout(restart, drainTimeout))
+			stallTimer.Reset(startWait(restart))
 		}
 		_, voter := members.Has(self)
-		if polled && (!voter || len(members.All()) == 1) {
-			return
+		if voter {
+			lastVoted = time.Now()
 		}
-		if leader, known := d.roster.address(r.Leader()); polled && leaving && known && r.Leader() != self {
-			d.discovery.probe(ctx, []string{leader}) // wakes the leader's reconciler
+		switch {
+		case !polled:
+		case !voter:
+			if !leaving {
+				leaving = true
+				d.announceLeaving(leaving, d.local.isLeavingForGood())
+			}
+			// A leader gives up a promotion after actionTimeout, so a longer wait for its response is useless.
+			if d.needsNoVote(ctx, r) || time.Since(lastVoted) > d.cfg.extendTimeout(actionTimeout) {
+				return
+			}
+		case members.Voters() == 1:
+			// While its jobs run, the only voter may still admit and promote a successor, and must then not exit.
+			if drained == nil && d.isLastToStop(members, canSave) {
+				return
+			}
+		default:
+			if leader, known := d.roster.address(r.Leader()); leaving && known && r.Leader() != self {
+				d.discovery.probe(ctx, []string{leader}) // wakes the leader's reconciler
+			}
 		}
 		select {
 		case result := <-statuses:
@@ -108,18 +134,52 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 				return
 			}
 			if restart != restartUnknown {
-				stallTimer.Reset(leaveTimeout(restart, drainTimeout))
+				stallTimer.Reset(startWait(restart))
 			}
+		case <-drained:
+			drained = nil
 		case <-ticker.C:
 		case <-raftChanged:
 		case <-ctx.Done():
-			if restart != restartsWithDisk && voter && context.Cause(ctx) == errHandoverStalled && len(members.All()) > 1 {
+			if restart != restartsWithDisk && voter && context.Cause(ctx) == errHandoverStalled && members.Voters() > 1 {
 				d.cfg.Logger.Warn("stopping with a vote that could not be passed on; " +
 					"the cluster loses it if this data directory does not return")
 			}
 			return
 		}
 	}
+}
+
+// needsNoVote reports whether this standby, which has announced that it is leaving, is certain not to get a vote.
+//
+// The leader may have probed it just before the announcement, and promotes it after a write of the record. If the
+// standby exited meanwhile, an only voter would be left with a configuration of two, and could neither commit nor save.
+// The leader marks its candidate before its probe (moveVote), and the standby announces before this one. So either the
+// leader sees the announcement, or the standby sees the mark.
+func (d *departure) needsNoVote(ctx context.Context, r *replica.Replica) bool {
+	leader, known := d.roster.address(r.Leader())
+	addresses := []string{leader}
+	if !known { // a leader may just have been elected
+		addresses = nil
+		for _, s := range d.roster.voters() {
+			addresses = append(addresses, s.Address)
+		}
+	}
+	for _, resp := range d.discovery.probe(ctx, addresses) {
+		if resp.IsLeader && resp.Cluster == d.ids.clusterID() {
+			return resp.Standby && !hasMember(votersOf(resp.Members), d.ids.serverID())
+		}
+	}
+	return !known
+}
+
+// isLastToStop reports whether the only voter has no member left to wait for. A running member may take the vote, or
+// needs a leader to release its leases. A silent one has probably crashed, and waiting for it would use up the time in
+// which the data must be saved. If the data cannot be saved, its return is the only way to keep the data.
+func (d *departure) isLastToStop(members replica.Members, canSave func() bool) bool {
+	others := slices.DeleteFunc(members.All(), func(id string) bool { return id == d.ids.serverID() })
+	mayRun := func(id string) bool { return d.roster.silentFor(id) < d.cfg.extendTimeout(voteHandoverTimeout) }
+	return len(others) == 0 || !slices.ContainsFunc(others, mayRun) && canSave()
 }
 
 // announceLeaving sets whether this server reports itself as leaving in probes, and wakes Run to act on the change.

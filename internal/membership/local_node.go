@@ -25,7 +25,7 @@ type localNode struct {
 	leaderUnreachable condition        // set while this follower cannot reach its leader
 	leaving           bool             // this server asks to give up its vote, or not to receive one
 	leavingForGood    bool             // this data directory is not expected to return
-	graceEnd          time.Time        // when a stopping process must expect to be killed soon; zero before Leave
+	graceEnd          time.Time        // when a stopping node gives up its current wait; zero before Leave
 	address           string           // where other nodes reach this one; "" while unknown
 	addressVerified   bool             // address was configured, or is in a list and was seen to reach this process
 

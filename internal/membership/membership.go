@@ -76,15 +76,19 @@ func (m *Membership) Wakeups() <-chan struct{} { return m.resolver.wakeups }
 //
 // Leave returns when the vote has moved or has to stay, when ctx ends, or when the members have not changed for
 // leaveTimeout. It keeps waiting while the members change, because the leader moves one vote at a time. A voter that
-// stops before its turn could cost the cluster its majority.
-func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration) {
-	m.departure.leave(ctx, r, drainTimeout)
+// stops before its turn could cost the cluster its majority. Whatever happens, Leave returns early enough for the whole
+// stop to end within three times drainTimeout plus stopMargin.
+//
+// r is nil if Raft has not started. drained must be closed when the node no longer waits for its jobs.
+func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration, drained <-chan struct{}) {
+	m.departure.leave(ctx, r, drainTimeout, drained)
 }
 
 // Retire records the end of the cluster if this server was its only voter and leaves permanently. The next cluster
 // then starts with the same lease data. It waits only for the leases that are still live, and not at all if there are
-// none. r must be closed, so that it grants nothing more. Retire retries for as long as Leave might have waited.
-func (m *Membership) Retire(r *replica.Replica) { m.recordKeeper.retire(r) }
+// none. r must be closed, so that it grants nothing more. Retire retries for as long as Leave might have waited, and
+// reports whether it has written the record.
+func (m *Membership) Retire(r *replica.Replica) (retired bool) { return m.recordKeeper.retire(r) }
 
 // Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
 // node that is not a member succeeds.

@@ -45,6 +45,8 @@ type ProbeResponse struct {
 // HandleProbe therefore probes the sender back before it responds. The members must know of that start, in case the
 // sender's data directory is later rolled back to an older copy (G5).
 func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
+	// The candidate is read before the members, so that a promotion which ends in between shows in one of them.
+	noPromotion := m.reconciler.rulesOutPromotion(probe.From)
 	id, from, members, settings := m.ids.identity(), probe.From, m.roster.members(), m.cfg.settings()
 	resp := ProbeResponse{
 		From: m.local.describe(), Cluster: id.Cluster, FounderAddresses: m.cfg.Cluster.Founders(), FounderIDs: id.Founders,
@@ -54,7 +56,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 	if r := m.local.currentReplica(); r != nil {
 		resp.IsLeader, resp.KnowsLeader, resp.Term = r.Serves(), r.Leader() != "", r.Stats().Term
 		member, _ := r.Members().Has(from.ID)
-		resp.Standby = resp.IsLeader && member && m.reconciler.isConverged()
+		resp.Standby = resp.IsLeader && (member || from.Leaving) && noPromotion
 	}
 	if id.Cluster == "" {
 		m.resolver.noticeFounder(probe)

@@ -32,8 +32,9 @@ type reconciler struct {
 	overloaded      condition     // set while this leader is starved of CPU and another voter is not; only Run uses it
 
 	mu        sync.Mutex
-	changeDue bool // a probe or a removal has called for a change since Run last checked
-	converged bool // this server leads, and has no change to make
+	changeDue bool   // a probe or a removal has called for a change since Run last checked
+	converged bool   // this server leads, and has no change to make
+	candidate string // the server that this leader is promoting; see departure.needsNoVote
 }
 
 // noticeProbe marks a membership change as due after a probe. It does so if the sender needs a change, or if the sender
@@ -79,10 +80,17 @@ func (rc *reconciler) setConverged(converged bool) {
 	rc.converged = converged
 }
 
-func (rc *reconciler) isConverged() bool {
+func (rc *reconciler) setCandidate(serverID string) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
-	return rc.converged
+	rc.candidate = serverID
+}
+
+// rulesOutPromotion reports whether this leader is not about to give a vote to the sender of a probe.
+func (rc *reconciler) rulesOutPromotion(from Server) bool {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	return rc.candidate != from.ID && (rc.converged || from.Leaving)
 }
 
 // reconcileMembers admits joining servers, and moves the voters one step toward the desired set. probed is the
@@ -175,8 +183,12 @@ func (rc *reconciler) moveVote(
 		if checkMajority(rc.votersAfter(step), rc.ids.serverID(), responses) != nil {
 			continue
 		}
-		if step.To == votes.Voter && !rc.confirmStaying(ctx, step.ID) {
-			return true
+		if step.To == votes.Voter {
+			rc.setCandidate(step.ID)
+			defer rc.setCandidate("")
+			if !rc.confirmStaying(ctx, step.ID) {
+				return true
+			}
 		}
 		return rc.applyStep(ctx, r, step, basis) == nil
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// retireTimeout is the time that each last write of a stopping node gets, even if its grace period has run out.
+	// retireTimeout is the time that each last write of a stopping node gets, even if the time for retries has run out.
 	retireTimeout = 3 * time.Second
 	// retireRetryPause is the time between two attempts at such a write.
 	retireRetryPause = 500 * time.Millisecond
@@ -28,10 +28,10 @@ const (
 // Registry.Leaving may be wrong, and the directory may indeed return. So the server first notes on disk that it is
 // writing a final record. A process that later starts with this directory revokes that record before it starts Raft
 // (see undoRetirement).
-func (k *recordKeeper) retire(r *replica.Replica) {
+func (k *recordKeeper) retire(r *replica.Replica) (retired bool) {
 	voters := k.roster.voters()
 	if !k.local.isLeavingForGood() || len(voters) != 1 || voters[0].ID != k.ids.serverID() {
-		return
+		return false
 	}
 	var final finalState
 	final.longestTTL, final.nextToken, final.served = r.FinalState()
@@ -43,11 +43,12 @@ func (k *recordKeeper) retire(r *replica.Replica) {
 		deadline = time.Time{} // without a copy, the write only shortens the next cluster's wait
 	}
 	err := retryUntil(deadline, func(ctx context.Context) error { return k.recordRetirement(ctx, final) })
-	if err := errors.Join(saveErr, err); err != nil {
-		k.cfg.Logger.Warn("the last voter stops without saving the lease data, which is lost with this data directory", "err", err)
-		return
+	if problem := errors.Join(saveErr, err); problem != nil {
+		k.cfg.Logger.Warn("the last voter stops without saving the lease data, which is lost with this data directory", "err", problem)
+	} else {
+		k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(saved))
 	}
-	k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(saved))
+	return err == nil
 }
 
 // finalState is what the only voter knows about its cluster once Raft has stopped.
@@ -154,14 +155,22 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 // Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
 // have stopped, and Retire must have returned, because the next cluster may form at once.
 //
-// The directory is first marked for reset. The statement is then true even if the directory does return (G1).
-func (m *Membership) Resign() {
+// The directory is first marked for reset. The statement is then true even if the directory does return (G1). A voter
+// that has not retired therefore does not resign, because its cluster may need the directory. It stops as if it had
+// crashed, and continues if the directory returns.
+func (m *Membership) Resign(retired bool) {
+	id := m.ids.identity()
 	resigner, ok := m.cfg.Cluster.Registry().(cluster.Resigner)
-	if !ok || !m.cfg.Ephemeral || m.ids.identity().Restored { // a restored state that has not started keeps waiting
+	if !ok || !m.cfg.Ephemeral || id.Restored { // a restored state that has not started keeps waiting
 		return
 	}
 	var deadline time.Time // no cluster waits for a standby, so a standby does not wait for the registry
-	if hasMember(m.roster.voters(), m.ids.serverID()) {
+	if hasMember(m.roster.voters(), id.ServerID) {
+		if !retired && !id.ResetOnStart {
+			m.cfg.Logger.Warn("keeping this data directory, because it still has a vote; start the node with it again, " +
+				`or, if other nodes wait for it, run the "raftlease cluster gone" command that they log`)
+			return
+		}
 		deadline = m.local.graceDeadline()
 	}
 	err := m.ids.markForReset(errors.New("its data directory is ephemeral"))

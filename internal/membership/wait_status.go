@@ -16,6 +16,9 @@ import (
 // listenAdvice is the remedy for a node that advertises an address which its peers cannot reach.
 const listenAdvice = "set --listen (Config.Listen) to an address that the other nodes can reach"
 
+// goneCommand is the command with which an operator declares a disk lost.
+const goneCommand = "raftlease cluster gone"
+
 // waitStatus explains why the node has no cluster or no leader, and what an operator can do about it.
 type waitStatus struct {
 	cfg *Config
@@ -49,7 +52,11 @@ func (w *waitStatus) set(reason string) {
 	changed := w.reason != reason
 	w.reason = reason
 	w.mu.Unlock()
-	if changed {
+	switch {
+	case !changed:
+	case strings.Contains(reason, goneCommand): // the wait may not end without an operator
+		w.cfg.Logger.Warn("waiting for the cluster", "why", reason)
+	default:
 		w.cfg.Logger.Info("waiting for the cluster", "why", reason)
 	}
 }
@@ -118,8 +125,7 @@ func (w *waitStatus) advice(ctx context.Context, places []string) string {
 			return w.lastAdvice
 		}
 	case cluster.Declarer:
-		return fmt.Sprintf(`%s; only if their disks are permanently lost, run "raftlease cluster gone %s"`,
-			start, strings.Join(places, " "))
+		return fmt.Sprintf(`%s; only if their disks are permanently lost, run "%s %s"`, start, goneCommand, strings.Join(places, " "))
 	case nil:
 		return start + `; only if their disks are permanently lost, see "raftlease cluster recover --help"`
 	}
