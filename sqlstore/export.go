@@ -1,0 +1,121 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Contents is the state of a lease store at one moment. "raftlease snapshot" converts it to and from a backup file.
+type Contents struct {
+	// Records has the leases that are held or have data, in the order of their names.
+	Records []lease.Record
+	// NextToken is larger than every token that the store has issued, for any name.
+	NextToken uint64
+}
+
+// Export returns the contents of the table at one moment, whatever the session's isolation level. It reads them in one
+// statement, which blocks writers on SQL Server. It does not read from a read-only server; see [ErrReadOnly].
+func (s *Store) Export(ctx context.Context) (Contents, error) {
+	t, err := s.readTable(ctx)
+	if err != nil {
+		return Contents{}, fmt.Errorf("export table %s: %w", s.table.quoted, err)
+	}
+	// The clock covers the tokens of deleted rows, and the rows cover tokens from before the clock was set back.
+	last := t.clockMicros + MaxClockStep.Microseconds()
+	var records []lease.Record
+	for _, name := range slices.Sorted(maps.Keys(t.rows)) {
+		row := t.rows[name]
+		last = max(last, row.token, row.dataToken)
+		r, ok := row.toLeaseRecord(name)
+		if !ok {
+			continue
+		}
+		if err := checkRecord(r); err != nil {
+			return Contents{}, fmt.Errorf("export table %s: %v; correct or delete that row", s.table.quoted, err)
+		}
+		records = append(records, r)
+	}
+	return Contents{Records: records, NextToken: uint64(last) + 1}, nil
+}
+
+// checkRecord returns an error if r has a name or data that no store accepts.
+func checkRecord(r lease.Record) error {
+	var f lease.Faults
+	f.Name(r.Name)
+	f.Data(r.Data)
+	if (len(r.Data) == 0) != (r.DataToken == 0) {
+		f.Add("DataToken", r.DataToken, "a token if there is data, and otherwise 0")
+	}
+	if err := f.Err(); err != nil {
+		return fmt.Errorf("lease %q: %w", r.Name, err)
+	}
+	return nil
+}
+
+// tableView is the whole lease table, as one statement read it.
+type tableView struct {
+	rows        map[string]*leaseRowWithData // by name
+	clockMicros int64                        // the database's time during the read
+}
+
+// readTableSQL is a lookup of all rows. It yields a row of NULLs for an empty table, so that it always reads the clock.
+const readTableSQL = `SELECT {readOnly}, {micro}, name, owner, token, ttl, expires, data_token, data
+FROM ` + singleRowTable + ` LEFT JOIN {leases}{hint} ON 1 = 1`
+
+// readTable returns a consistent view of the table.
+//
+// One statement sees one moment on PostgreSQL and SQLite. On MySQL it needs an isolation level above READ UNCOMMITTED.
+// SQL Server has no snapshots by default, so there the statement locks the whole table.
+func (s *Store) readTable(ctx context.Context) (t tableView, err error) {
+	hint := ""
+	if s.dialect.name == SQLServer.name {
+		hint = " WITH (TABLOCK, HOLDLOCK)"
+	}
+	text := s.dialect.expandTemplate(strings.Replace(readTableSQL, "{hint}", hint, 1), s.table.quoted)
+	err = (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
+		t = tableView{rows: map[string]*leaseRowWithData{}}
+		read := func(in session) error { return s.queryPrimary(ctx, in, text, nil, t.scanRow) }
+		if !s.dialect.mysqlProtocol {
+			return s.withSession(ctx, readAccess, read)
+		}
+		return s.withConnection(ctx, func(c *sql.Conn) error {
+			defer discardConnection(c) // after a failure it may have an open transaction, or the setting below
+			for _, prepare := range []string{mysqlCommit, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ"} {
+				if _, err := c.ExecContext(ctx, prepare); err != nil {
+					return markNotSent(err)
+				}
+			}
+			return withMySQLTransaction(ctx, c, read)
+		})
+	})
+	return t, err
+}
+
+// scanRow adds a result row of readTableSQL to t.
+func (t *tableView) scanRow(scan func(to ...any) error) error {
+	var readOnly bool
+	var micros int64
+	var name, owner sql.NullString
+	var token, ttl, expires, dataToken sql.NullInt64
+	var data []byte
+	switch err := scan(&readOnly, &micros, &name, &owner, &token, &ttl, &expires, &dataToken, &data); {
+	case err != nil:
+		return err
+	case readOnly:
+		return ErrReadOnly
+	case t.rows[name.String] != nil:
+		return errSeveralRows
+	}
+	t.clockMicros = max(t.clockMicros, micros)
+	if name.Valid {
+		row := leaseRow{owner: owner.String, token: token.Int64, ttl: ttl.Int64, expires: expires.Int64, now: micros / 1000}
+		t.rows[name.String] = &leaseRowWithData{leaseRow: row, dataToken: dataToken.Int64, data: data}
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	sleep "github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Import continues another store in this table. It writes the data of from, but none of its grants, and creates the
+// table if it is missing. Afterwards every new token is at least from.NextToken.
+//
+// wait is how long holders may still rely on grants of the other store: the longest TTL in use. Import blocks for that
+// long, and then writes all data in one transaction. Nothing may use the table until Import has returned nil. A wait
+// shorter than a TTL in from is [lease.ErrInvalid].
+//
+// Import refuses a table that has data or is in use, and a database whose clock would still issue tokens below
+// from.NextToken after the wait. After any error but [lease.ErrUnknownOutcome], it has written no row.
+func (s *Store) Import(ctx context.Context, from Contents, wait time.Duration) error {
+	if err := s.importContents(ctx, from, wait); err != nil {
+		return fmt.Errorf("import into table %s: %w", s.table.quoted, err)
+	}
+	return nil
+}
+
+func (s *Store) importContents(ctx context.Context, from Contents, wait time.Duration) error {
+	if err := from.validate(wait); err != nil {
+		return err
+	}
+	if err := s.Migrate(ctx); err != nil {
+		return err
+	}
+	before, err := s.readTable(ctx)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(before.checkUnused(before), before.checkClock(from.NextToken, max(wait, maxClockWait))); err != nil {
+		return err
+	}
+	// The data is written last, so that an interrupted wait leaves nothing behind.
+	if !sleep.Sleep(ctx, lease.Longer(max(wait, before.timeUntil(from.NextToken)))+2*MaxClockStep) {
+		return context.Cause(ctx)
+	}
+	after, err := s.readTable(ctx)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(after.checkUnused(before), after.checkClock(from.NextToken, 0)); err != nil {
+		return err
+	}
+	return s.writeData(ctx, from, after)
+}
+
+// maxClockWait is how long Import waits for the database's clock even if its wait is shorter. Export rounds its token up,
+// so that is slightly ahead of a correct clock.
+const maxClockWait = time.Second
+
+// validate returns a *lease.InvalidError unless c can be imported after this wait.
+func (c Contents) validate(wait time.Duration) error {
+	var f lease.Faults
+	if c.NextToken > 1<<53 {
+		f.Add("NextToken", c.NextToken, "at most 2^53")
+	}
+	var longest time.Duration
+	for _, r := range c.Records {
+		if err := checkRecord(r); err != nil {
+			return err
+		}
+		if r.DataToken >= c.NextToken {
+			f.Add("NextToken", c.NextToken, fmt.Sprintf("more than the token %d of the data of lease %q", r.DataToken, r.Name))
+			break
+		}
+		longest = max(longest, r.TTL)
+	}
+	if wait <= 0 || wait < longest {
+		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", longest))
+	}
+	return f.Err()
+}
+
+// checkUnused returns an error if t has data or a live grant, or if it has granted a lease since the view earlier.
+func (t tableView) checkUnused(earlier tableView) error {
+	names := slices.Sorted(maps.Keys(t.rows))
+	for _, name := range names {
+		if row, old := t.rows[name], earlier.rows[name]; row.live() || old == nil || old.token != row.token {
+			return inUseError(name)
+		}
+	}
+	for _, name := range names {
+		if t.rows[name].dataToken != 0 {
+			return fmt.Errorf("the table already has data, such as that of lease %q: choose another table, or delete all rows if they are obsolete", name)
+		}
+	}
+	return nil
+}
+
+func inUseError(name string) error {
+	return fmt.Errorf("the table is in use, because lease %q has been granted: stop the processes that use it, or choose another table", name)
+}
+
+// timeUntil returns how long the database's clock needs to reach token.
+func (t tableView) timeUntil(token uint64) time.Duration {
+	return time.Duration(int64(token)-t.clockMicros) * time.Microsecond
+}
+
+// checkClock returns an error unless the database's clock reaches token within this time. The first token of a name
+// without a row is that clock's reading, so nothing that is written to the table can raise it (G2).
+func (t tableView) checkClock(token uint64, within time.Duration) error {
+	behind := t.timeUntil(token)
+	if behind <= within {
+		return nil
+	}
+	return fmt.Errorf("tokens would fall: the table issues the database's time in microseconds, now %d (%s), but the old store may have reached token %d; "+
+		"correct the database's clock if it is wrong, or restore in %v, when it has passed that token",
+		t.clockMicros, time.UnixMicro(t.clockMicros).UTC().Format(time.RFC3339), token, (behind + time.Second).Truncate(time.Second))
+}
+
+// The arguments of these statements are the name, the data, the row's new token and the data's token. importUpdateSQL
+// also takes the token that the row had when it was read. Neither changes a row that was granted since that read.
+const (
+	importInsertSQL = `{begin}INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, data, updated)
+{output}VALUES ({name}, {empty}, {token}, 0, 0, {by}, {data}, {clock}){onConflict}{end}`
+	importUpdateSQL = `{begin}UPDATE {leases} SET owner = {empty}, token = {token}, ttl = 0, expires = 0, data_token = {by}, data = {data}, updated = {clock}
+{output}WHERE name = {name} AND token = {seen} AND data_token = 0{end}`
+)
+
+// writeData writes the data of from in one transaction, unless one of its names has changed since the view t.
+// Config.Timeout limits each statement and not the transaction, whose length depends on the number of names.
+func (s *Store) writeData(ctx context.Context, from Contents, t tableView) error {
+	d := s.dialect
+	expand := func(template string) string {
+		return d.expandTemplate(template, s.table.quoted, "{result}", "token",
+			"{data}", d.placeholder(2, "bytea"), "{by}", d.placeholder(4, "bigint"), "{seen}", d.placeholder(5, "bigint"))
+	}
+	insert, update := expand(importInsertSQL), expand(importUpdateSQL)
+	token := int64(from.NextToken) // keeps the tokens of these names rising even if the clock is set back
+	var conflict error
+	committing := false
+	err := s.withSession(ctx, transactionAccess, func(tx session) error {
+		for _, r := range from.Records {
+			if r.DataToken == 0 {
+				continue
+			}
+			text, args := insert, []any{r.Name, r.Data, token, int64(r.DataToken)}
+			if row := t.rows[r.Name]; row != nil {
+				text, args = update, []any{r.Name, r.Data, max(token, row.token), int64(r.DataToken), row.token}
+			}
+			changed := false
+			err := s.runAttempt(ctx, func(ctx context.Context) (err error) {
+				_, changed, err = s.writeIn(ctx, tx, text, args)
+				return err
+			})
+			if err == nil && !changed || s.isDuplicate(err) {
+				conflict = inUseError(r.Name)
+				return errPreconditionFailed
+			}
+			if err != nil {
+				return fmt.Errorf("write lease %q: %w", r.Name, err)
+			}
+		}
+		committing = true
+		return nil
+	})
+	if err == nil || errors.Is(err, errPreconditionFailed) {
+		return conflict
+	}
+	return (&call{Store: s, mayHaveWritten: committing && !s.isRejected(err)}).finalError(ctx, err)
+}
