@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/node/backup"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -65,48 +66,8 @@ be - for standard input.`,
 	}
 }
 
-func (c *cli) restoreCommand() *cobra.Command {
-	dir, wait := "", time.Duration(0)
-	cmd := &cobra.Command{
-		Use:   "restore FILE --dir DIR --wait DURATION",
-		Short: "Start a new cluster from a backup",
-		Long: `Creates the data directory DIR, from which a node starts a new cluster. DIR must be
-missing or empty. The new cluster has the data in FILE and no leases, and issues larger
-tokens than the old one. FILE may be - for standard input.
-
-First stop all nodes, and move the files out of their data directories. After the
-restore, start one node with DIR, and the others with empty directories.
-
-Holders may still be working under leases of the old cluster. The new one therefore
-grants nothing for --wait after it starts, and for at least 30 s. Set --wait to the
-longest TTL in use; a value below the TTL of a known lease is rejected. If all nodes
-have been down for long enough, "raftlease cluster recover DIR" can shorten the wait
-afterwards.`,
-		Example: `  raftlease snapshot restore orders.backup --dir /var/lib/orders --wait 1m`,
-		Args:    cobra.ExactArgs(1),
-		RunE: c.withSignals(func(_ context.Context, _ *cobra.Command, args []string) error {
-			if dir == "" {
-				return usageError{errors.New("--dir is required: pass the data directory to create for the first node of the new cluster")}
-			}
-			f, err := c.openBackup(args[0])
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			info, err := raftlease.RestoreSnapshot(dir, f, wait)
-			if err != nil {
-				return offlineError(err)
-			}
-			return c.showNewCluster(info, dir)
-		}),
-	}
-	cmd.Flags().StringVar(&dir, "dir", "", "data directory to create; must be missing or empty")
-	addWaitFlag(cmd.Flags(), &wait)
-	return cmd
-}
-
 func addWaitFlag(flags *pflag.FlagSet, wait *time.Duration) {
-	flags.DurationVar(wait, "wait", 0, "longest TTL in use; the new cluster grants nothing for this long")
+	flags.DurationVar(wait, "wait", 0, "longest TTL in use; nothing is granted for this long")
 }
 
 // offlineError gives err the right exit code for a command that works on files and contacts no cluster: 2 for invalid
@@ -190,8 +151,13 @@ func newSnapshotView(i raftlease.SnapshotInfo) snapshotView {
 
 func (c *cli) showSnapshot(i raftlease.SnapshotInfo) error {
 	return c.show(newSnapshotView(i), func(w io.Writer) {
-		text.WriteRow(w, "saved", i.Saved.Format("2006-01-02 15:04:05 MST")+" by node "+text.EscapeLine(i.Node))
-		text.WriteRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
+		saved := i.Saved.Format("2006-01-02 15:04:05 MST")
+		if backup.IsTable(i.Cluster) {
+			text.WriteRow(w, "saved", saved+" from "+text.EscapeLine(i.Node))
+		} else {
+			text.WriteRow(w, "saved", saved+" by node "+text.EscapeLine(i.Node))
+			text.WriteRow(w, "cluster", fmt.Sprintf("%s, up to log index %d", i.Cluster, i.Index))
+		}
 		text.WriteRow(w, "data", fmt.Sprintf("%s under %s", text.FormatBytes(i.Data), text.Plural(i.WithData, "name")))
 		text.WriteRow(w, "leases", fmt.Sprintf("%d, longest TTL %v (leases are not restored)", i.Leases, i.Longest))
 	})

@@ -15,21 +15,23 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/base/fsync"
 )
 
 func (c *cli) saveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "save FILE",
-		Short: "Write a backup of the cluster to a file",
-		Long: `Writes everything that the running cluster has acknowledged to FILE. An existing file is
-replaced only when the new backup is complete; a symbolic link is followed. The file contains
-the data of all leases, and only its owner can read it.
+		Short: "Write a backup of the cluster or the SQL table to a file",
+		Long: `Writes everything that the running cluster, or the table at --store, has acknowledged to
+FILE. An existing file is replaced only when the new backup is complete; a symbolic link is
+followed. The file contains the data of all leases, and only its owner can read it.
 
 FILE may be a pipe, or - for standard output. The backup is then verified in memory before
 any of it is written. With standard output, the summary goes to standard error.`,
 		Example: `  raftlease snapshot save "orders-$(date +%F).backup"
-  raftlease snapshot save - | gzip >orders.backup.gz`,
+  raftlease snapshot save - | gzip >orders.backup.gz
+  raftlease snapshot save orders.backup --store postgres://app@db/app`,
 		Args: cobra.ExactArgs(1),
 		RunE: c.withSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
 			info, err := c.saveBackup(ctx, args[0])
@@ -95,18 +97,22 @@ func followLinks(path string) (string, error) {
 	return "", fmt.Errorf("%s: too many levels of symbolic links", path)
 }
 
-// downloadBackup writes a backup to w. It gives up when no data arrives for --timeout.
+// downloadBackup writes a backup to w. It gives up when a cluster sends no data for --timeout.
 func (c *cli) downloadBackup(ctx context.Context, w io.Writer) error {
-	backend, err := c.connect()
+	backend, err := c.openStore()
 	if err != nil {
 		return err
 	}
 	defer backend.Close()
+	cluster, isCluster := backend.(*client.Client)
+	if !isCluster {
+		return c.saveTable(ctx, backend.(tableStore), w)
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("timed out: no data received for %v", c.timeout)) })
 	defer idleTimer.Stop()
-	return backend.SaveSnapshot(ctx, writerFunc(func(p []byte) (int, error) {
+	return cluster.SaveSnapshot(ctx, writerFunc(func(p []byte) (int, error) {
 		idleTimer.Reset(c.timeout)
 		return w.Write(p)
 	}))

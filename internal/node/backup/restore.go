@@ -25,6 +25,7 @@ const restoreIndexGap = 1 << 40
 func (b Backup) StartCluster(disk *raftstore.Store, wait time.Duration) error {
 	index := b.State.Index() + restoreIndexGap
 	id := membership.NewSuccessorIdentity(b.Ancestry, index, wait)
+	id.MinToken = b.minToken(time.Now().Add(id.GrantDelay))
 	return disk.Reset(id, replica.Voters(id.ServerID), index, func(w io.Writer) error {
 		return b.State.Successor(id.Cluster, index).Write(w)
 	})

@@ -1,0 +1,65 @@
+package backup
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/internal/membership"
+)
+
+// A SQL table issues the time in Unix microseconds as its tokens. A cluster that is restored from a table counts on from
+// there, and grants far fewer than a million leases per second. So the tokens of a table, and of the clusters that
+// descend from it, stay behind that clock. It bounds the tokens that they have issued since a backup (G2).
+
+// tablePrefix begins the cluster ID in the backup of a table. The ID of a real cluster is hexadecimal.
+const tablePrefix = "table-"
+
+// IsTable reports whether the cluster ID of a backup stands for a SQL table.
+func IsTable(clusterID string) bool { return strings.HasPrefix(clusterID, tablePrefix) }
+
+// FromTable returns the backup of a SQL table with these records, whose tokens are all below nextToken. source names
+// the table for people.
+func FromTable(source string, saved time.Time, nextToken uint64, records []state.Lease) Backup {
+	// A table may give one token to grants of different names, which a snapshot does not allow. Raising their tokens is
+	// harmless, because no grant is ever restored.
+	records = slices.SortedFunc(slices.Values(records), func(a, b state.Lease) int { return cmp.Compare(a.Token, b.Token) })
+	var last uint64
+	for i, l := range records {
+		if l.Token != 0 {
+			last = max(l.Token, l.DataToken, last+1)
+			records[i].Token = last
+		}
+	}
+	// The ID becomes the origin of the restored cluster, so it must differ from that of every other service.
+	var random [8]byte
+	rand.Read(random[:])
+	id := fmt.Sprintf("%s%x", tablePrefix, random)
+	return Backup{
+		Saved: saved.UTC(), Node: source, Ancestry: membership.Ancestry{Clusters: []string{id}},
+		State: state.Assemble(id, 0, max(nextToken, last+1), records),
+	}
+}
+
+// ClockToken returns the token that a table would issue at the time now, if b comes from a table or from a cluster that
+// descends from one. Otherwise it returns 0.
+func (b Backup) ClockToken(now time.Time) uint64 {
+	if !slices.ContainsFunc(b.Clusters, IsTable) {
+		return 0
+	}
+	return uint64(max(0, now.UnixMicro()))
+}
+
+// minToken returns the lowest token of a cluster that is restored from b and grants nothing before the time start. It
+// returns 0 if b has no table in its ancestry.
+func (b Backup) minToken(start time.Time) uint64 {
+	token := b.ClockToken(start)
+	if IsTable(b.Clusters[len(b.Clusters)-1]) { // the database's clock may be ahead of this host's
+		token = max(token, b.State.NextToken()+uint64(max(0, start.Sub(b.Saved).Microseconds())))
+	}
+	return token
+}
