@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -31,9 +33,19 @@ var imageArgs = map[string][]string{
 	"example.com/orders:broken":       {"-dir="},
 }
 
+// These images run other programs than examples/orders. Those are built only for -lab.jobs.
+const commandImage, moveImage = "example.com/raftlease:1", "example.com/move:1"
+
+// programOf returns the executable of an image, which has the image's name.
+func (c *controlPlane) programOf(image string) string {
+	name, _, _ := strings.Cut(path.Base(image), ":")
+	return filepath.Join(c.programDir, name)
+}
+
 type container struct {
 	Name, Image string
 	Args        []string
+	Stdin       bool
 	Ports       []struct {
 		Name          string
 		ContainerPort int
@@ -79,9 +91,12 @@ func httpGet(url string, timeout time.Duration) ([]byte, error) {
 	return body, err
 }
 
-// start starts the pod's container, and first its sandbox if there is none.
+// start starts the pod's next container, and first its sandbox if there is none.
 func (w *worker) start() error {
 	c := w.pod.Spec.Containers[0]
+	if w.initializing() {
+		c = w.pod.Spec.InitContainers[w.initDone]
+	}
 	env, err := w.environment(c)
 	if err != nil {
 		return err
@@ -99,7 +114,7 @@ func (w *worker) start() error {
 			return err
 		}
 	}
-	cmd := exec.Command(lab.program, slices.Concat(imageArgs[c.Image], c.Args)...)
+	cmd := exec.Command(lab.programOf(c.Image), slices.Concat(imageArgs[c.Image], c.Args)...)
 	user := w.pod.Spec.SecurityContext
 	cmd.Env, cmd.Dir = env, "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user.RunAsUser, Gid: user.RunAsGroup}}
@@ -108,6 +123,13 @@ func (w *worker) start() error {
 		return err
 	}
 	cmd.Stderr = cmd.Stdout
+	var stdin io.WriteCloser
+	if c.Stdin {
+		stdin, err = cmd.StdinPipe()
+		if err != nil {
+			return err
+		}
+	}
 	err = w.sandbox.do(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWUTS); err != nil {
 			return err
@@ -137,8 +159,12 @@ func (w *worker) start() error {
 	go func() {
 		defer close(p.done)
 		w.site.readLog(name, fmt.Sprint(name, "/", p.os.Pid), output)
-		w.site.logf("pod %s has exited: %v", name, cmd.Wait())
+		p.exitErr = cmd.Wait()
+		w.site.logf("pod %s has exited: %v", name, p.exitErr)
 	}()
+	if c.Stdin {
+		w.site.kubelet.stdinByPod.Store(name, stdin)
+	}
 	w.process = p
 	w.startCount++
 	return nil

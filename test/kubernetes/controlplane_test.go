@@ -31,7 +31,7 @@ type object = map[string]any
 
 // controlPlane runs the real Kubernetes daemons, and has an administrator's client for them.
 type controlPlane struct {
-	program, stateDir, logDir string // the example service's executable; the directories for state and logs
+	programDir, stateDir, logDir string // the directories for the pods' executables, for state and for logs
 
 	ca        []byte
 	token     string
@@ -41,8 +41,8 @@ type controlPlane struct {
 
 func (c *controlPlane) statePath(name string) string { return filepath.Join(c.stateDir, name) }
 
-func startControlPlane(program, state, logs string) (*controlPlane, error) {
-	c := &controlPlane{program: program, stateDir: state, logDir: logs, token: rand.Text()}
+func startControlPlane(programs, state, logs string) (*controlPlane, error) {
+	c := &controlPlane{programDir: programs, stateDir: state, logDir: logs, token: rand.Text()}
 	if err := c.writeCredentials(); err != nil {
 		return nil, err
 	}

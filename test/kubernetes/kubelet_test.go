@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -79,7 +80,7 @@ type pod struct {
 	Spec struct {
 		NodeName, ServiceAccountName string
 		SecurityContext              struct{ RunAsUser, RunAsGroup uint32 }
-		Containers                   []container
+		InitContainers, Containers   []container
 		Volumes                      []struct {
 			Name                  string
 			Projected             *struct{}
@@ -101,8 +102,9 @@ func (p *pod) ready() bool {
 
 // kubelet stands in for the kubelets of all machines of a site.
 type kubelet struct {
-	site    *site
-	running sync.WaitGroup
+	site       *site
+	running    sync.WaitGroup
+	stdinByPod sync.Map // the io.WriteCloser of each container with stdin, by the pod's name
 
 	mu      sync.Mutex
 	pods    map[string]*pod    // by UID, as the API server has them
@@ -186,4 +188,16 @@ func (k *kubelet) evict(p *pod) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.workers[p.Metadata.UID].evicted.Store(true)
+}
+
+// attach sends input to a pod's container and closes its standard input, as "kubectl attach -i" does through a real kubelet.
+func (k *kubelet) attach(pod string, input io.Reader) {
+	k.site.t.Helper()
+	value, _ := k.stdinByPod.Load(pod)
+	stdin, ok := value.(io.WriteCloser)
+	if !ok {
+		k.site.t.Fatalf("pod %s has started no container with stdin", pod)
+	}
+	_, err := io.Copy(stdin, input)
+	k.site.must(errors.Join(err, stdin.Close()))
 }

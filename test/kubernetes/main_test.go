@@ -73,7 +73,7 @@ func checkHost() error {
 	return nil
 }
 
-// runIsolated builds the example service and runs this test binary again in new namespaces. There the binary is process
+// runIsolated builds the programs of the pods and runs this test binary again in new namespaces. There the binary is process
 // 1, so the kernel ends all daemons and pods when it exits.
 func runIsolated() (code int, err error) {
 	dir, err := os.MkdirTemp("", "raftlease-lab-")
@@ -83,8 +83,12 @@ func runIsolated() (code int, err error) {
 	if err := os.Chmod(dir, 0o755); err != nil { // the pods do not run as root
 		return 0, err
 	}
-	program := filepath.Join(dir, "orders")
-	if err := runProgram("", "go", "build", "-o", program, "../../examples/orders"); err != nil {
+	programs := filepath.Join(dir, "bin")
+	build := []string{"build", "-o", programs + "/", "../../examples/orders"}
+	if *jobsEnabled {
+		build = append(build, "../../cmd/raftlease", "../external/move")
+	}
+	if err := runProgram("", "go", build...); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
 	// The scenarios mostly wait, so run more of them at once than there are CPUs. A -test.parallel flag from the user
@@ -93,7 +97,7 @@ func runIsolated() (code int, err error) {
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), labDirEnv+"="+dir), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID, Pdeathsig: unix.SIGKILL}
 	if err := cmd.Run(); err != nil {
-		return 0, errors.Join(fmt.Errorf("%w; the logs are in %s", err, filepath.Join(dir, "logs")), os.Remove(program))
+		return 0, errors.Join(fmt.Errorf("%w; the logs are in %s", err, filepath.Join(dir, "logs")), os.RemoveAll(programs))
 	}
 	return 0, os.RemoveAll(dir)
 }
@@ -113,7 +117,7 @@ func runInside(m *testing.M, dir string) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	lab, err = startControlPlane(filepath.Join(dir, "orders"), state, logs)
+	lab, err = startControlPlane(filepath.Join(dir, "bin"), state, logs)
 	if err != nil {
 		return 0, err
 	}

@@ -26,6 +26,7 @@ type worker struct {
 	sandbox         *sandbox // nil before the first start and after a power cut
 	process         *process // nil while the container does not run
 	startCount      int
+	initDone        int       // the number of init containers that have succeeded
 	nextStartAt     time.Time // the earliest time for the next start
 	tokenRefreshAt  time.Time // when to refresh the service account token
 	linkDown        bool
@@ -45,6 +46,10 @@ func (w *worker) run(ctx context.Context) {
 			w.site.reportError(w.sandbox.setLinkUp(!cut))
 			w.linkDown, w.publishedStatus = cut, ""
 		}
+		if w.process != nil && w.process.exited() && w.initializing() && w.process.exitErr == nil {
+			w.process, w.startCount = nil, 0
+			w.initDone++
+		}
 		if w.process != nil && w.process.exited() {
 			w.process = nil
 			w.nextStartAt = time.Now().Add(min(time.Second<<min(w.startCount-1, 4), 10*time.Second)) // a real kubelet backs off to 5 minutes
@@ -54,6 +59,9 @@ func (w *worker) run(ctx context.Context) {
 		}
 	}
 }
+
+// initializing reports whether an init container has yet to succeed.
+func (w *worker) initializing() bool { return w.initDone < len(w.pod.Spec.InitContainers) }
 
 // crash ends the pod's process. The network goes first, so that no peer receives a TCP reset.
 func (w *worker) crash() {
@@ -96,6 +104,10 @@ func (w *worker) sync() (done bool) {
 			w.site.logf("start pod %s: %v", w.pod.Metadata.Name, err)
 			w.nextStartAt = time.Now().Add(2 * time.Second)
 		}
+	case w.process != nil && w.initializing():
+		c := w.pod.Spec.InitContainers[w.initDone]
+		running := object{"running": object{"startedAt": w.process.began.UTC().Format(time.RFC3339)}}
+		w.publishStatus("Pending", nil, object{"initContainerStatuses": []object{{"name": c.Name, "image": c.Image, "state": running}}})
 	case w.process == nil && w.startCount > 0:
 		w.publishStatus("Running", object{"waiting": object{"reason": "CrashLoopBackOff"}}, nil)
 	case w.process != nil && time.Since(w.process.began) > statusDelay:
@@ -112,7 +124,7 @@ func (w *worker) sync() (done bool) {
 // that status. state is the container's state, or nil for a pod without a container.
 func (w *worker) publishStatus(phase string, state, more object) bool {
 	started, ready := w.process != nil && w.process.started, w.process != nil && w.process.ready
-	status := object{"phase": phase, "podIP": nil, "podIPs": nil, "containerStatuses": nil}
+	status := object{"phase": phase, "podIP": nil, "podIPs": nil, "containerStatuses": nil, "initContainerStatuses": nil}
 	if w.sandbox != nil {
 		status["podIP"], status["podIPs"] = w.sandbox.ip, []object{{"ip": w.sandbox.ip}}
 	}
@@ -145,10 +157,11 @@ func (w *worker) publishStatus(phase string, state, more object) bool {
 
 // process is a running container.
 type process struct {
-	os     *os.Process
-	done   chan struct{} // closed when the process has exited and its log is read
-	began  time.Time
-	killAt time.Time // when to send SIGKILL; zero until SIGTERM is sent
+	os      *os.Process
+	done    chan struct{} // closed when the process has exited and its log is read
+	exitErr error         // valid once done is closed
+	began   time.Time
+	killAt  time.Time // when to send SIGKILL; zero until SIGTERM is sent
 
 	started, ready               bool
 	startup, liveness, readiness prober

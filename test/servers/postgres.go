@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -13,13 +14,16 @@ const postgresUser = "raftlease"
 
 // Postgres starts a PostgreSQL server, with additional settings of the form "name=value". Its driver is "pgx".
 func Postgres(settings ...string) (*Server, error) {
-	programs, err := findPostgres("initdb", "postgres")
+	programs, err := findPostgres("initdb", "postgres", "pg_isready")
 	if err != nil {
 		return nil, err
 	}
 	s := &Server{productName: "PostgreSQL", Driver: "pgx", stopSignal: syscall.SIGINT, program: programs[1]}
 	return s.launch(func() error {
 		s.configurePostgres(s.Dir, settings...)
+		if !slices.Contains(sql.Drivers(), s.Driver) { // only the test's child processes connect
+			s.ping = func() error { return s.run(programs[2], "-h", s.Dir, "-U", postgresUser, "-d", "postgres") }
+		}
 		return s.run(programs[0], "-D", s.dataDir(), "-U", postgresUser, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	})
 }
