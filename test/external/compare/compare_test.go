@@ -15,6 +15,15 @@ var updateDocument = flag.Bool("write", false, "write what TestCompare measured 
 // the measurements as that document's table. Holders must overlap on the SQL store exactly where the document says so,
 // and never on the Raft store (G1, G3, G4).
 func TestCompare(t *testing.T) {
+	// These subtests mostly wait, and measure no time, so they run beside the others.
+	var nightly sync.WaitGroup
+	defer nightly.Wait()
+	nightly.Go(func() {
+		for _, sc := range nightlyScenarios {
+			t.Run("nightly job/"+sc.name+"/PostgreSQL", sc.runOnPostgres)
+			t.Run("nightly job/"+sc.name+"/Raft", sc.runOnRaft)
+		}
+	})
 	var mu sync.Mutex
 	rows := make([][][]string, len(scenarios))
 	ok := t.Run("scenarios", func(t *testing.T) {

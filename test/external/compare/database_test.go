@@ -106,6 +106,16 @@ func (d *database) backup(name string, standby bool) *servers.Server {
 	return c
 }
 
+// startLaggingStandby starts a standby that has all commits so far, and receives no further ones.
+func (d *database) startLaggingStandby() *servers.Server {
+	d.t.Helper()
+	standby := d.backup("standby", true)
+	must(d.t, standby.Start())
+	must(d.t, d.AwaitStandby(testContext(d.t)))
+	must(d.t, standby.StopFollowing(testContext(d.t)))
+	return standby
+}
+
 func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

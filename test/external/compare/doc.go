@@ -5,4 +5,6 @@
 // In each scenario two worker processes compete for one lease with lease.Run: a holds it, and b
 // keeps trying to acquire it. The workers are identical on both stores. The stores are a private
 // PostgreSQL server and a cluster of three node processes.
+//
+// Further scenarios show whether a nightly job that has finished runs again after a failover or a restore.
 package compare

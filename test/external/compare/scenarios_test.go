@@ -93,10 +93,7 @@ var scenarios = []scenario{
 	{
 		name: "failover with a lagging replica",
 		sql: script{wantOverlap: true, wantStale: staleRejected, run: func(s *testbed) {
-			standby := s.backup("standby", true)
-			must(s.t, standby.Start())
-			must(s.t, s.AwaitStandby(testContext(s.t)))
-			must(s.t, standby.StopFollowing(testContext(s.t)))
+			standby := s.startLaggingStandby()
 			s.establishHolder()
 			s.replaceDatabase(standby, func() { must(s.t, standby.Promote(testContext(s.t))) })
 		}},
