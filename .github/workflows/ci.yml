@@ -73,6 +73,42 @@ jobs:
       - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
       - run: .ci/run setup ${{ matrix.stage }}
 
+  # SQL Server needs Docker, so this job is no stage of .ci/run.
+  sqlserver:
+    if: github.event_name != 'pull_request'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    services:
+      sqlserver:
+        image: mcr.microsoft.com/mssql/server:2022-latest
+        env:
+          ACCEPT_EULA: "Y"
+          MSSQL_SA_PASSWORD: Only-for-this-job-1
+        ports: ["1433:1433"]
+        options: >-
+          --health-cmd "/opt/mssql-tools18/bin/sqlcmd -C -b -U sa -P Only-for-this-job-1 -Q 'SELECT 1'"
+          --health-interval 5s --health-retries 30
+    defaults:
+      run:
+        shell: bash # sets pipefail
+    steps:
+      - uses: actions/checkout@v5
+      - name: Create the database
+        run: >-
+          docker exec ${{ job.services.sqlserver.id }} /opt/mssql-tools18/bin/sqlcmd -C -b -U sa -P Only-for-this-job-1
+          -Q 'CREATE DATABASE leases; ALTER DATABASE leases SET ALLOW_SNAPSHOT_ISOLATION ON'
+      - name: Run the SQL suite
+        env:
+          RAFTLEASE_SQLSERVER_DSN: sqlserver://sa:Only-for-this-job-1@127.0.0.1:1433?database=leases
+        # The image has no other database server, and the variable CI is not set in it, so their tests are skipped.
+        run: >-
+          docker run --rm --network host --env RAFTLEASE_SQLSERVER_DSN --volume "$PWD:/src" --workdir /src golang:1.26-bookworm
+          go test ./test/external/sql -count=1 -timeout 25m -v | tee sql.log
+      - name: Fail if a test on SQL Server was skipped, or none has passed
+        run: |
+          if grep -E -- '--- SKIP: (TestSQLServer_|[^ ]*/sqlserver)[^/ ]* ' sql.log; then exit 1; fi
+          grep -qE -- '--- PASS: TestStore_Contract/sqlserver ' sql.log
+
   scheduled:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: stages
