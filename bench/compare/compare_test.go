@@ -28,7 +28,7 @@ func TestCompare_RunsEverySystem(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			var out strings.Builder
-			err := compare(t.Context(), []string{"-systems", s.name, "-workers=1,2", "-rounds=1", "-duration=1ms", "-out", dir}, &out, &out)
+			err := compare(t.Context(), []string{"-systems", s.name, "-schedulers=", "-workers=1,2", "-rounds=1", "-duration=1ms", "-out", dir}, &out, &out)
 			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
 				t.Skip(&out)
 			}
@@ -53,6 +53,34 @@ func TestCompare_RunsEverySystem(t *testing.T) {
 				t.Errorf("the table has no row for the system:\n%s", table)
 			}
 		})
+	}
+}
+
+func TestCompare_RunsEveryScheduler(t *testing.T) {
+	for _, s := range schedulers {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			var out strings.Builder
+			err := compare(t.Context(), []string{"-systems=", "-schedulers", s.name, "-jobs=3", "-rounds=1", "-out", t.TempDir()}, &out, &out)
+			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
+				t.Skip(&out)
+			}
+			if err != nil || !strings.Contains(out.String(), "| "+s.title+" | ") {
+				t.Errorf("error %v, want a row for the scheduler:\n%s", err, &out)
+			}
+		})
+	}
+}
+
+func TestBurst_RejectsARepeatedRun(t *testing.T) {
+	b := newBurst(2)
+	b.schedule(0)
+	for range 2 {
+		b.recordStart(0)
+		b.finished <- struct{}{}
+	}
+	if _, err := b.await(t.Context()); err == nil {
+		t.Error("no error, although one job ran twice and the other never")
 	}
 }
 

@@ -1,5 +1,6 @@
-// Command compare runs the workload of package load on raftlease and on other systems, and writes a table, a
-// chart and JSON. README.md describes how each system is set up, and the limits of the comparison.
+// Command compare runs the workload of package load on raftlease and on other systems, and then runs scheduled jobs
+// on raftlease and on River. It writes tables, a chart and JSON.
+// README.md describes how each system is set up, and the limits of the comparison.
 package main
 
 import (
@@ -36,18 +37,22 @@ func main() {
 
 // compareOptions holds the parsed command line.
 type compareOptions struct {
-	systems  []system
-	workers  []int
-	rounds   int
-	duration time.Duration
-	out      string
+	systems    []system
+	workers    []int
+	schedulers []scheduler
+	jobs       []int
+	rounds     int
+	duration   time.Duration
+	out        string
 }
 
 func parseOptions(args []string) (compareOptions, error) {
 	var p compareOptions
 	flags := flag.NewFlagSet("compare", flag.ExitOnError)
-	names := flags.String("systems", systemNames(), "the systems to measure")
+	names := flags.String("systems", systemNames(), "the systems whose locks are measured; empty for none")
 	workers := flags.String("workers", "1,16,256", "the numbers of workers")
+	schedulerList := flags.String("schedulers", schedulerNames, "the systems whose scheduled jobs are measured; empty for none")
+	jobs := flags.String("jobs", "1000,5000", "the numbers of scheduled jobs")
 	flags.IntVar(&p.rounds, "rounds", 3, "how many turns each system gets")
 	flags.DurationVar(&p.duration, "duration", time.Second, "the length of one measurement; a quarter as much warm-up comes first")
 	flags.StringVar(&p.out, "out", "results", "the `directory` for compare.md, compare.svg and compare.json")
@@ -58,17 +63,29 @@ func parseOptions(args []string) (compareOptions, error) {
 	if p.rounds < 1 || p.duration < time.Millisecond {
 		problems = append(problems, errors.New("want -rounds of at least 1 and a -duration of at least 1ms"))
 	}
-	for name := range strings.SplitSeq(*names, ",") {
+	isComma := func(r rune) bool { return r == ',' }
+	for name := range strings.FieldsFuncSeq(*names, isComma) {
 		s, err := findSystem(name)
 		p.systems, problems = append(p.systems, s), append(problems, err)
 	}
-	for text := range strings.SplitSeq(*workers, ",") {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > load.Names {
-			problems = append(problems, fmt.Errorf("-workers has %q: want 1 to %d", text, load.Names))
-		}
-		p.workers = append(p.workers, n)
+	for name := range strings.FieldsFuncSeq(*schedulerList, isComma) {
+		s, err := findScheduler(name)
+		p.schedulers, problems = append(p.schedulers, s), append(problems, err)
 	}
+	if len(p.systems)+len(p.schedulers) == 0 {
+		problems = append(problems, errors.New("-systems and -schedulers are both empty: want something to measure"))
+	}
+	parseCounts := func(flag, list string) (counts []int) {
+		for text := range strings.SplitSeq(list, ",") {
+			n, err := strconv.Atoi(text)
+			if err != nil || n < 1 || n > load.Names {
+				problems = append(problems, fmt.Errorf("-%s has %q: want 1 to %d", flag, text, load.Names))
+			}
+			counts = append(counts, n)
+		}
+		return counts
+	}
+	p.workers, p.jobs = parseCounts("workers", *workers), parseCounts("jobs", *jobs)
 	return p, errors.Join(problems...)
 }
 
@@ -86,6 +103,19 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 	if err != nil {
 		return err
 	}
+	errs := slices.Concat(compareLocks(ctx, p, &r, progress), compareJobs(ctx, p, &r, progress))
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if len(r.Systems)+len(r.Schedulers) > 0 {
+		fmt.Fprint(out, r.table())
+		errs = append(errs, r.write(p.out))
+	}
+	return errors.Join(errs...)
+}
+
+// compareLocks measures p.systems, and removes from r those that fail.
+func compareLocks(ctx context.Context, p compareOptions, r *report, progress io.Writer) []error {
 	errs := make([]error, len(p.systems))
 	for round := range p.rounds {
 		for n := range p.systems {
@@ -95,9 +125,6 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 				continue
 			}
 			o, err := turn{System: p.systems[i].name, Workers: p.workers, Duration: p.duration}.spawn(ctx, progress)
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
 			if err != nil {
 				errs[i] = fmt.Errorf("%s is left out: %w", p.systems[i].name, err)
 				continue
@@ -107,9 +134,37 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 		}
 	}
 	r.Systems = slices.DeleteFunc(r.Systems, func(s systemResults) bool { return len(s.Rounds) < p.rounds })
-	if len(r.Systems) > 0 {
-		fmt.Fprint(out, r.table())
-		errs = append(errs, r.write(p.out))
+	return errs
+}
+
+// compareJobs measures p.schedulers, and adds to r those that do not fail.
+func compareJobs(ctx context.Context, p compareOptions, r *report, progress io.Writer) []error {
+	errs, results := make([]error, len(p.schedulers)), make([]schedulerResults, len(p.schedulers))
+	for i, s := range p.schedulers {
+		results[i] = schedulerResults{title: s.title, Name: s.name, Rounds: make([][]burstResult, len(p.jobs))}
 	}
-	return errors.Join(errs...)
+	for round := range p.rounds {
+		for size, jobs := range p.jobs {
+			for n := range p.schedulers {
+				i := (n + round) % len(p.schedulers)
+				if errs[i] != nil {
+					continue
+				}
+				s := &results[i]
+				o, err := turn{System: s.Name, Jobs: jobs}.spawn(ctx, progress)
+				if err != nil {
+					errs[i] = fmt.Errorf("the scheduled jobs of %s are left out: %w", s.Name, err)
+					continue
+				}
+				s.Version, s.Rounds[size] = o.Version, append(s.Rounds[size], o.Burst)
+				fmt.Fprintf(progress, "round %d of %d  %-14s%9s: last start after %v ms\n", round+1, p.rounds, s.Name, plural(jobs, "job"), o.Burst.LastStart)
+			}
+		}
+	}
+	for i, s := range results {
+		if errs[i] == nil {
+			r.Schedulers = append(r.Schedulers, s)
+		}
+	}
+	return errs
 }

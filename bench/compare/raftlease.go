@@ -31,11 +31,21 @@ func startClient(ctx context.Context, dir string) (instance, error) {
 
 // startNodes starts a raftlease cluster. The function path selects the store that the holders call.
 func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, path func(leader, follower *raftlease.Node) (lease.Store, error)) (in instance, err error) {
-	addrs, err := freeAddrs(members)
+	nodes, l, err := openNodes(ctx, dir, logStore)
 	if err != nil {
 		return in, err
 	}
-	nodes := make([]*raftlease.Node, members)
+	store, err := path(nodes[l], nodes[(l+1)%members])
+	return instance{version: "raftlease " + raftlease.BuildVersion(), holder: holderFactory(store), leads: func() bool { return leadsAllVoters(nodes[l]) }}, err
+}
+
+// openNodes forms a cluster, and returns its nodes and the index of the leader.
+func openNodes(ctx context.Context, dir string, logStore raftlease.LogStore) (nodes []*raftlease.Node, leader int, err error) {
+	addrs, err := freeAddrs(members)
+	if err != nil {
+		return nil, 0, err
+	}
+	nodes = make([]*raftlease.Node, members)
 	for i, addr := range addrs {
 		id := fmt.Sprint("m", i)
 		nodes[i], err = raftlease.Open(raftlease.Config{
@@ -43,20 +53,16 @@ func startNodes(ctx context.Context, dir string, logStore raftlease.LogStore, pa
 			LogStore: logStore, Logger: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
-			return in, err
+			return nil, 0, err
 		}
 	}
 	for _, n := range nodes {
 		if err := n.Ready(ctx); err != nil {
-			return in, err
+			return nil, 0, err
 		}
 	}
-	l, err := waitForLeader(ctx, nodes, leadsAllVoters)
-	if err != nil {
-		return in, err
-	}
-	store, err := path(nodes[l], nodes[(l+1)%members])
-	return instance{version: "raftlease " + raftlease.BuildVersion(), holder: holderFactory(store), leads: func() bool { return leadsAllVoters(nodes[l]) }}, err
+	leader, err = waitForLeader(ctx, nodes, leadsAllVoters)
+	return nodes, leader, err
 }
 
 // leadsAllVoters reports whether n is the leader and every member is a voter. Measuring earlier would be unfair,

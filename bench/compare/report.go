@@ -22,6 +22,17 @@ type report struct {
 	Duration load.Milliseconds `json:"duration"`
 	Workers  []int             `json:"workers"`
 	Systems  []systemResults   `json:"systems"`
+
+	Jobs       []int              `json:"jobs"`
+	Schedulers []schedulerResults `json:"schedulers"`
+}
+
+// schedulerResults holds the results of one scheduler.
+type schedulerResults struct {
+	title   string
+	Name    string          `json:"name"`
+	Version string          `json:"version"`
+	Rounds  [][]burstResult `json:"rounds"` // for each number of jobs, the result of each round
 }
 
 // systemResults holds the results of one system.
@@ -43,7 +54,7 @@ func newReport(p compareOptions) (report, error) {
 	r := report{
 		Date:    time.Now().UTC().Format(time.DateOnly),
 		Machine: fmt.Sprintf("%s/%s, %d cores, %s", runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), runtime.Version()),
-		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers,
+		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers, Jobs: p.jobs,
 	}
 	for _, s := range p.systems {
 		r.Systems = append(r.Systems, systemResults{system: s, Name: s.name})
@@ -76,16 +87,23 @@ func (r report) write(dir string) error {
 	if err != nil {
 		return err
 	}
+	if len(r.Systems) > 0 {
+		err = os.WriteFile(filepath.Join(dir, "compare.svg"), []byte(r.chart()), 0o644)
+	}
 	return errors.Join(
+		err,
 		os.WriteFile(filepath.Join(dir, "compare.json"), append(document, '\n'), 0o644),
 		os.WriteFile(filepath.Join(dir, "compare.md"), []byte(r.table()), 0o644),
-		os.WriteFile(filepath.Join(dir, "compare.svg"), []byte(r.chart()), 0o644),
 	)
 }
 
 // describeConditions describes how the numbers were measured.
 func (r report) describeConditions() string {
-	return fmt.Sprintf("Medians of %s of %g s. %s; a flush takes %v ms; %s.", plural(r.Rounds, "round"), r.Duration/1000, r.Machine, r.Flush, r.Date)
+	return fmt.Sprintf("Medians of %s of %g s. %s", plural(r.Rounds, "round"), r.Duration/1000, r.describeMachine())
+}
+
+func (r report) describeMachine() string {
+	return fmt.Sprintf("%s; a flush takes %v ms; %s.", r.Machine, r.Flush, r.Date)
 }
 
 // addRound adds a round, and recomputes the medians.

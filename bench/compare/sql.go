@@ -12,8 +12,12 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
+func startPostgresServer() (*servers.Server, error) {
+	return servers.Postgres("fsync=on", "synchronous_commit=on")
+}
+
 func startPostgres(ctx context.Context, _ string) (instance, error) {
-	s, err := servers.Postgres("fsync=on", "synchronous_commit=on")
+	s, err := startPostgresServer()
 	if err != nil {
 		return instance{}, err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,43 @@ import (
 
 // table returns r as Markdown.
 func (r report) table() string {
+	var parts []string
+	if len(r.Systems) > 0 {
+		parts = append(parts, r.lockTables())
+	}
+	if len(r.Schedulers) > 0 {
+		parts = append(parts, r.jobTable())
+	}
+	return strings.Join(parts, "\n")
+}
+
+// jobTable returns a table with a row for each scheduler and a column for each number of jobs.
+func (r report) jobTable() string {
+	var versions []string
+	text := "| |"
+	for _, n := range r.Jobs {
+		text += " " + formatThousands(float64(n)) + " jobs |"
+	}
+	text += "\n|---|" + strings.Repeat("---|", len(r.Jobs)) + "\n"
+	lastStart := func(b burstResult) float64 { return float64(b.LastStart) / 1000 }
+	byLastStart := func(a, b burstResult) int { return cmp.Compare(a.LastStart, b.LastStart) }
+	for _, s := range r.Schedulers {
+		versions = append(versions, s.Version)
+		text += "| " + s.title + " |"
+		for _, rounds := range s.Rounds {
+			text += fmt.Sprintf(" %.2f (%.2f to %.2f) · %.2f |", median(rounds, lastStart),
+				lastStart(slices.MinFunc(rounds, byLastStart)), lastStart(slices.MaxFunc(rounds, byLastStart)),
+				median(rounds, func(b burstResult) float64 { return float64(b.LastOutcome) / 1000 }))
+		}
+		text += "\n"
+	}
+	return fmt.Sprintf("Empty jobs that are due in the same second, on %d replicas.\nMedians of %s. %s\n%s.\n"+
+		"River keeps its schedule only in its leader's memory, and raftlease in the store.\n\n"+
+		"Seconds until the last start (in the fastest and the slowest round) · until the last outcome is stored:\n\n%s",
+		members, plural(r.Rounds, "round"), r.describeMachine(), strings.Join(slices.Compact(versions), ", "), text)
+}
+
+func (r report) lockTables() string {
 	var b strings.Builder
 	var versions []string
 	for _, s := range r.Systems {

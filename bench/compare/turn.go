@@ -22,6 +22,7 @@ type turn struct {
 	System   string
 	Workers  []int
 	Duration time.Duration
+	Jobs     int // if not 0, System names a scheduler, which runs this many jobs
 	Dir      string
 }
 
@@ -29,6 +30,7 @@ type turn struct {
 type turnResult struct {
 	Version string
 	Results []load.Result // for each number of workers
+	Burst   burstResult   // only for a scheduler
 	// LeaderChanged means that the leader changed during the turn, so some calls went to a node in another role.
 	LeaderChanged bool
 }
@@ -68,14 +70,34 @@ func (t turn) spawn(ctx context.Context, stderr io.Writer) (o turnResult, err er
 }
 
 // runTurn is the main function of a turn's process.
-func runTurn(ctx context.Context, encoded string, out io.Writer) (err error) {
+func runTurn(ctx context.Context, encoded string, out io.Writer) error {
 	var t turn
 	if err := json.Unmarshal([]byte(encoded), &t); err != nil {
 		return fmt.Errorf("read %s: %w", turnVariable, err)
 	}
-	s, err := findSystem(t.System)
+	measure := t.measureLocks
+	if t.Jobs > 0 {
+		measure = t.measureJobs
+	}
+	o, err := measure(ctx)
 	if err != nil {
 		return err
+	}
+	return json.NewEncoder(out).Encode(o)
+}
+
+func (t turn) measureJobs(ctx context.Context) (turnResult, error) {
+	s, err := findScheduler(t.System)
+	if err != nil {
+		return turnResult{}, err
+	}
+	return s.run(ctx, t.Dir, newBurst(t.Jobs))
+}
+
+func (t turn) measureLocks(ctx context.Context) (o turnResult, err error) {
+	s, err := findSystem(t.System)
+	if err != nil {
+		return o, err
 	}
 	startCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -84,21 +106,21 @@ func runTurn(ctx context.Context, encoded string, out io.Writer) (err error) {
 		defer func() { err = errors.Join(err, in.server.Close()) }()
 	}
 	if err != nil {
-		return fmt.Errorf("start %s: %w", s.name, err)
+		return o, fmt.Errorf("start %s: %w", s.name, err)
 	}
 	if !s.noLock {
 		if err := in.checkExclusion(startCtx); err != nil {
-			return fmt.Errorf("check %s: %w", s.name, err)
+			return o, fmt.Errorf("check %s: %w", s.name, err)
 		}
 	}
-	o := turnResult{Version: in.version}
+	o.Version = in.version
 	for _, workers := range t.Workers {
 		r, err := in.measure(ctx, workers, t.Duration)
 		if err != nil {
-			return fmt.Errorf("measure %s with %d workers: %w", s.name, workers, err)
+			return o, fmt.Errorf("measure %s with %d workers: %w", s.name, workers, err)
 		}
 		o.Results = append(o.Results, r)
 	}
 	o.LeaderChanged = in.leads != nil && !in.leads()
-	return json.NewEncoder(out).Encode(o)
+	return o, nil
 }
