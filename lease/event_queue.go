@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"errors"
 	"sync"
 	"time"
 )
@@ -15,7 +16,9 @@ type eventQueue struct {
 	mu         sync.Mutex
 	queue      []queuedEvent
 	delivering bool // a goroutine is running deliver
-	inJeopardy bool // the last event was HoldJeopardy; of consecutive such events, only the first is logged
+	// Of consecutive HoldJeopardy events, only the first is logged, and the first with ErrUnavailable. The first is often
+	// a mere timeout, while that error has the store's reason.
+	inJeopardy, loggedReason bool
 }
 
 type queuedEvent struct {
@@ -27,8 +30,9 @@ func (q *eventQueue) add(e HoldEvent) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	_, message := logLevelAndMessage(e)
-	logged := message != "" && !(q.inJeopardy && e.Kind == HoldJeopardy)
-	q.inJeopardy = e.Kind == HoldJeopardy
+	jeopardy, hasReason := e.Kind == HoldJeopardy, errors.Is(e.Err, ErrUnavailable)
+	logged := message != "" && (!jeopardy || !q.inJeopardy || hasReason && !q.loggedReason)
+	q.inJeopardy, q.loggedReason = jeopardy, jeopardy && (q.loggedReason || hasReason)
 	if !logged && q.job.Events == nil {
 		return
 	}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -194,7 +195,13 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 		if handover := r.tenure.requestHandover(g.Wanted()); handover != nil {
 			r.events.add(HoldEvent{Kind: HoldHandover, Grant: g, Remaining: left, Err: handover})
 		}
-	case r.tenure.endIfLost(err), !latest: // the tenure has ended, or a later attempt has taken over
+	case r.tenure.endIfLost(err):
+	case !latest:
+		// A later attempt has taken over. If that has no response either, this error may be the only one that tells why,
+		// such as a full connection pool.
+		if left = r.tenure.remaining(); r.awaitingResponse && left > 0 && errors.Is(err, ErrUnavailable) {
+			r.events.add(HoldEvent{Kind: HoldJeopardy, Grant: r.tenure.latestGrant(), Remaining: left, Err: err})
+		}
 	default:
 		left = r.tenure.remaining()
 		if left <= 0 {

@@ -29,10 +29,10 @@ type Config struct {
 	// applies. Defaults to DefaultTimeout.
 	Timeout time.Duration
 
-	// Listen lets waiting jobs learn of a release at once instead of at their next poll (PostgreSQL
-	// only). Each release then sends a NOTIFY, and PostgreSQL serializes the commits of all
-	// transactions that do so. Set it on all stores of a table, with the same spelling of Table. One
-	// connection listens while a job is waiting.
+	// Listen lets waiting jobs learn of another Store's release at once instead of at their next
+	// poll (PostgreSQL only). Each release then sends a NOTIFY, and PostgreSQL serializes the commits
+	// of all transactions that do so. Set it on all stores of a table, with the same spelling of
+	// Table. One connection listens while a job is waiting.
 	Listen Listener
 
 	// Holder is the clock that measures the deadlines of grants. It is plumbing for this module's
@@ -69,6 +69,9 @@ func (c Config) withDefaults() Config {
 // Open returns a Store on db that is configured by c, or a [*lease.InvalidError] if c is invalid.
 // It does not contact the database; call [Store.Migrate] to create the table. The caller must close
 // db after closing the Store. Open panics if db is nil or d is the zero Dialect.
+//
+// Give the Store a pool of its own, as [Config.Connect] does. If the service's queries can occupy
+// every connection of db, renewals wait behind them and leases are lost.
 func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	t, err := c.quotedTable(d)
 	if err != nil {
@@ -85,8 +88,8 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	c = c.withDefaults()
 	s := &Store{db: db, dialect: d, statements: d.statements(t), table: d.newTable(c.Table), config: c}
 	s.lifetime, s.cancel = context.WithCancel(context.Background())
+	s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waitersByName: map[string][]chan struct{}{}}
 	if c.Listen != nil {
-		s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waitersByName: map[string][]chan struct{}{}}
 		s.statements.release = strings.NewReplacer("{release}", s.statements.release, "{channel}", s.listener.channel).Replace(d.notifyingRelease)
 	}
 	return s, nil

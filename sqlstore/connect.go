@@ -9,14 +9,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// maxConnections bounds the pool that Connect opens, so that a burst of calls cannot use up the database's connections.
-// It is twice the number of calls that a jobs.Runner makes at once, which leaves connections for renewals. The bound
-// cannot cause a deadlock, because no call asks for a connection while it has one.
-//
-// The pool keeps the default of two idle connections, although a burst then reconnects often. After a silent failover,
-// each idle connection costs a call its whole timeout, and sixteen of them could outlast a lease.
-const maxConnections = 16
-
 // Connect opens a database and returns a Store with the default configuration. See
 // [Config.Connect].
 func Connect(ctx context.Context, driver, dsn string) (*Store, error) {
@@ -30,7 +22,7 @@ func Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 //
 // The caller imports the driver. Its name selects the dialect: "pgx", "pgx/v5" or "postgres";
 // "mysql"; "sqlserver" or "azuresql"; "sqlite" or "sqlite3". For any other driver or pool size,
-// or to share a pool with the service, use [Config.Open].
+// use [Config.Open].
 func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error) {
 	var d Dialect
 	switch driver {
@@ -51,15 +43,14 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 	if err != nil {
 		return nil, fmt.Errorf("open the database: %w", err)
 	}
-	db.SetMaxOpenConns(maxConnections)
 	s, err := c.Open(db, d)
 	if err == nil {
+		s.ownPool = newOwnPool(db)
 		err = s.Migrate(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	s.ownsDB = true
 	return s, nil
 }
 
@@ -69,7 +60,8 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 func (s *Store) Close() error {
 	s.cancel()
 	s.listener.close()
-	if s.ownsDB {
+	if s.ownPool != nil {
+		s.ownPool.shrink.Stop()
 		return s.db.Close()
 	}
 	return nil

@@ -1,20 +1,18 @@
 // Package sqlstore is a lease store that keeps leases in a table of PostgreSQL, MariaDB, MySQL, SQL
 // Server or SQLite. It uses [database/sql] and imports no driver.
 //
-// Call [Open] with your database, create the table, and pass the store to package jobs, or to
-// [lease.Run] for a lock:
+// Import a driver, call [Connect], and pass the store to package jobs, or to [lease.Run] for a lock:
 //
-//	store, err := sqlstore.Open(db, sqlstore.Postgres)
+//	store, err := sqlstore.Connect(ctx, "pgx", dsn)
 //	…
-//	err = store.Migrate(ctx) // or run store.Schema() in a migration
-//	…
+//	defer store.Close()
 //	r := jobs.New(store, jobs.Config{})
 //	r.Cron("nightly", "30 2 * * *", report)
 //	err = r.Run(ctx)
 //
-// [Connect] performs the first two steps with its own connection pool. A [Dialect] selects the SQL
-// for a kind of database. Package [lease] defines the terms lease, owner, grant, holder and fencing
-// token.
+// Connect creates the table, and gives the store a connection pool of its own, so that the service's
+// queries cannot delay renewals. [Open] takes a pool and a [Dialect] instead. Package [lease] defines
+// the terms lease, owner, grant, holder and fencing token.
 //
 // [Cluster] serves a different purpose: it lets the nodes of a Raft cluster discover each other
 // through a database, while the leases stay in Raft.

@@ -28,6 +28,7 @@ func (s *Store) Release(ctx context.Context, g lease.Grant) error {
 		return err
 	}
 	_, err := (&call{Store: s}).writeWithRetries(ctx, nil, s.statements.release, g.Name, g.Owner, int64(g.Token))
+	s.listener.handleOwnRelease(g.Name) // also after an error, which may have hidden the release
 	return wrapOperation("release", g.Name, err)
 }
 

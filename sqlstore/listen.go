@@ -25,11 +25,8 @@ type Listener func(ctx context.Context, channel string, notify func(payload stri
 var _ lease.Notifier = (*Store)(nil)
 
 // Released implements [lease.Notifier]. It is plumbing that waiting jobs call. Without
-// [Config.Listen], hint is nil.
+// [Config.Listen], it reports only the releases that this Store makes.
 func (s *Store) Released(name string) (hint <-chan struct{}, stop func()) {
-	if s.config.Listen == nil {
-		return nil, func() {}
-	}
 	return s.listener.add(name)
 }
 
@@ -48,8 +45,8 @@ func channelName(table string) string {
 	return "raftlease_" + hex.EncodeToString(sum[:16])
 }
 
-// releaseListener wakes local waiters when their lease is released. One connection listens for all of them, and is open
-// only while there are waiters. It affects only latency, because waiters also poll.
+// releaseListener wakes local waiters when their lease is released. If listen is set, one connection listens for all
+// of them, and is open only while there are waiters. It affects only latency, because waiters also poll.
 type releaseListener struct {
 	listen  Listener
 	channel string
@@ -62,17 +59,17 @@ type releaseListener struct {
 	listenDone    chan struct{}      // closed when the latest listening goroutine has returned; nil before the first starts
 }
 
-// add registers a waiter. If the connection is already listening, the waiter is woken at once, because the name may
-// have been released since its last attempt. Otherwise it is woken when listening starts.
+// add registers a waiter. The waiter is woken at once, because the name may have been released since its last
+// attempt. If the connection is not listening yet, the waiter is woken when listening starts instead.
 func (l *releaseListener) add(name string) (hint <-chan struct{}, stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w := make(chan struct{}, 1)
 	l.waitersByName[name] = append(l.waitersByName[name], w)
-	if l.listening || l.closed {
+	if l.listen == nil || l.listening || l.closed {
 		w <- struct{}{}
 	}
-	if l.cancel == nil && !l.closed {
+	if l.listen != nil && l.cancel == nil && !l.closed {
 		ctx, cancel := context.WithCancel(context.Background())
 		last, ended := l.listenDone, make(chan struct{})
 		l.cancel, l.listenDone = cancel, ended
@@ -91,12 +88,14 @@ func (l *releaseListener) add(name string) (hint <-chan struct{}, stop func()) {
 func (l *releaseListener) remove(name string, w chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	first := l.waitersByName[name][0] == w
 	left := slices.DeleteFunc(l.waitersByName[name], func(o chan struct{}) bool { return o == w })
 	l.waitersByName[name] = left
 	if len(left) == 0 {
 		delete(l.waitersByName, name)
-	} else if len(w) > 0 {
-		wait.Wake(left[0]) // pass on the wake-up that w did not use
+	} else if first {
+		// Pass on a wake-up that w may have received and not used, as when it waited for any of several names.
+		wait.Wake(left[0])
 	}
 	if len(l.waitersByName) == 0 && l.cancel != nil {
 		l.cancel()
@@ -144,12 +143,27 @@ func (l *releaseListener) handleNotification(ctx context.Context, name string) {
 	switch {
 	case ctx.Err() != nil: // this goroutine was stopped, and a newer one may be listening
 	case name != "":
-		if ws := l.waitersByName[name]; len(ws) > 0 {
-			wait.Wake(ws[0])
-		}
+		l.wakeFirst(name)
 	default:
 		l.listening = true
 		l.wakeAll()
+	}
+}
+
+// handleOwnRelease wakes the first waiter for a name that this Store has released. While the connection is listening,
+// it leaves that to the notification, so that the waiters of other processes have the same chance.
+func (l *releaseListener) handleOwnRelease(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.listening {
+		l.wakeFirst(name)
+	}
+}
+
+// wakeFirst wakes the longest waiter for name, if there is one. The caller holds l.mu.
+func (l *releaseListener) wakeFirst(name string) {
+	if ws := l.waitersByName[name]; len(ws) > 0 {
+		wait.Wake(ws[0])
 	}
 }
 

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"strings"
 	"sync"
@@ -184,6 +185,34 @@ func TestListen_WakesOneWaiter(t *testing.T) {
 	})
 }
 
+// Without a connection that listens, a Store still wakes its own waiters, one per release.
+func TestRelease_WakesALocalWaiter(t *testing.T) {
+	refused := func(context.Context, string, func(string)) error { return errors.New("connection refused") }
+	for _, config := range []Config{{}, {Listen: refused}} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return oneRowOf(int64(7)) }}
+			s := db.newStore(t, Postgres, config)
+			defer s.Close()
+			first, stopFirst := addWaiter(s, grantA.Name)
+			second, stopSecond := addWaiter(s, grantA.Name)
+			defer stopSecond()
+			if config.Listen == nil && (!first() || !second()) {
+				t.Error("a new waiter was not woken, although it may have missed a release")
+			}
+			if err := s.Release(bg, grantA); err != nil {
+				t.Fatal(err)
+			}
+			if !first() || second() {
+				t.Error("want only the first waiter to be woken")
+			}
+			stopFirst()
+			if !second() {
+				t.Error("the first waiter may have taken another name, but the second was not woken")
+			}
+		})
+	}
+}
+
 // A broken connection is reopened, and then all waiters are woken.
 func TestListen_Reconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -223,11 +252,6 @@ func TestListen_Config(t *testing.T) {
 		}
 	}
 	without := new(fakeDB).newStore(t, Postgres, Config{})
-	if hint, stop := without.Released("a"); hint != nil {
-		t.Error("a hint without a listener")
-	} else {
-		stop()
-	}
 	_, with := newListeningStore(t)
 	if strings.Contains(without.statements.release, "pg_notify") || !strings.Contains(with.statements.release, "pg_notify('raftlease', $1::text)") {
 		t.Errorf("want a notification exactly when Listen is set:\n%s\n%s", without.statements.release, with.statements.release)

@@ -21,10 +21,11 @@ type session interface {
 func (s *Store) withConnection(ctx context.Context, do func(c *sql.Conn) error) error {
 	c, err := s.db.Conn(ctx)
 	if err != nil {
-		return notSentError{error: err}
+		return notSentError{error: s.withPoolAdvice(ctx, err)}
 	}
 	defer c.Close()
 	err = do(c)
+	s.ownPool.noteUse()
 	class := s.classify(err)
 	stale := class == classReadOnly || s.isMissingTable(err) // a demoted server lacks tables that were created after its demotion
 	if stale && s.dialect.fragments.forceDisconnect != "" {

@@ -15,12 +15,12 @@ import (
 // except for [Config.Listen] while a job is waiting.
 type Store struct {
 	db         *sql.DB
-	ownsDB     bool // Connect opened db
+	ownPool    *ownPool // nil unless Connect opened db
 	dialect    Dialect
 	statements statements
 	table      *table
-	config     Config          // with defaults
-	listener   releaseListener // for Config.Listen
+	config     Config // with defaults
+	listener   releaseListener
 
 	lifetime context.Context // canceled by Close
 	cancel   context.CancelFunc

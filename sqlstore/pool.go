@@ -1,0 +1,62 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+)
+
+const (
+	// maxConnections bounds the pool that Connect opens, so that a burst of calls cannot use up the database's connections.
+	// It is twice the number of calls that a jobs.Runner makes at once, which leaves connections for renewals. The bound
+	// cannot cause a deadlock, because no call asks for a connection while it has one.
+	maxConnections = 16
+
+	// quietConnections is how many idle connections the pool keeps between bursts. After a silent failover, each idle
+	// connection costs a renewal a fifth of the TTL, so more of them could outlast a lease.
+	quietConnections = 2
+
+	// burstLinger is how long the pool keeps all connections after the last call of a burst. A holder waits at least this
+	// long before it repeats a renewal that has no response, so at most one of its attempts falls into that time.
+	burstLinger = 100 * time.Millisecond
+)
+
+// ownPool sizes the pool that Connect opens. During a burst it keeps every connection, because opening one costs more than
+// many statements.
+type ownPool struct {
+	db     *sql.DB
+	shrink *time.Timer
+}
+
+func newOwnPool(db *sql.DB) *ownPool {
+	db.SetMaxOpenConns(maxConnections)
+	db.SetMaxIdleConns(quietConnections)
+	p := &ownPool{db: db, shrink: time.AfterFunc(time.Hour, func() {
+		db.SetMaxIdleConns(quietConnections - 1) // a renewal may have lost one attempt during burstLinger
+		db.SetMaxIdleConns(quietConnections)
+	})}
+	p.shrink.Stop()
+	return p
+}
+
+// noteUse is called before a connection returns to the pool. It does nothing if p is nil.
+func (p *ownPool) noteUse() {
+	if p != nil && p.db.Stats().InUse > quietConnections {
+		p.db.SetMaxIdleConns(maxConnections)
+		p.shrink.Reset(burstLinger)
+	}
+}
+
+// withPoolAdvice names the pool and the remedy in err, the error of sql.DB.Conn, if ctx ended while the call waited for a
+// connection. A pool then returns the error of ctx itself, also a pool below database/sql such as pgxpool.
+func (s *Store) withPoolAdvice(ctx context.Context, err error) error {
+	if err != ctx.Err() {
+		return err
+	}
+	remedy := "if the service's own queries fill that pool, give the store a separate one, as sqlstore.Connect does"
+	if s.ownPool != nil {
+		remedy = "look for a slow database or for transactions that lock leases, or pass a larger pool to sqlstore.Open"
+	}
+	return fmt.Errorf("wait for a connection from the sql.DB pool, which has %d in use: %w; %s", s.db.Stats().InUse, err, remedy)
+}
