@@ -52,7 +52,8 @@ func runJobs(ctx context.Context, stores []jobs.Store, b *burst) (o turnResult, 
 	if err := storeHistories(ctx, stores[0], b.jobs); err != nil {
 		return o, fmt.Errorf("store the jobs' histories: %w", err)
 	}
-	b.schedule(2*time.Second + 2*time.Since(began)) // registering the jobs takes about as long as storing their histories
+	// A job that registers after the due time waits a day. Registering takes several times as long as storing a history.
+	b.schedule(2*time.Second + 8*time.Since(began))
 	expression := fmt.Sprintf("%d %d %d * * *", b.due.Second(), b.due.Minute(), b.due.Hour())
 
 	ctx, stop := context.WithCancelCause(ctx)
