@@ -123,7 +123,7 @@ func (h *holders) awaitRenewals() {
 // A cluster that runs a release is upgraded to this build member by member, and then rolled back. Meanwhile, holders of
 // both versions keep their leases. Each replaced member becomes the leader once.
 func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
-	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record", "fafea46/founders", "fafea46/record"} {
+	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record", "fafea46/founders", "fafea46/record", "b5e3cb4/founders", "b5e3cb4/record"} {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

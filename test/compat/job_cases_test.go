@@ -46,6 +46,13 @@ var jobCases = []jobCase{
 	{name: "cron/resumed", state: "overdue", behavior: "succeed", events: []string{"2h20m stop", "2h30m pause", "3h5m resume"}, next: "04:00#1=02:00"},
 	{name: "cron/triggered", state: "overdue", behavior: "succeed", events: []string{"3h5m stop", "3h6m trigger"}, next: "03:06#1=03:00 04:00#1=03:00"},
 
+	// Releases before b5e3cb4 have none of the following cron jobs.
+	{name: "cron/restarting", state: "overdue", behavior: "block", options: jobs.Options{Restartable: true}, events: []string{"3h5m stop"}, next: "03:00#1=03:00 04:00#1=03:00"},
+	{name: "cron/rerun", state: "overdue", behavior: "fail", events: []string{"3h5m stop", "3h6m rerun"}, next: "03:00#1=03:00 04:00#1=03:00"},
+	{name: "cron/overtaken", state: "retrying", behavior: "fail", options: jobs.Options{Attempts: 2, Backoff: 20 * time.Minute}, events: []string{"3h5m trigger"}, next: "03:00#2=03:05 03:05#2=03:05 04:00#1=03:05"},
+	{name: "cron/canceled", state: "canceled", behavior: "block", options: jobs.Options{Attempts: 2}, events: []string{"3h5m cancel"}, next: "04:00#1=03:00"},
+	{name: "cron/jitter", state: "idle", behavior: "succeed", options: jobs.Options{Jitter: time.Minute}, next: "04:00#1=03:00"},
+
 	{name: "loop/running", state: "running", behavior: "block", next: "#1=saved"},
 	{name: "loop/crashed", state: "crashed", behavior: "block", events: []string{"3h5m kill"}, next: "#1=saved"},
 	{name: "loop/unheld", state: "unheld", behavior: "block", events: []string{"3h5m stop"}, next: "#1=saved"},
@@ -154,6 +161,10 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 			err = jobs.Pause(t.Context(), store, c.name, 2*time.Hour)
 		case "resume":
 			err = jobs.Resume(t.Context(), store, c.name)
+		case "rerun":
+			_, err = jobs.Rerun(t.Context(), store, c.name, time.Time{})
+		case "cancel":
+			err = jobs.Cancel(t.Context(), store, c.name)
 		case "trigger":
 			err = jobs.Trigger(t.Context(), store, c.name)
 		}

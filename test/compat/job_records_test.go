@@ -176,9 +176,12 @@ func describeRun(run *jobs.Run) string {
 // This build continues each job where a release left it. It keeps checkpoints, attempts, pauses and triggers, and repeats
 // no scheduled time or start-up task that has succeeded.
 func TestGolden_JobsContinue(t *testing.T) {
-	eachSavedJobs(t, func(t *testing.T, _ savedJobs, store *memstore.Store) {
+	eachSavedJobs(t, func(t *testing.T, saved savedJobs, store *memstore.Store) {
 		var replicas sync.WaitGroup
 		for _, c := range jobCases {
+			if !slices.ContainsFunc(saved.Leases, func(l savedLease) bool { return l.Name == c.name+"/.job" }) {
+				continue // the release did not have the case's features
+			}
 			replicas.Go(func() {
 				var mu sync.Mutex
 				var calls []string
