@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -26,6 +27,7 @@ type streams struct {
 // cli holds the flags and the state of one invocation.
 type cli struct {
 	streams
+	log       io.Writer // stderr for the messages of a long-running command; see text.NewLog
 	lookupEnv func(string) (string, bool)
 
 	addrs   []string
@@ -43,7 +45,7 @@ type cli struct {
 
 // run executes a command line and returns the exit code. The command stops when ctx ends.
 func run(ctx context.Context, args []string, s streams, env func(string) (string, bool)) int {
-	c := &cli{streams: s, lookupEnv: env, envVariableByFlag: map[string]string{}}
+	c := &cli{streams: s, log: text.NewLog(s.err), lookupEnv: env, envVariableByFlag: map[string]string{}}
 	root := c.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(s.in)

@@ -43,7 +43,7 @@ func (c *cli) followSecretFile(ctx context.Context, set func(string) error) (sto
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		c.WatchSecret(ctx, flagName, current, set, func(err error) {
-			fmt.Fprintln(c.err, "raftlease: cannot reload the secret, keeping the previous one:", err)
+			fmt.Fprintln(c.log, "raftlease: cannot reload the secret, keeping the previous one:", err)
 		})
 	})
 	return func() {

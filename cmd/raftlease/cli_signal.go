@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 )
 
@@ -43,7 +44,7 @@ func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	handle := stopInTwoSteps(cancel, func() {
-		fmt.Fprintln(os.Stderr, "raftlease: received a second signal, exiting immediately")
+		fmt.Fprintln(text.NewLog(os.Stderr), "raftlease: received a second signal, exiting immediately")
 		os.Exit(exitFailed)
 	})
 	var watch sync.WaitGroup

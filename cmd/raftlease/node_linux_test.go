@@ -38,7 +38,7 @@ func fullPipe(t *testing.T) (read, write *os.File) {
 func TestNode_ClosesWhileStderrIsBlocked(t *testing.T) {
 	read, write := fullPipe(t)
 	addr := loopback.Addr(t)
-	cmd := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
+	cmd := newProcess(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone", "--http", loopback.Addr(t))
 	cmd.Stderr = write
 	if err := errors.Join(cmd.Start(), write.Close()); err != nil {
 		t.Fatal(err)

@@ -248,17 +248,17 @@ func (c *cli) showHoldEvent(e lease.HoldEvent) {
 	var held *lease.HeldError
 	switch {
 	case e.Kind == lease.HoldWaiting && errors.As(e.Err, &held):
-		fmt.Fprintf(c.err, "raftlease: waiting for %s, held by %s (expires in %v unless renewed)\n", held.Name, held.Owner, text.FormatDuration(held.Remaining))
+		fmt.Fprintf(c.log, "raftlease: waiting for %s, held by %s (expires in %v unless renewed)\n", held.Name, held.Owner, text.FormatDuration(held.Remaining))
 	case e.Kind == lease.HoldWaiting:
-		fmt.Fprintf(c.err, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
+		fmt.Fprintf(c.log, "raftlease: waiting for %s: %v\n", e.Grant.Name, e.Err)
 		if c.store != "" {
-			fmt.Fprintln(c.err, database.Advice(e.Err))
+			fmt.Fprintln(c.log, database.Advice(e.Err))
 		}
 	case e.Kind == lease.HoldJeopardy:
-		fmt.Fprintf(c.err, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", text.FormatDuration(e.Remaining), e.Err)
+		fmt.Fprintf(c.log, "raftlease: cannot renew the lease, which is in jeopardy with %v remaining: %v\n", text.FormatDuration(e.Remaining), e.Err)
 	case e.Kind == lease.HoldSkipped:
-		fmt.Fprintf(c.err, "raftlease: %s: %v\n", e.Grant.Name, e.Err)
+		fmt.Fprintf(c.log, "raftlease: %s: %v\n", e.Grant.Name, e.Err)
 	case e.Kind == lease.HoldHandover:
-		fmt.Fprintf(c.err, "raftlease: stopping the program: %v\n", e.Err)
+		fmt.Fprintf(c.log, "raftlease: stopping the program: %v\n", e.Err)
 	}
 }

@@ -93,7 +93,7 @@ func TestCommand_ReloadsSecretFile(t *testing.T) {
 	t.Parallel()
 	file := writeTempFile(t, "secret", "old", 0o600)
 	var stderr strings.Builder
-	c := &cli{credentials: credentials{currentSecret: "old"}, streams: streams{err: &stderr}}
+	c := &cli{credentials: credentials{currentSecret: "old"}, log: &stderr}
 	c.SecretFile = file
 	got := make(chan string)
 	stop := c.followSecretFile(t.Context(), func(s string) error {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
 // keeperVariable marks a process as the keeper. Its value is the file descriptor of the socket to the front.
@@ -22,6 +24,12 @@ const (
 	// so it cannot contain the bytes msgNote and msgExited.
 	msgNote = 254
 )
+
+// ownExecutable is the code of this process, even after an upgrade has replaced or removed its file.
+const ownExecutable = "/proc/self/exe"
+
+// logError reports err on stderr, and does not wait long for a blocked one.
+func logError(err error) { fmt.Fprintln(text.NewLog(os.Stderr), "raftlease:", err) }
 
 // forwardedSignals are the signals that the front forwards to the keeper.
 var forwardedSignals = []os.Signal{
@@ -49,6 +57,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 			signal.Notify(signals, s)
 		}
 	}
+	signal.Notify(make(chan os.Signal, 1), unix.SIGPIPE) // a closed stderr must not end this process
 	f := front{}
 	f.tree.markChildrenInherited()
 	f.terminal, _ = os.Open("/dev/tty")
@@ -65,7 +74,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 	}
 	switch {
 	case status.Signaled():
-		fmt.Fprintf(os.Stderr, "raftlease: the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running\n", status.Signal())
+		logError(fmt.Errorf("the lease-keeper process, which renews the lease, was terminated by a signal (%v); the program is not running", status.Signal()))
 		if f.programStarted && !f.programExited {
 			orphaned(f.note)
 		}
@@ -107,7 +116,7 @@ func (f *front) endedByStopSignal(code int) bool {
 func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 	ended := make(chan unix.WaitStatus, 1)
 	go func() {
-		status, _ := f.tree.reap(keeper, func(unix.Signal) {}, func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) })
+		status, _ := f.tree.reap(keeper, func(unix.Signal) {}, logError)
 		ended <- status
 	}()
 	messages := readMessages(f.conn)
@@ -128,10 +137,6 @@ func (f *front) run(signals <-chan os.Signal, keeper int) unix.WaitStatus {
 }
 
 func (f *front) startKeeper() (pid int, err error) {
-	program, err := os.Executable()
-	if err != nil {
-		return 0, err
-	}
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
@@ -142,7 +147,7 @@ func (f *front) startKeeper() (pid int, err error) {
 		return 0, err
 	}
 	// The keeper has a different name, so that "killall raftlease" does not hit both processes.
-	p, err := os.StartProcess(program, append([]string{keeperName}, os.Args[1:]...), &os.ProcAttr{
+	p, err := os.StartProcess(ownExecutable, append([]string{keeperName}, os.Args[1:]...), &os.ProcAttr{
 		Env:   append(os.Environ(), keeperVariable+"="+strconv.Itoa(ends[1])),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 		Sys:   &syscall.SysProcAttr{Setpgid: true},

@@ -1,7 +1,6 @@
 package supervise
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -20,17 +19,13 @@ const guardName = "lease-guard"
 // process, which adopts its orphans, so that its descendants can be killed without affecting the
 // other programs. It cannot use the terminal. The executable's main function must call [Guard].
 func (k *Keeper) StartApart(cmd *exec.Cmd) (*Job, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
 	readEnd, writeEnd, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	defer readEnd.Close()
 	cmd.Args = append([]string{guardName, cmd.Path}, cmd.Args...)
-	cmd.Path = self
+	cmd.Path = ownExecutable
 	cmd.ExtraFiles = []*os.File{readEnd}
 	cmd.Env = append(cmd.Env, guardVariable+"=3") // the first of the extra files
 	job, err := newJob(k, cmd)
@@ -77,19 +72,18 @@ func runGuard(conn *os.File, cmd *exec.Cmd) int {
 	if err == nil {
 		cmd, err = startOrUseShell(cmd)
 	}
-	reportError := func(err error) { fmt.Fprintln(os.Stderr, "raftlease:", err) }
 	if err != nil {
-		reportError(err)
+		logError(err)
 		return 126 // a shell's code for a program that cannot be executed
 	}
 	var t processTree
 	go func() {
 		for m := range readMessages(conn) {
 			if err := t.deliverSignal(cmd.Process, syscall.Signal(m)); err != nil {
-				reportError(err)
+				logError(err)
 			}
 		}
 		_ = t.signalAll(unix.SIGKILL) // reap reports errors
 	}()
-	return t.waitForProgram(cmd.Process.Pid, func(unix.Signal) {}, reportError)
+	return t.waitForProgram(cmd.Process.Pid, func(unix.Signal) {}, logError)
 }

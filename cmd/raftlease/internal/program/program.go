@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/cmd/raftlease/supervise"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -124,4 +125,4 @@ func (p *Program) command(argv []string) *exec.Cmd {
 	return cmd
 }
 
-func (p *Program) reportError(err error) { fmt.Fprintln(p.Stderr, "raftlease:", err) }
+func (p *Program) reportError(err error) { fmt.Fprintln(text.NewLog(p.Stderr), "raftlease:", err) }
