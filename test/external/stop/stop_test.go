@@ -1,0 +1,191 @@
+package stop
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+var (
+	services = flag.Int("stop.services", 2, "how many services TestStop_KeepsTheData runs; -parallel limits how many at once")
+	stops    = flag.Int("stop.rounds", 2, "how often it stops each service")
+)
+
+const replicaVariable = "TEST_STOP_REPLICA"
+
+func TestMain(m *testing.M) {
+	process.RunIfChild(replicaVariable, runReplica)
+	os.Exit(m.Run())
+}
+
+// replica configures one process of a service.
+type replica struct {
+	DSN, Service, Secret, Dir, Listen string
+	Job                               string        // the lease in which it counts
+	Drain                             time.Duration // how long its job takes to return
+}
+
+// report is a line of a replica's output: a count that it has found in its lease, or has stored there.
+type report struct {
+	Found bool
+	Count int
+}
+
+// runReplica embeds a node and counts in its lease until SIGTERM.
+func runReplica(r replica) error {
+	signaled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer cancel()
+	db, err := sql.Open("pgx", r.DSN)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	node, err := raftlease.Open(raftlease.Config{
+		ID: r.Job, Dir: r.Dir, Listen: r.Listen, Secret: r.Secret, Ephemeral: true,
+		Cluster: sqlstore.Cluster(db, sqlstore.Postgres, r.Service),
+	})
+	if err != nil {
+		return err
+	}
+	var working sync.WaitGroup
+	defer working.Wait()
+	working.Go(func() {
+		if node.Ready(signaled) == nil {
+			err := lease.Run(context.Background(), node, lease.Job{Name: r.Job, TTL: 15 * time.Second},
+				func(ctx context.Context, g lease.Grant) error { return count(ctx, node, g, r.Drain) })
+			fmt.Fprintln(os.Stderr, "the job has ended:", err)
+		}
+	})
+	select {
+	case <-signaled.Done():
+	case <-node.Done():
+	}
+	return errors.Join(node.Close(), node.Err())
+}
+
+// count raises the number in the lease of g until ctx ends, and once more after drain.
+func count(ctx context.Context, node *raftlease.Node, g lease.Grant, drain time.Duration) error {
+	record, err := node.Get(ctx, g.Name)
+	if err != nil {
+		return err
+	}
+	n, _ := strconv.Atoi(string(record.Data)) // 0 in the first run
+	for first, last := true, false; !last; first = false {
+		if first {
+			fmt.Printf("{\"Found\":true,\"Count\":%d}\n", n)
+		} else {
+			select {
+			case <-time.After(200 * time.Millisecond):
+			case <-ctx.Done():
+				last = true
+				time.Sleep(drain)
+			}
+		}
+		n++
+		if err := node.Put(context.WithoutCancel(ctx), g, []byte(strconv.Itoa(n))); err != nil {
+			return err
+		}
+		fmt.Printf("{\"Count\":%d}\n", n)
+	}
+	return nil
+}
+
+// service is the test's view of one service.
+type service struct {
+	config replica
+	mu     sync.Mutex
+	stored [5]int // by replica, the last count that a cluster has acknowledged
+}
+
+// start starts size replicas, and waits until each has continued the count of its predecessor.
+func (s *service) start(t *testing.T, size int) (running []*process.Process) {
+	counting := make(chan struct{}, size)
+	for i := range size {
+		r := s.config
+		r.Dir, r.Listen, r.Job = t.TempDir(), loopback.Addr(t), fmt.Sprint("counter-", i)
+		r.Drain = randomDuration(0, 50*time.Millisecond, time.Second)
+		cmd := process.Self(t, replicaVariable, r)
+		cmd.Stderr = nil
+		started := sync.OnceFunc(func() { counting <- struct{}{} })
+		running = append(running, process.Options{OnLine: process.DecodeJSON(func(got report) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if got.Found && got.Count < s.stored[i] {
+				t.Errorf("%s is %d after a stop, but had reached %d", r.Job, got.Count, s.stored[i])
+			}
+			s.stored[i] = got.Count
+			if !got.Found {
+				started()
+			}
+		})}.Start(t, cmd))
+	}
+	for range size {
+		select {
+		case <-counting:
+		case <-time.After(3 * time.Minute):
+			t.Fatal("a replica has not started its job")
+		}
+	}
+	return running
+}
+
+// randomDuration returns a duration of up to one of the limits.
+func randomDuration(limits ...time.Duration) time.Duration {
+	return rand.N(limits[rand.IntN(len(limits))] + 1)
+}
+
+// One to five replicas with running jobs get SIGTERM in random order, up to a second apart. The next replicas find
+// every acknowledged count.
+func TestStop_KeepsTheData(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a database server")
+	}
+	db := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("max_connections=500") })
+	t.Cleanup(func() { db.Close() })
+	for i := range *services {
+		t.Run(fmt.Sprint("service-", i), func(t *testing.T) {
+			t.Parallel()
+			s := &service{config: replica{DSN: db.DSN, Service: fmt.Sprint("service-", i), Secret: secure.New()}}
+			for round := 0; round <= *stops && !t.Failed(); round++ {
+				size := 1 + (i+1+round)%5
+				running := s.start(t, size)
+				if round == *stops { // these replicas have checked the last stop
+					break
+				}
+				for _, j := range rand.Perm(size) {
+					running[j].Signal(syscall.SIGTERM)
+					time.Sleep(randomDuration(3*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond, time.Second))
+				}
+				var logs string
+				for _, p := range running {
+					p.WantExit(0)
+					logs += p.Log()
+				}
+				if !strings.Contains(logs, "saved the lease data") {
+					t.Errorf("stop %d, of %d replicas, has saved nothing", round+1, size)
+				}
+			}
+		})
+	}
+}
