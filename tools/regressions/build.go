@@ -3,13 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 )
 
 const (
@@ -17,22 +15,21 @@ const (
 	scenarioPackage = "test/cluster/scenario"
 )
 
-// sharedPackages are copied from the working tree into each release, so that all builds run on the same network.
+// sharedPackages are copied from the working tree into the release, so that both builds run on the same network.
 var sharedPackages = []string{scenarioPackage, "transport/memnet"}
 
 // build is the test binary of the scenarios for one version of the library. It is safe for concurrent use.
 type build struct {
 	name, binary string
-	resultDir    string // holds one file for each run that has finished
 }
 
 func buildWorkingTree(ctx context.Context, dir string) (*build, error) {
-	b := &build{name: "the working tree", binary: filepath.Join(dir, "current.test"), resultDir: filepath.Join(dir, "current-results")}
+	b := &build{name: "the working tree", binary: filepath.Join(dir, "current.test")}
 	return b, b.compile(ctx, repository)
 }
 
-// buildRelease builds a commit below dir. Its results are kept below cacheDir, unless that is empty.
-func buildRelease(ctx context.Context, dir, commit, cacheDir string) (*build, error) {
+// buildRelease builds a commit below dir.
+func buildRelease(ctx context.Context, dir, commit string) (*build, error) {
 	tree, archive := filepath.Join(dir, commit), filepath.Join(dir, commit+".tar")
 	if err := os.Mkdir(tree, 0o700); err != nil {
 		return nil, err
@@ -51,44 +48,8 @@ func buildRelease(ctx context.Context, dir, commit, cacheDir string) (*build, er
 			return nil, err
 		}
 	}
-	if err := useFlatImports(tree); err != nil {
-		return nil, err
-	}
-	b := &build{name: commit, binary: filepath.Join(dir, commit+".test"), resultDir: filepath.Join(dir, commit+"-results")}
-	if err := b.compile(ctx, tree); err != nil || cacheDir == "" {
-		return b, err
-	}
-	binary, err := os.ReadFile(b.binary)
-	if err != nil {
-		return nil, err
-	}
-	// The binary is reproducible, so its hash changes exactly when the scenarios or the toolchain do.
-	b.resultDir = filepath.Join(cacheDir, fmt.Sprintf("%s-%.8x", commit, sha256.Sum256(binary)))
-	return b, nil
-}
-
-// groupedImport matches the path of an internal package, with its group.
-var groupedImport = regexp.MustCompile(`(raftlease/internal/)\w+/(\w+")`)
-
-// useFlatImports adapts the scenarios in tree to a release whose internal packages are not in groups.
-func useFlatImports(tree string) error {
-	if _, err := os.Stat(filepath.Join(tree, "internal/base")); err == nil {
-		return nil
-	}
-	files, err := filepath.Glob(filepath.Join(tree, scenarioPackage, "*.go"))
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(file, groupedImport.ReplaceAll(source, []byte("$1$2")), 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
+	b := &build{name: commit, binary: filepath.Join(dir, commit+".test")}
+	return b, b.compile(ctx, tree)
 }
 
 func (b *build) compile(ctx context.Context, tree string) error {
@@ -96,12 +57,8 @@ func (b *build) compile(ctx context.Context, tree string) error {
 	return err
 }
 
-// run returns the result of one repetition of a scenario, and runs it unless that has been done before.
-func (b *build) run(ctx context.Context, seed uint64, repetition int) (r result, err error) {
-	file := filepath.Join(b.resultDir, fmt.Sprintf("%d-%d.json", seed, repetition))
-	if line, err := os.ReadFile(file); err == nil && json.Unmarshal(line, &r) == nil {
-		return r, nil
-	}
+// run executes a scenario once, in a process of its own, so that no run inherits state from another.
+func (b *build) run(ctx context.Context, seed uint64) (r result, err error) {
 	out, err := execute(ctx, ".", b.binary, "-test.run=^TestRun_PrintsAResult$", "-test.cpu=1", "-test.timeout=10m", fmt.Sprint("-scenario.seed=", seed))
 	if err != nil {
 		return r, fmt.Errorf("seed %d on %s: %w", seed, b.name, err)
@@ -111,10 +68,7 @@ func (b *build) run(ctx context.Context, seed uint64, repetition int) (r result,
 	if err := json.Unmarshal(line, &r); err != nil {
 		return r, fmt.Errorf("seed %d on %s: read the result: %w\n%s", seed, b.name, err, out)
 	}
-	if err := os.MkdirAll(b.resultDir, 0o700); err != nil {
-		return r, err
-	}
-	return r, os.WriteFile(file, line, 0o600)
+	return r, nil
 }
 
 // execute runs a program in dir, and returns its output.

@@ -2,18 +2,13 @@ package main
 
 import (
 	"cmp"
-	"fmt"
+	"context"
 	"slices"
-	"strings"
 	"time"
 )
 
-const (
-	// tolerance is how much longer an outage may be than on a release.
-	tolerance = time.Second
-	// repetitions is how often a scenario runs on each build while the medians look worse. It is odd.
-	repetitions = 7
-)
+// tolerance is the difference up to which two outages count as equally long.
+const tolerance = time.Second
 
 // result is the part of scenario.Result that the comparison needs.
 type result struct {
@@ -23,87 +18,68 @@ type result struct {
 	Stuck    bool
 }
 
-// comparison is the outcome of one scenario on two builds.
-type comparison struct {
-	current, release result // the first runs
-	regression       string // what is worse in the medians; empty if nothing is
+// pair holds two consecutive runs of one scenario, one on each build.
+type pair struct{ current, release result }
+
+// measure is one respect in which a run can be worse than another. The measures are judged separately, so that a
+// shorter outage cannot hide a lost lease.
+type measure struct {
+	name string
+	// compare returns 1 if a is worse than b, -1 if it is better, and 0 otherwise. Swapping the arguments must only
+	// change the sign: chanceOfSum relies on that.
+	compare func(a, b result) int
 }
 
-// compare runs a scenario on two builds. Each function returns the result of the repetition with the given index.
-func compare(current, release func(repetition int) (result, error)) (c comparison, err error) {
-	var ours, theirs []result
-	for i := range repetitions {
-		a, err := current(i)
-		if err != nil {
-			return c, err
-		}
-		b, err := release(i)
-		if err != nil {
-			return c, err
-		}
-		ours, theirs = append(ours, a), append(theirs, b)
-		c.current, c.release = ours[0], theirs[0]
-		if len(ours)%2 == 0 {
-			continue
-		}
-		c.regression = describeRegression(median(ours), median(theirs))
-		if c.regression == "" {
-			break
-		}
+var measures = []measure{{"lost leases", compareLosses}, {"outage", compareOutages}}
+
+// compareLosses counts nodes and ignores which they are, because that depends on who happens to win an election.
+func compareLosses(a, b result) int { return cmp.Compare(len(a.Lost), len(b.Lost)) }
+
+func compareOutages(a, b result) int {
+	if a.Stuck && b.Stuck { // the length of an outage that never ends says nothing
+		return 0
 	}
-	return c, nil
+	if (a.Outage - b.Outage).Abs() <= tolerance {
+		return 0
+	}
+	return cmp.Compare(a.Outage, b.Outage)
 }
 
-// describeRegression says in what way current is worse than release, or returns "".
-func describeRegression(current, release result) string {
-	var worse []string
-	lost := slices.DeleteFunc(slices.Clone(current.Lost), func(node int) bool { return slices.Contains(release.Lost, node) })
-	if len(lost) > 0 {
-		worse = append(worse, fmt.Sprintf("nodes %v lose their leases instead of %v", current.Lost, release.Lost))
+// signs returns the comparison of the current build with the release in each pair.
+func (m measure) signs(pairs []pair) (signs []int) {
+	for _, p := range pairs {
+		signs = append(signs, m.compare(p.current, p.release))
 	}
-	if current.Outage > release.Outage+tolerance && !release.Stuck { // the length of an outage that never ends says nothing
-		worse = append(worse, fmt.Sprintf("no grant for %.1f s instead of %.1f s", current.Outage.Seconds(), release.Outage.Seconds()))
-	}
-	return strings.Join(worse, ", and ")
+	return signs
 }
 
-// median returns the median outage of several runs, and the nodes that lose their leases in most of them.
-func median(runs []result) (m result) {
-	losses := map[int]int{}
-	for _, r := range runs {
-		for _, node := range r.Lost {
-			losses[node]++
-			if losses[node] == len(runs)/2+1 {
-				m.Lost = append(m.Lost, node)
+// runner executes a scenario once on one build.
+type runner func(ctx context.Context, seed uint64) (result, error)
+
+// experiment compares two builds.
+type experiment struct {
+	current, release runner
+	parallel         int // how many scenarios run at a time
+}
+
+// runPairs runs a scenario n times on each build. The builds take turns and swap their order in every pair, so that a
+// change in the machine's load affects both alike.
+func (e experiment) runPairs(ctx context.Context, seed uint64, n int) (pairs []pair, err error) {
+	pairs = make([]pair, n)
+	for i := range pairs {
+		turns := []struct {
+			run  runner
+			into *result
+		}{{e.current, &pairs[i].current}, {e.release, &pairs[i].release}}
+		if (seed+uint64(i))%2 == 1 {
+			slices.Reverse(turns)
+		}
+		for _, turn := range turns {
+			*turn.into, err = turn.run(ctx, seed)
+			if err != nil {
+				return nil, err
 			}
 		}
 	}
-	slices.Sort(m.Lost)
-	byOutage := slices.SortedFunc(slices.Values(runs), func(a, b result) int { return cmp.Compare(a.Outage, b.Outage) })
-	m.Outage, m.Stuck = byOutage[len(runs)/2].Outage, byOutage[len(runs)/2].Stuck
-	return m
-}
-
-// summary counts the comparisons with one release.
-type summary struct {
-	scenarios, looksWorse, looksBetter int
-	worseSeeds                         []uint64 // the scenarios that are worse in the medians
-}
-
-func (s *summary) add(seed uint64, c comparison) {
-	s.scenarios++
-	if describeRegression(c.current, c.release) != "" {
-		s.looksWorse++
-	}
-	if describeRegression(c.release, c.current) != "" {
-		s.looksBetter++
-	}
-	if c.regression != "" {
-		s.worseSeeds = append(s.worseSeeds, seed)
-	}
-}
-
-func (s summary) String() string {
-	return fmt.Sprintf("%d scenarios; the first run was better in %d and worse in %d; %d stay worse in the median of %d runs",
-		s.scenarios, s.looksBetter, s.looksWorse, len(s.worseSeeds), repetitions)
+	return pairs, nil
 }

@@ -1,41 +1,51 @@
 package main
 
 import (
+	"context"
 	"testing"
 	"time"
 )
 
-// replayResults returns the given results in turn, and counts the calls.
-func replayResults(calls *int, results ...result) func(int) (result, error) {
-	return func(repetition int) (result, error) {
-		*calls++
-		return results[repetition%len(results)], nil
+func TestMeasures_CompareTwoRuns(t *testing.T) {
+	for name, c := range map[string]struct {
+		a, b           result
+		losses, outage int
+	}{
+		"equal":                   {},
+		"one more node loses":     {a: result{Lost: []int{0, 1}}, b: result{Lost: []int{0}}, losses: 1},
+		"another node loses":      {a: result{Lost: []int{1}}, b: result{Lost: []int{0}}},
+		"a second slower":         {a: result{Outage: 2 * time.Second}, b: result{Outage: time.Second}},
+		"over a second slower":    {a: result{Outage: 2100 * time.Millisecond}, b: result{Outage: time.Second}, outage: 1},
+		"neither recovers":        {a: result{Outage: time.Minute, Stuck: true}, b: result{Outage: 20 * time.Second, Stuck: true}},
+		"only one recovers":       {a: result{Outage: 20 * time.Second, Stuck: true}, b: result{Outage: time.Second}, outage: 1},
+		"faster, but with a cost": {a: result{Lost: []int{0}}, b: result{Outage: 5 * time.Second}, losses: 1, outage: -1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got, swapped := compareLosses(c.a, c.b), compareLosses(c.b, c.a); got != c.losses || swapped != -got {
+				t.Errorf("losses: got %d, and %d when swapped; want %d", got, swapped, c.losses)
+			}
+			if got, swapped := compareOutages(c.a, c.b), compareOutages(c.b, c.a); got != c.outage || swapped != -got {
+				t.Errorf("outage: got %d, and %d when swapped; want %d", got, swapped, c.outage)
+			}
+		})
 	}
 }
 
-func TestCompare(t *testing.T) {
-	fast, slow := result{Outage: time.Second}, result{Outage: 2100 * time.Millisecond}
-	lost := func(nodes ...int) result { return result{Lost: nodes, Outage: time.Second} }
-	for name, c := range map[string]struct {
-		current, release []result
-		want             string
-		runs             int
-	}{
-		"equal":               {[]result{lost(0)}, []result{lost(0)}, "", 1},
-		"better":              {[]result{fast}, []result{slow}, "", 1},
-		"a second slower":     {[]result{{Outage: 2 * time.Second}}, []result{fast}, "", 1},
-		"neither recovers":    {[]result{{Outage: time.Minute, Stuck: true}}, []result{{Outage: 20 * time.Second, Stuck: true}}, "", 1},
-		"slower by chance":    {[]result{slow, fast, fast}, []result{fast}, "", 3},
-		"a loss by chance":    {[]result{lost(1), fast, fast}, []result{fast}, "", 3},
-		"mostly slower":       {[]result{slow, fast}, []result{fast}, "no grant for 2.1 s instead of 1.0 s", repetitions},
-		"another node's loss": {[]result{lost(1), lost(1, 2), fast}, []result{lost(0)}, "nodes [1] lose their leases instead of [0]", repetitions},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var runs, releaseRuns int
-			got, err := compare(replayResults(&runs, c.current...), replayResults(&releaseRuns, c.release...))
-			if err != nil || got.regression != c.want || runs != c.runs {
-				t.Errorf("got %q after %d runs, want %q after %d; error: %v", got.regression, runs, c.want, c.runs, err)
-			}
-		})
+func TestRunPairs_AlternatesTheBuilds(t *testing.T) {
+	var order string
+	named := func(name string) runner {
+		return func(context.Context, uint64) (result, error) {
+			order += name
+			return result{Scenario: name}, nil
+		}
+	}
+	pairs, err := experiment{current: named("c"), release: named("r")}.runPairs(t.Context(), 2, 3)
+	if err != nil || order != "crrccr" {
+		t.Fatalf("ran in the order %q, want crrccr; error: %v", order, err)
+	}
+	for i, p := range pairs {
+		if p.current.Scenario != "c" || p.release.Scenario != "r" {
+			t.Errorf("pair %d has the results of the wrong builds: %+v", i, p)
+		}
 	}
 }
