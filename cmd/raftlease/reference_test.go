@@ -164,7 +164,7 @@ var exitMeanings = map[int]string{
 	exitUsage:           "The command line or a value is invalid.",
 	exitRemoved:         "`node`: the node was removed from its cluster. It joins as a new server when restarted.",
 	exitUnavailable:     "The store is unavailable or full. Nothing was executed.",
-	exitOutcomeUnknown:  "The outcome is unknown. Repeating the command is safe, except for `cluster break` without `--token`.",
+	exitOutcomeUnknown:  "The outcome is unknown. Repeating the command is safe, with these exceptions: `jobs trigger` and `jobs rerun` can cause a second run, and `jobs cancel` and `cluster break` without `--token` can end a later run or grant.",
 	exitLost:            "The lease was lost, or the token is stale.",
 	exitHeld:            "Another owner holds the lease.",
 	exitDenied:          "The credentials or the access rules do not permit the call.",
@@ -175,7 +175,7 @@ var exitMeanings = map[int]string{
 
 func cliReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Command line")
-	page.paragraph("Each command's `--help` adds details and examples. A flag takes precedence over its environment variable.\n" +
+	page.paragraph("Each command's `--help` adds details and examples. A flag takes precedence over the environment variable below its name.\n" +
 		"[Accepted input](input.md) lists the spellings of values.")
 
 	page.paragraph("## Exit codes")
@@ -200,33 +200,62 @@ func cliReference(t *testing.T, page *markdownPage) {
 	writeFlagTable(page, root.PersistentFlags())
 	page.paragraph("The secret has no flag, because other users can see a process's arguments. Set `" + secretVariable + "` or use `--secret-file`.")
 	page.paragraph("## Commands")
-	writeCommandSections(page, root)
-}
-
-func writeCommandSections(page *markdownPage, parent *cobra.Command) {
-	for _, cmd := range parent.Commands() {
-		switch {
-		case !cmd.IsAvailableCommand():
-		case cmd.HasSubCommands() && cmd.Name() != "completion":
-			writeCommandSections(page, cmd)
-		default:
-			page.paragraph("### " + strings.TrimPrefix(cmd.CommandPath(), "raftlease "))
-			page.paragraph(escapeMarkdown(cmd.Short) + ".")
-			usage := parent.CommandPath() + " " + cmd.Use
-			if cmd.HasSubCommands() {
-				usage += " " + strings.Join(strings.Fields(commandNames(cmd)), "|")
-			}
-			page.paragraph("```text\n" + usage + "\n```")
-			writeFlagTable(page, cmd.LocalFlags())
+	commands := listCommands(root)
+	page.table("command", "effect")
+	for _, cmd := range commands {
+		usage := strings.TrimPrefix(cmd.Parent().CommandPath()+" "+cmd.Use, "raftlease ")
+		if cmd.HasSubCommands() {
+			usage += " " + strings.Join(strings.Fields(commandNames(cmd)), "|")
+		}
+		page.row(codeSpan(usage), escapeMarkdown(cmd.Short)+".")
+	}
+	for _, name := range commandsWithOwnSection {
+		cmd, _, err := root.Find([]string{name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		page.paragraph("## Flags of " + name)
+		writeFlagTable(page, cmd.LocalFlags())
+	}
+	page.paragraph("## Flags of other commands")
+	page.table("command", "flag", "description")
+	for _, cmd := range commands {
+		name := strings.TrimPrefix(cmd.CommandPath(), "raftlease ")
+		if slices.Contains(commandsWithOwnSection, name) {
+			continue
+		}
+		for _, row := range flagRows(cmd.LocalFlags()) {
+			page.row(codeSpan(name), row[0], row[1])
 		}
 	}
 }
 
-func writeFlagTable(page *markdownPage, flags *pflag.FlagSet) {
-	if !flags.HasAvailableFlags() {
-		return
+// commandsWithOwnSection have so many flags that each gets a table.
+var commandsWithOwnSection = []string{"node", "run"}
+
+// listCommands returns the commands below parent that do something, without the groups that hold them.
+func listCommands(parent *cobra.Command) (commands []*cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		switch {
+		case !cmd.IsAvailableCommand():
+		case cmd.HasSubCommands() && cmd.Name() != "completion":
+			commands = append(commands, listCommands(cmd)...)
+		default:
+			commands = append(commands, cmd)
+		}
 	}
-	page.table("flag", "variable", "default", "description")
+	return commands
+}
+
+func writeFlagTable(page *markdownPage, flags *pflag.FlagSet) {
+	page.table("flag", "description")
+	for _, row := range flagRows(flags) {
+		page.row(row[:]...)
+	}
+}
+
+// flagRows returns two cells for each visible flag: its name above its variable, and its description with its default.
+func flagRows(flags *pflag.FlagSet) (rows [][2]string) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
@@ -236,13 +265,18 @@ func writeFlagTable(page *markdownPage, flags *pflag.FlagSet) {
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
 		}
+		name = codeSpan(name)
 		variable := strings.Join(f.Annotations[envVariableAnnotation], "")
-		value := strings.Trim(f.DefValue, "[]")
-		if value == "0" || value == "false" {
-			value = ""
+		if variable != "" {
+			name += "<br>" + codeSpan(variable)
 		}
-		page.row(codeSpan(name), codeSpan(variable), codeSpan(value), escapeMarkdown(strings.TrimSuffix(usage, " ["+variable+"]")))
+		usage = escapeMarkdown(strings.TrimSuffix(usage, " ["+variable+"]"))
+		if value := strings.Trim(f.DefValue, "[]"); value != "" && value != "0" && value != "false" {
+			usage += " (default " + codeSpan(value) + ")"
+		}
+		rows = append(rows, [2]string{name, usage})
 	})
+	return rows
 }
 
 func metricsReference(t *testing.T, page *markdownPage) {
