@@ -303,7 +303,8 @@ func metricsReference(t *testing.T, page *markdownPage) {
 	}
 	jobs.ObserveResult("job", jobrecord.KindCron, jobrecord.Result{Outcome: jobrecord.Succeeded, Attempt: 1, Started: time.Now()}, nil)
 	page.paragraph("## Jobs")
-	page.paragraph("`prometheus.NewJobs` collects these in the process that runs the job, on any store.")
+	page.paragraph("`prometheus.NewJobs` collects these in the process that runs the job, on any store. In the run durations and start delays,\n" +
+		"the first 100 jobs have their own `name`, and all others share the name `(other)`.")
 	writeMetricTable(t, page, jobs)
 
 	now := time.Now()

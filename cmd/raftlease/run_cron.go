@@ -115,7 +115,7 @@ func (o *runOptions) checkCron() error {
 // returns when a stop signal has arrived and no run is in progress.
 func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, backend store, o runOptions, keeper *supervise.Keeper, argv []string) error {
 	var running sync.Map
-	log := slog.New(slog.NewTextHandler(c.err, nil))
+	log := slog.New(slog.NewTextHandler(c.log, nil))
 	var runner *jobs.Runner
 	runner = o.cronRunner(backend, log, func(runCtx context.Context, run *jobs.Run) error {
 		p := c.newProgram(o, keeper, argv)

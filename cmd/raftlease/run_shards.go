@@ -60,11 +60,11 @@ func (c *cli) runShards(ctx context.Context, interrupt context.CancelCauseFunc, 
 		return err
 	}
 	o.job.Events = nil // each shard prints its own line when it starts and stops
-	o.job.Logger = slog.New(slog.NewTextHandler(c.err, nil))
-	record := newShardRecord(backend, o.job.Name, o.shardCount, o.job.TTL, c.err)
+	o.job.Logger = slog.New(slog.NewTextHandler(c.log, nil))
+	record := newShardRecord(backend, o.job.Name, o.shardCount, o.job.TTL, c.log)
 	runShard := func(ctx context.Context, shard string, g lease.Grant) error {
 		logf := func(format string, args ...any) {
-			fmt.Fprintf(c.err, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
+			fmt.Fprintf(c.log, "raftlease: shard %s: %s\n", shard, fmt.Sprintf(format, args...))
 		}
 		logf("started with token %d", g.Token)
 		failures := 0
