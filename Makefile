@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move stops
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -21,7 +21,7 @@ test-all: ## every test of every module, with the race detector
 bench:
 	go test -run '^$$' -bench . -benchmem ./... ./cmd/raftlease/...
 
-compare: ## the same load on raftlease, etcd, NATS, Redis and others, for three minutes; ARGS=-h lists the flags
+compare: ## the same load on raftlease, etcd, NATS, Redis and others, and scheduled jobs beside River; ARGS=-h lists the flags
 	go -C bench/compare run -tags peers . $(ARGS)
 
 demo: ## three nodes on loopback, crashed, frozen and cut off
@@ -42,6 +42,12 @@ kubernetes: ## the manifests and examples/orders on a real control plane, as roo
 kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
 	go test ./test/kubernetes -v -count=1 -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6
 
+move: ## three replicas move from PostgreSQL to Raft and back; about 90 seconds
+	go test ./test/external/move -v -count=1 -move
+
+stops: ## 200 orderly stops of real processes without disks, in ten services at once; needs PostgreSQL
+	go test ./test/external/stop -v -count=1 -timeout 1h -parallel 10 -stop.services=10 -stop.rounds=20
+
 OPERATIONS ?= 200
 kubernetes-random: ## OPERATIONS random operations on a real control plane, as root
 	go test ./test/kubernetes -v -count=1 -timeout 3h -lab -run TestRandom -lab.operations=$(OPERATIONS)
@@ -61,7 +67,7 @@ mutants: ## each rule of docs/DESIGN.md left out in turn; simulated clusters or 
 sim: ## RUNS simulated clusters under faults, from a random seed
 	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
 
-regressions: ## 500 network scenarios on this code and on the releases; lists those that have become worse
+regressions: ## 500 fresh network scenarios on this code and on the latest release; fails if failover has become worse
 	go -C tools run ./regressions
 
 year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
