@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func TestLog_KeepsTheFirstLinesInOrderWhileBlocked(t *testing.T) {
