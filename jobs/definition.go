@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 )
 
 // A record has one definition of its job: the kind, the schedule and the number of shards. A replica writes its own when it
@@ -153,7 +154,7 @@ func (j *job) displaceRival(ctx context.Context) time.Duration {
 			return nil
 		}
 		if r.Current != nil {
-			jobLease, err := getLease(ctx, j.store, j.name)
+			jobLease, err := jobstore.GetLease(ctx, j.store, j.name)
 			if err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -164,7 +165,7 @@ func (r *Runner) pollRecords(ctx context.Context) error {
 		for i, j := range jobs {
 			name := j.name + jobrecord.Suffix
 			if len(jobs) <= maxIndividualReads {
-				l, err := getLease(ctx, r.store, name)
+				l, err := jobstore.GetLease(ctx, r.store, name)
 				if err != nil {
 					return err
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -93,7 +94,7 @@ func (r *Runner) call(ctx context.Context, since time.Time, f func(context.Conte
 // getLease reads a lease within the runner's limit on calls.
 func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err error) {
 	err = j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
-		l, err = getLease(ctx, j.store, name)
+		l, err = jobstore.GetLease(ctx, j.store, name)
 		return err
 	})
 	return l, err

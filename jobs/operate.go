@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -184,8 +185,8 @@ func (unsupportedError) Is(target error) bool { return target == errors.ErrUnsup
 func applyOperatorChange(ctx context.Context, store Store, verb, name string, change func(*jobrecord.Record, time.Time) error) error {
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
-		err = awaitOtherWriters(ctx, func() error {
-			_, err := updateRecord(ctx, store, name, recordTTL(record), jobrecord.Decode, func(r *jobrecord.Record) error {
+		err = jobstore.AwaitOtherWriters(ctx, func() error {
+			_, err := jobstore.Writer{Store: store, Name: name, TTL: recordTTL(record)}.Commit(ctx, func(r *jobrecord.Record) error {
 				if r.Kind == "" {
 					return notFoundError{}
 				}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -139,7 +140,7 @@ func (j *job) recordHasChanged(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	seen := j.feed.data.Load()
-	companion, err := getLease(ctx, j.store, j.name+jobrecord.Suffix)
+	companion, err := jobstore.GetLease(ctx, j.store, j.name+jobrecord.Suffix)
 	if err != nil {
 		return false, err
 	}
@@ -207,7 +208,7 @@ func (j *job) writeMark(ctx context.Context, g lease.Grant, data []byte, at time
 		return j.runner.call(ctx, urgent, func(ctx context.Context) error {
 			err := j.store.Put(ctx, g, mark.Encode())
 			switch {
-			case !isFull(err):
+			case !jobstore.IsFull(err):
 				return err
 			case len(data) == 0: // no caller of lease.Once has ever run the job, and none can while the quota is full
 				return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -59,7 +60,7 @@ func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
 	}
 }
 
-// update makes one attempt to change the job's record, as updateRecord describes. It then passes the outcomes that change
+// update makes one attempt to change the job's record, as jobstore.Writer.Commit describes. It then passes the outcomes that change
 // has added with addOutcome to the hooks.
 func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecord.Record) error) error {
 	select {
@@ -70,13 +71,14 @@ func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecor
 	var recorded []outcome
 	var seen *[]byte
 	var stored []byte
-	store, unlock := j.store, func() { <-j.feed.writing }
+	var companion lease.Grant
+	writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Decode: j.feed.decode}
 	if since.Equal(urgent) {
-		store, unlock = j.releaseInBackground(ctx, unlock)
+		writer.ReleaseLater = func(g lease.Grant) { companion = g }
 	}
-	err := awaitOtherWriters(ctx, func() error {
+	err := jobstore.AwaitOtherWriters(ctx, func() error {
 		return j.runner.call(ctx, since, func(ctx context.Context) (err error) {
-			stored, err = updateRecord(ctx, store, j.name, j.config.TTL, j.feed.decode, func(r *jobrecord.Record) error {
+			stored, err = writer.Commit(ctx, func(r *jobrecord.Record) error {
 				for _, o := range j.unconfirmed { // the response to the previous write was lost
 					if r.Has(o.Result) {
 						recorded = append(recorded, o)
@@ -92,7 +94,7 @@ func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecor
 		recorded, j.unconfirmed = append(recorded, j.unconfirmed...), nil
 		j.feed.replace(seen, stored)
 	}
-	unlock()
+	j.unlock(ctx, companion)
 	for _, o := range recorded {
 		for _, hook := range j.runner.hooks {
 			hook(j.name, j.kind, o.Result, o.err)
@@ -101,40 +103,26 @@ func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecor
 	return err
 }
 
-// releaseInBackground returns a store that postpones the release of the companion lease, and a function that starts this
-// release and calls unlock after it. A run then need not wait for the release, and when many jobs are due, the release
-// waits behind their starts.
-func (j *job) releaseInBackground(ctx context.Context, unlock func()) (Store, func()) {
-	store := &postponedRelease{Store: j.store}
-	release := func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, shutdownGrace) // after that, the lease is left to expire
-		defer cancel()
-		for {
-			err := j.store.Release(ctx, store.grant)
-			if err == nil || errors.Is(err, lease.ErrClosed) || !wait.Sleep(ctx, firstRetryDelay) {
-				return err
-			}
-		}
+// unlock ends an update. If the companion lease is still held, it releases that in the background. A run then need not
+// wait for the release, and when many jobs are due, the release waits behind their starts.
+func (j *job) unlock(ctx context.Context, companion lease.Grant) {
+	if companion.Token == 0 {
+		<-j.feed.writing
+		return
 	}
-	return store, func() {
-		j.runner.jobsReturned.Go(func() {
-			defer unlock()
-			if store.grant.Token != 0 {
-				_ = j.runner.call(context.WithoutCancel(ctx), time.Now(), release)
+	j.runner.jobsReturned.Go(func() {
+		_ = j.runner.call(context.WithoutCancel(ctx), time.Now(), func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, jobstore.ReleaseTimeout) // after that, the lease is left to expire
+			defer cancel()
+			for {
+				err := j.store.Release(ctx, companion)
+				if err == nil || errors.Is(err, lease.ErrClosed) || !wait.Sleep(ctx, firstRetryDelay) {
+					return err
+				}
 			}
 		})
-	}
-}
-
-// postponedRelease is a store that only notes the grant that it is asked to release.
-type postponedRelease struct {
-	Store
-	grant lease.Grant
-}
-
-func (s *postponedRelease) Release(_ context.Context, g lease.Grant) error {
-	s.grant = g
-	return nil
+		<-j.feed.writing
+	})
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
@@ -143,7 +131,7 @@ func (s *postponedRelease) Release(_ context.Context, g lease.Grant) error {
 func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	jobLease, err := getLease(ctx, j.store, g.Name)
+	jobLease, err := jobstore.GetLease(ctx, j.store, g.Name)
 	if err == nil && jobLease.Token != g.Token {
 		err = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonGone, NewOwner: jobLease.Owner, NewToken: jobLease.Token}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -104,7 +105,7 @@ func forget(ctx context.Context, store Store, name string, condition func(*jobre
 	if err := lease.CheckName(name); err != nil {
 		return err
 	}
-	record, err := readRecord(ctx, store, name)
+	record, err := jobstore.Read(ctx, store, name)
 	switch {
 	case errors.Is(err, jobrecord.ErrUnreadable):
 		record = new(jobrecord.Record)
@@ -127,9 +128,9 @@ func forget(ctx context.Context, store Store, name string, condition func(*jobre
 	}
 	ttl := recordTTL(record)
 	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
-	return withLease(ctx, store, name, ttl, func(ctx context.Context, own lease.Grant) error {
-		return withLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, companion lease.Grant) error {
-			record, err := readRecord(ctx, store, name)
+	return jobstore.WithLease(ctx, store, name, ttl, func(ctx context.Context, own lease.Grant) error {
+		return jobstore.WithLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, companion lease.Grant) error {
+			record, err := jobstore.Read(ctx, store, name)
 			if errors.Is(err, jobrecord.ErrUnreadable) {
 				record, err = new(jobrecord.Record), nil
 			}
@@ -137,7 +138,7 @@ func forget(ctx context.Context, store Store, name string, condition func(*jobre
 				return err
 			}
 			for _, shard := range shards {
-				if err := withLease(ctx, store, shard.Name, ttl, deleteData); err != nil {
+				if err := jobstore.WithLease(ctx, store, shard.Name, ttl, deleteData); err != nil {
 					return err
 				}
 			}

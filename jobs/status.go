@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -119,7 +120,7 @@ func holderURL(ctx context.Context, store Store, name string, shard []int) (stri
 	if err := f.Err(); err != nil {
 		return "", err
 	}
-	held, err := getLease(ctx, store, name)
+	held, err := jobstore.GetLease(ctx, store, name)
 	if err != nil {
 		return "", err
 	}
@@ -132,7 +133,7 @@ func holderURL(ctx context.Context, store Store, name string, shard []int) (stri
 
 // isHeld reports whether a shard has a holder. During a rollout, replicas can have more shards than the record.
 func isHeld(ctx context.Context, store Store, name string, shard int) bool {
-	l, err := getLease(ctx, store, jobrecord.ShardPrefix(name)+strconv.Itoa(shard))
+	l, err := jobstore.GetLease(ctx, store, jobrecord.ShardPrefix(name)+strconv.Itoa(shard))
 	return err == nil && l.Held()
 }
 
@@ -141,7 +142,7 @@ func existingRecord(ctx context.Context, store Store, name string) (*jobrecord.R
 	if err := lease.CheckName(name); err != nil {
 		return nil, err
 	}
-	record, err := readRecord(ctx, store, name)
+	record, err := jobstore.Read(ctx, store, name)
 	if err == nil && record.Kind == "" {
 		return nil, notFoundError{}
 	}

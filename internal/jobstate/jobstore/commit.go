@@ -1,0 +1,122 @@
+package jobstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// ErrOtherWriter means that a commit has changed nothing, because another process is changing the record.
+var ErrOtherWriter = fmt.Errorf("wait for another writer of the record: %w", lease.ErrUnavailable)
+
+// Writer changes the record of one job.
+type Writer struct {
+	Store Store
+	Name  string        // the job's name
+	TTL   time.Duration // of the companion lease
+
+	// Decode, if not nil, replaces jobrecord.Decode. Commit does not modify its result.
+	Decode func(data []byte) (*jobrecord.Record, error)
+
+	// ReleaseLater, if not nil, receives the grant of the companion lease, and the caller must release it.
+	ReleaseLater func(lease.Grant)
+
+	// MinSize raises the size that the record reserves.
+	MinSize int
+
+	// Shorten makes Commit give up the history that exceeds the reserved size, as it does when the quota is full.
+	Shorten bool
+}
+
+// Commit applies change to the record atomically, and returns the data that the record has then. It reads and writes the
+// record under one grant of the companion lease, and the store rejects the write if that grant has ended. It calls change
+// at most once, and writes nothing if change returns an error or changes nothing. The error is [ErrOtherWriter] if the
+// companion lease is held.
+func (w Writer) Commit(ctx context.Context, change func(*jobrecord.Record) error) (data []byte, err error) {
+	if w.Decode == nil {
+		w.Decode = jobrecord.Decode
+	}
+	var locks lease.Store = w.Store
+	if w.ReleaseLater != nil {
+		locks = postponedRelease{w.Store, w.ReleaseLater}
+	}
+	locked := false
+	err = WithLease(ctx, locks, w.Name+jobrecord.Suffix, w.TTL, func(ctx context.Context, g lease.Grant) error {
+		locked = true
+		companion, err := w.Store.Get(ctx, g.Name)
+		if err != nil {
+			return err
+		}
+		record, err := w.Decode(companion.Data)
+		if err != nil {
+			return err
+		}
+		record = record.Clone()
+		if err := change(record); err != nil {
+			return err
+		}
+		data, err = w.put(ctx, g, record, companion.Data)
+		return err
+	})
+	if !locked && errors.Is(err, lease.ErrHeld) {
+		err = ErrOtherWriter
+	}
+	return data, err
+}
+
+// put replaces previous, the data of the companion lease g, by record. It returns the data that the lease has then.
+//
+// A full data quota costs history and error texts, but no run. A store accepts every put that does not grow the data, so
+// each record takes at least its reserved size, and falls back to that size when the store refuses more.
+func (w Writer) put(ctx context.Context, g lease.Grant, record *jobrecord.Record, previous []byte) ([]byte, error) {
+	reserved := min(max(record.Reserved(), w.MinSize), lease.MaxDataLen)
+	if !w.Shorten {
+		data, err := record.Encode(previous)
+		if err != nil || bytes.Equal(data, bytes.TrimRight(previous, " ")) {
+			return previous, err
+		}
+		data = jobrecord.Pad(data, reserved)
+		err = w.Store.Put(ctx, g, data)
+		if !IsFull(err) {
+			return data, err
+		}
+	}
+	size := min(reserved, len(previous))
+	data, err := record.EncodeWithin(previous, size)
+	if err != nil {
+		return nil, err
+	}
+	data = jobrecord.Pad(data, size)
+	return data, w.Store.Put(ctx, g, data)
+}
+
+// AwaitOtherWriters calls commit until it returns something other than [ErrOtherWriter], or ctx ends.
+func AwaitOtherWriters(ctx context.Context, commit func() error) error {
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		err := commit()
+		if !errors.Is(err, ErrOtherWriter) {
+			return err
+		}
+		if !wait.Sleep(ctx, pause+rand.N(pause)) {
+			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// postponedRelease is a store that only passes on the grant that it is asked to release.
+type postponedRelease struct {
+	lease.Store
+	receive func(lease.Grant)
+}
+
+func (s postponedRelease) Release(_ context.Context, g lease.Grant) error {
+	s.receive(g)
+	return nil
+}
