@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -27,22 +28,35 @@ const (
 type ownPool struct {
 	db     *sql.DB
 	shrink *time.Timer
+
+	// resizing keeps the pool from growing while it shrinks. SetMaxIdleConns closes the excess connections without a lock,
+	// from the array that also holds the idle ones. With a higher limit, a returning connection would take the place of one of
+	// them and be closed, and the next call on it would hang.
+	resizing sync.Mutex
 }
 
 func newOwnPool(db *sql.DB) *ownPool {
 	db.SetMaxOpenConns(maxConnections)
 	db.SetMaxIdleConns(quietConnections)
-	p := &ownPool{db: db, shrink: time.AfterFunc(time.Hour, func() {
+	p := &ownPool{db: db}
+	p.shrink = time.AfterFunc(time.Hour, func() {
+		p.resizing.Lock()
+		defer p.resizing.Unlock()
 		db.SetMaxIdleConns(quietConnections - 1) // a renewal may have lost one attempt during burstLinger
 		db.SetMaxIdleConns(quietConnections)
-	})}
+	})
 	p.shrink.Stop()
 	return p
 }
 
 // noteUse is called before a connection returns to the pool. It does nothing if p is nil.
 func (p *ownPool) noteUse() {
-	if p != nil && p.db.Stats().InUse > quietConnections {
+	if p == nil || p.db.Stats().InUse <= quietConnections {
+		return
+	}
+	locked := p.resizing.TryLock() // no call waits for other connections to close
+	if locked {
+		defer p.resizing.Unlock()
 		p.db.SetMaxIdleConns(maxConnections)
 		p.shrink.Reset(burstLinger)
 	}

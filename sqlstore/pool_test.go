@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,8 @@ import (
 // never respond, and new ones work.
 type failingOverDB struct {
 	fakeDB
-	deadConnections int // guarded by mu
+	deadConnections  int          // guarded by mu
+	closesUntilStall atomic.Int64 // the close that brings this to 0 takes closeStall
 }
 
 func (f *failingOverDB) Connect(context.Context) (driver.Conn, error) {
@@ -28,7 +30,7 @@ func (f *failingOverDB) Connect(context.Context) (driver.Conn, error) {
 	defer f.mu.Unlock()
 	f.openedConnections++
 	number := f.openedConnections
-	return fakeConn{&fakeDB{reply: func(ctx context.Context, text string, _ []driver.NamedValue) response {
+	return slowlyClosingConn{fakeConn{&fakeDB{reply: func(ctx context.Context, text string, _ []driver.NamedValue) response {
 		time.Sleep(time.Millisecond)
 		f.mu.Lock()
 		dead := number <= f.deadConnections
@@ -41,7 +43,22 @@ func (f *failingOverDB) Connect(context.Context) (driver.Conn, error) {
 			return freeRow(6)
 		}
 		return oneRowOf(int64(7))
-	}}}, nil
+	}}}, f}, nil
+}
+
+const closeStall = 3 * burstLinger / 4
+
+type slowlyClosingConn struct {
+	fakeConn
+	db *failingOverDB
+}
+
+func (c slowlyClosingConn) Close() error {
+	left := c.db.closesUntilStall.Add(-1)
+	if left == 0 {
+		time.Sleep(closeStall)
+	}
+	return nil
 }
 
 func (f *failingOverDB) failOver() {
@@ -84,6 +101,33 @@ func TestOwnPool_KeepsItsConnectionsOnlyDuringABurst(t *testing.T) {
 		time.Sleep(time.Hour)
 		if open := s.db.Stats().OpenConnections; db.openedConnections != maxConnections || open != 1 {
 			t.Errorf("%d connections were opened and %d remain, want %d and 1", db.openedConnections, open, maxConnections)
+		}
+	})
+}
+
+// If the pool grew while it closes connections, database/sql would close some that are idle or in use, and leak others.
+// A call on such a connection never returns.
+func TestOwnPool_DoesNotGrowWhileItShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := new(failingOverDB)
+		s := db.newStoreWithOwnPool(t)
+		runBurst(t, s)
+		db.closesUntilStall.Store(1)
+		var busy sync.WaitGroup
+		for range maxConnections / 2 { // these connections return while the others are being closed
+			busy.Go(func() {
+				_ = s.withConnection(bg, func(*sql.Conn) error {
+					time.Sleep(burstLinger + time.Millisecond)
+					return nil
+				})
+			})
+		}
+		busy.Wait()
+		time.Sleep(closeStall)
+		runBurst(t, s)
+		time.Sleep(time.Hour)
+		if stats := s.db.Stats(); stats.InUse != 0 || stats.Idle > quietConnections {
+			t.Errorf("%d connections are in use and %d are idle, want 0 and at most %d", stats.InUse, stats.Idle, quietConnections)
 		}
 	})
 }
