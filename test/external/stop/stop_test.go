@@ -19,7 +19,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/test/process"
@@ -42,17 +42,18 @@ func TestMain(m *testing.M) {
 // replica configures one process of a service.
 type replica struct {
 	DSN, Service, Secret, Dir, Listen string
-	Job                               string        // the lease in which it counts
+	Job                               string        // the job that counts in its checkpoint
+	Cron                              bool          // that job is a cron job, and not a loop
 	Drain                             time.Duration // how long its job takes to return
 }
 
-// report is a line of a replica's output: a count that it has found in its lease, or has stored there.
+// report is a line of a replica's output: a count that it has found in its checkpoint, or has stored there.
 type report struct {
 	Found bool
 	Count int
 }
 
-// runReplica embeds a node and counts in its lease until SIGTERM.
+// runReplica embeds a node and runs its job until SIGTERM.
 func runReplica(r replica) error {
 	signaled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer cancel()
@@ -68,15 +69,16 @@ func runReplica(r replica) error {
 	if err != nil {
 		return err
 	}
+	runner := jobs.New(node, jobs.Config{ShutdownTimeout: r.Drain})
+	job := func(ctx context.Context, run *jobs.Run) error { return count(ctx, run, r.Drain) }
+	if r.Cron {
+		runner.Cron(r.Job, "@every 1s", job, jobs.Options{Restartable: true})
+	} else {
+		runner.Loop(r.Job, job)
+	}
 	var working sync.WaitGroup
 	defer working.Wait()
-	working.Go(func() {
-		if node.Ready(signaled) == nil {
-			err := lease.Run(context.Background(), node, lease.Job{Name: r.Job, TTL: 15 * time.Second},
-				func(ctx context.Context, g lease.Grant) error { return count(ctx, node, g, r.Drain) })
-			fmt.Fprintln(os.Stderr, "the job has ended:", err)
-		}
-	})
+	working.Go(func() { fmt.Fprintln(os.Stderr, "the runner has ended:", runner.Run(context.Background())) })
 	select {
 	case <-signaled.Done():
 	case <-node.Done():
@@ -84,13 +86,9 @@ func runReplica(r replica) error {
 	return errors.Join(node.Close(), node.Err())
 }
 
-// count raises the number in the lease of g until ctx ends, and once more after drain.
-func count(ctx context.Context, node *raftlease.Node, g lease.Grant, drain time.Duration) error {
-	record, err := node.Get(ctx, g.Name)
-	if err != nil {
-		return err
-	}
-	n, _ := strconv.Atoi(string(record.Data)) // 0 in the first run
+// count raises the number in the checkpoint of run until ctx ends, and once more after drain.
+func count(ctx context.Context, run *jobs.Run, drain time.Duration) error {
+	n, _ := strconv.Atoi(string(run.LastCheckpoint())) // 0 in the first run
 	for first, last := true, false; !last; first = false {
 		if first {
 			fmt.Printf("{\"Found\":true,\"Count\":%d}\n", n)
@@ -103,7 +101,7 @@ func count(ctx context.Context, node *raftlease.Node, g lease.Grant, drain time.
 			}
 		}
 		n++
-		if err := node.Put(context.WithoutCancel(ctx), g, []byte(strconv.Itoa(n))); err != nil {
+		if err := run.Checkpoint(context.WithoutCancel(ctx), []byte(strconv.Itoa(n))); err != nil {
 			return err
 		}
 		fmt.Printf("{\"Count\":%d}\n", n)
@@ -124,6 +122,7 @@ func (s *service) start(t *testing.T, size int) (running []*process.Process) {
 	for i := range size {
 		r := s.config
 		r.Dir, r.Listen, r.Job = t.TempDir(), loopback.Addr(t), fmt.Sprint("counter-", i)
+		r.Cron = r.Cron != (i%2 == 1) // the kinds alternate
 		r.Drain = randomDuration(0, 50*time.Millisecond, time.Second)
 		cmd := process.Self(t, replicaVariable, r)
 		cmd.Stderr = nil
@@ -166,7 +165,7 @@ func TestStop_KeepsTheData(t *testing.T) {
 	for i := range *services {
 		t.Run(fmt.Sprint("service-", i), func(t *testing.T) {
 			t.Parallel()
-			s := &service{config: replica{DSN: db.DSN, Service: fmt.Sprint("service-", i), Secret: secure.New()}}
+			s := &service{config: replica{DSN: db.DSN, Service: fmt.Sprint("service-", i), Secret: secure.New(), Cron: i%2 == 0}}
 			for round := 0; round <= *stops && !t.Failed(); round++ {
 				size := 1 + (i+1+round)%5
 				running := s.start(t, size)
