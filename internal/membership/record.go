@@ -34,6 +34,8 @@ type recordKeeper struct {
 	waitStatus *waitStatus
 	discovery  *discovery
 
+	unsaved *finalState // what Retire could not write; only Retire and then Resign use it, so it needs no lock
+
 	mu                   sync.Mutex
 	minValidChangeNumber uint64         // higher than every Record.Change seen while the record named this cluster
 	nextChangeNumber     uint64         // higher than every Record.Change that this process has loaded as leader

@@ -19,7 +19,10 @@ type databaseRegistry struct{ podRegistry }
 
 func (databaseRegistry) Leaving(context.Context, cluster.Replica) (bool, error) { return false, nil }
 
-func (r databaseRegistry) Resign(context.Context, cluster.Replica) error {
+func (r databaseRegistry) Resign(ctx context.Context, _ cluster.Replica) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	_, err := callIfAllowed(r.pod, func() (any, error) {
 		r.End()
 		return nil, nil

@@ -176,6 +176,74 @@ func TestStop_WithoutTheRegistryKeepsTheDirectories(t *testing.T) {
 	}
 }
 
+// Voters that cannot reach each other can neither hand over nor save, and their directories never return. The next
+// replica needs no operator, and reports the loss.
+func TestStop_DuringAPartitionNeedsNoOperator(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		p.addPods(3, withoutDisk)
+		for _, one := range p.awaitVoters(3) {
+			p.dropPackets(one)
+		}
+		p.closePods(p.pods...)
+		p.assertSuccessorReportsLoss()
+	})
+}
+
+func (p *platform) assertSuccessorReportsLoss() {
+	p.t.Helper()
+	p.addPods(1, withoutDisk)
+	p.acquire("job", time.Second)
+	if p.registry.Record().DataLost == 0 {
+		p.t.Error("the next cluster reports no loss")
+	}
+}
+
+// lockedRegistry is a databaseRegistry in which writes of the record block while locked is set.
+type lockedRegistry struct {
+	databaseRegistry
+	locked *atomic.Bool
+}
+
+func (r lockedRegistry) Swap(ctx context.Context, from, to cluster.Record) error {
+	if r.locked.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return r.databaseRegistry.Swap(ctx, from, to)
+}
+
+// The attempts to write a locked record leave the voters the time to declare their directories lost.
+func TestStop_WithALockedRecordNeedsNoOperator(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				var locked atomic.Bool
+				p.addPods(size, withoutDisk, func(one *pod) {
+					one.cfg.Cluster = cluster.Recorded(lockedRegistry{databaseRegistry{podRegistry{one}}, &locked})
+				})
+				p.put("checkpoint", []byte("1"))
+				p.awaitVoters(size)
+				locked.Store(true)
+				p.closePods(p.pods...)
+				p.assertSuccessorReportsLoss()
+			})
+		})
+	}
+}
+
+// The database returns in the last seconds of a stop, in which the only voter just tries to resign.
+func TestStop_SavesIfTheRegistryReturnsLate(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		one := p.startPod(withoutDisk)
+		p.put("checkpoint", []byte("1"))
+		one.denyRegistry()
+		time.AfterFunc(26*time.Second+time.Second/4, one.allowRegistry)
+		p.closePods(one)
+		p.addPods(1, withoutDisk)
+		p.assertData("checkpoint", "1")
+	})
+}
+
 // fixedVotersRegistry is a databaseRegistry that rejects every change of the voters.
 type fixedVotersRegistry struct{ databaseRegistry }
 
