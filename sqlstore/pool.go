@@ -18,12 +18,16 @@ const (
 	// connection costs a renewal a fifth of the TTL, so more of them could outlast a lease.
 	quietConnections = 2
 
-	// burstLinger is how long the pool keeps all connections after the last call of a burst. A holder waits at least this
+	// burstConnections is how many idle connections the pool keeps during a burst. If a silent failover follows and calls hang
+	// on all of them, the pool still has room for connections to the new primary.
+	burstConnections = 12
+
+	// burstLinger is how long the pool keeps burstConnections after the last call of a burst. A holder waits at least this
 	// long before it repeats a renewal that has no response, so at most one of its attempts falls into that time.
 	burstLinger = 100 * time.Millisecond
 )
 
-// ownPool sizes the pool that Connect opens. During a burst it keeps every connection, because opening one costs more than
+// ownPool sizes the pool that Connect opens. During a burst it keeps its connections, because opening one costs more than
 // many statements.
 type ownPool struct {
 	db     *sql.DB
@@ -57,7 +61,7 @@ func (p *ownPool) noteUse() {
 	locked := p.resizing.TryLock() // no call waits for other connections to close
 	if locked {
 		defer p.resizing.Unlock()
-		p.db.SetMaxIdleConns(maxConnections)
+		p.db.SetMaxIdleConns(burstConnections)
 		p.shrink.Reset(burstLinger)
 	}
 }

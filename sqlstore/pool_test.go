@@ -78,9 +78,11 @@ func (f *failingOverDB) newStoreWithOwnPool(t *testing.T) *Store {
 	return s
 }
 
+const burstWaves = 10
+
 // runBurst uses every connection of the pool, in waves of which each ends before the next begins.
 func runBurst(t *testing.T, s *Store) {
-	for range 10 {
+	for range burstWaves {
 		var calls sync.WaitGroup
 		for range maxConnections {
 			calls.Go(func() {
@@ -99,8 +101,9 @@ func TestOwnPool_KeepsItsConnectionsOnlyDuringABurst(t *testing.T) {
 		s := db.newStoreWithOwnPool(t)
 		runBurst(t, s)
 		time.Sleep(time.Hour)
-		if open := s.db.Stats().OpenConnections; db.openedConnections != maxConnections || open != 1 {
-			t.Errorf("%d connections were opened and %d remain, want %d and 1", db.openedConnections, open, maxConnections)
+		const want = burstConnections + burstWaves*(maxConnections-burstConnections)
+		if open := s.db.Stats().OpenConnections; db.openedConnections != want || open != 1 {
+			t.Errorf("%d connections were opened and %d remain, want %d and 1", db.openedConnections, open, want)
 		}
 	})
 }
@@ -113,18 +116,23 @@ func TestOwnPool_DoesNotGrowWhileItShrinks(t *testing.T) {
 		s := db.newStoreWithOwnPool(t)
 		runBurst(t, s)
 		db.closesUntilStall.Store(1)
-		var busy sync.WaitGroup
-		for range maxConnections / 2 { // these connections return while the others are being closed
-			busy.Go(func() {
-				_ = s.withConnection(bg, func(*sql.Conn) error {
-					time.Sleep(burstLinger + time.Millisecond)
-					return nil
+		// The first calls return their connections while the pool shrinks, and the next ones use them afterwards.
+		for _, delay := range []time.Duration{burstLinger + time.Millisecond, closeStall} {
+			var calls sync.WaitGroup
+			for range maxConnections / 2 {
+				calls.Go(func() {
+					err := s.withConnection(bg, func(c *sql.Conn) error {
+						time.Sleep(delay)
+						_, _, err := s.readRowIn(bg, c, "job")
+						return err
+					})
+					if err != nil {
+						t.Error(err)
+					}
 				})
-			})
+			}
+			calls.Wait()
 		}
-		busy.Wait()
-		time.Sleep(closeStall)
-		runBurst(t, s)
 		time.Sleep(time.Hour)
 		if stats := s.db.Stats(); stats.InUse != 0 || stats.Idle > quietConnections {
 			t.Errorf("%d connections are in use and %d are idle, want 0 and at most %d", stats.InUse, stats.Idle, quietConnections)
@@ -153,6 +161,27 @@ func TestOwnPool_SilentFailoverAfterABurstCostsNoLease(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The renewals of many leases take every connection that a burst has left, and hang. Their next attempts need new ones.
+func TestOwnPool_DeadConnectionsDoNotFillIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := new(failingOverDB)
+		s := db.newStoreWithOwnPool(t)
+		runBurst(t, s)
+		db.failOver()
+		var renewals sync.WaitGroup
+		defer renewals.Wait()
+		for range maxConnections {
+			renewals.Go(func() { _, _ = s.Renew(bg, grantA, time.Minute) })
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		if _, err := s.Renew(ctx, grantA, time.Minute); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A job's own query occupies the pool that it shares with the store. The log tells why the lease is lost.
