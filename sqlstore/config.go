@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -87,6 +88,7 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	}
 	c = c.withDefaults()
 	s := &Store{db: db, dialect: d, statements: d.statements(t), table: d.newTable(c.Table), config: c}
+	s.dataOffer = rowdata.NewOffer(s, dataTable{s})
 	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	s.listener = releaseListener{listen: c.Listen, channel: channelName(c.Table), waitersByName: map[string][]chan struct{}{}}
 	if c.Listen != nil {

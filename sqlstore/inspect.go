@@ -35,18 +35,22 @@ func (e *leaseRowWithData) toLeaseRecord(name string) (r lease.Record, ok bool) 
 	return r, r.Held() || r.DataToken != 0
 }
 
+// readRowWithData reads the row of name, with retries, and reports whether it exists.
+func (c *call) readRowWithData(ctx context.Context, name string) (e leaseRowWithData, found bool, err error) {
+	err = c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
+		found, err = c.lookupOne(ctx, c.statements.get, name, e.scanTargets()...)
+		return err
+	})
+	return e, found, err
+}
+
 // Get returns the record of a lease. See [lease.Inspector]. The record's Index is always 0. It
 // does not answer from a read-only server; see [ErrReadOnly].
 func (s *Store) Get(ctx context.Context, name string) (lease.Record, error) {
 	if err := lease.CheckName(name); err != nil {
 		return lease.Record{}, err
 	}
-	var e leaseRowWithData
-	found := false
-	err := (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) (err error) {
-		found, err = s.lookupOne(ctx, s.statements.get, name, e.scanTargets()...)
-		return err
-	})
+	e, found, err := (&call{Store: s}).readRowWithData(ctx, name)
 	if err != nil {
 		return lease.Record{}, wrapOperation("get", name, err)
 	}

@@ -30,7 +30,7 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 	var readOnly bool
 	var name sql.NullString
 	head := []any{&readOnly, &name}
-	ignored := slices.Repeat([]any{new(any)}, len(to)) // discards the other columns, which are NULL if nothing matches
+	ignored := slices.Repeat([]any{ignoredColumn{}}, len(to)) // discards the other columns, which are NULL if nothing matches
 	headOnly, all := slices.Concat(head, ignored), slices.Concat(head, to)
 	scanRow := func(scan func(to ...any) error) error {
 		if err := scan(headOnly...); err != nil {
@@ -50,6 +50,12 @@ func (s *Store) lookup(ctx context.Context, text string, args, to []any, each fu
 	}
 	return s.withSession(ctx, readAccess, func(in session) error { return s.queryPrimary(ctx, in, text, args, scanRow) })
 }
+
+// ignoredColumn is a destination that discards its value. Scanning into an empty interface would copy the data of a lease.
+type ignoredColumn struct{}
+
+// Scan implements sql.Scanner.
+func (ignoredColumn) Scan(any) error { return nil }
 
 // queryPrimary is like query, for a statement that selects fragments.readOnly. If that is true, each must return
 // ErrReadOnly and keep nothing of the row. queryPrimary then repeats the statement with the first of fragments.demoted

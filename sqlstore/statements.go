@@ -28,6 +28,10 @@ type statements struct {
 	put     string // name, owner, token, data, data_token: writes the data of the live grant
 	shorten string // name, owner, token: corrects an expiry after the clock was set back
 	check   string // name: selects a row, if it exists, and locks it until the transaction ends
+
+	swap       string // name, a deadline, the token last read, data, the next token: writes the data of a released lease
+	listTokens string // Dialect.prefixArgs: a lookup of data_token and NULL, for each lease that has data
+	listSince  string // Dialect.prefixArgs, the smallest data_token: a lookup of data_token and data
 }
 
 // fragments holds the pieces of SQL that differ between databases. The templates below refer to them in braces.
@@ -111,6 +115,16 @@ const (
 	shortenSQL = `{begin}{lock}UPDATE {leases} SET expires = ` + maxExpirySQL + whereGrant + ` AND expires > ` + maxExpirySQL + `{end}`
 )
 
+// swapSQL is a grant, a put and a release in one. A released row stays released until its token changes, so exclusion does
+// not depend on the clock, and the row need not be locked first. The deadline only discards a statement that arrives late.
+const swapSQL = `{begin}UPDATE {leases} SET token = {by}, data = {data}, data_token = {by}, updated = {clock}
+{output}WHERE name = {name} AND token = {token} AND owner = {empty} AND {clock} < {deadline}{end}`
+
+const (
+	listTokensSQL = lookupSelect + `data_token, NULL` + lookupWhere + `{hasPrefix} AND data_token > 0`
+	listSinceSQL  = lookupSelect + `data_token, data` + lookupWhere + `{hasPrefix} AND data_token >= {since}`
+)
+
 // firstGrantSQL grants a name that has no row. call.readPrecondition explains its WHERE condition.
 const firstGrantSQL = `{begin}INSERT INTO {leases} (name, owner, token, ttl, expires, data_token, updated)
 {output}SELECT {name}, {owner}, {micro}, {ttl}, {clock} + {length}, 0, {clock}
@@ -150,6 +164,7 @@ func (d Dialect) statements(table string) statements {
 		first: text(first, ""), acquire: text(acquireSQL, grantLock), renew: text(renewSQL, holderLock),
 		release: text(releaseSQL, holderLock), put: text(putSQL, holderLock), shorten: text(shortenSQL, holderLock),
 		check: text(f.check, ""),
+		swap:  text(swapSQL, ""), listTokens: text(listTokensSQL, ""), listSince: text(listSinceSQL, ""),
 	}
 }
 
@@ -177,6 +192,7 @@ func (d Dialect) appendParameters(pairs ...string) []string {
 		{"name", 1, "text"}, {"owner", 2, "text"}, {"token", 3, "bigint"},
 		{"ttl", 4, "bigint"}, {"length", 5, "bigint"}, {"data", 4, "bytea"}, {"by", 5, "bigint"},
 		{"value", 2, "text"}, {"version", 3, "bigint"},
+		{"deadline", 2, "bigint"}, {"since", len(d.prefixArgs("")) + 1, "bigint"},
 	} {
 		pairs = append(pairs, "{"+p.name+"}", d.placeholder(p.position, p.kind))
 	}

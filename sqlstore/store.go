@@ -21,6 +21,7 @@ type Store struct {
 	table      *table
 	config     Config // with defaults
 	listener   releaseListener
+	dataOffer
 
 	lifetime context.Context // canceled by Close
 	cancel   context.CancelFunc

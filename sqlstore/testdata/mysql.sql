@@ -105,6 +105,22 @@ WHERE name = ?1 AND owner = ?2 AND token = ?3 AND expires > ((TIMESTAMPDIFF(MICR
 SELECT owner, token, ttl, expires, ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
     + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000) FROM `app`.`leases` WHERE name = ?1 FOR UPDATE;
 
+-- swap
+UPDATE `app`.`leases` SET token = ?5, data = ?4, data_token = ?5, updated = ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000)
+WHERE name = ?1 AND token = ?3 AND owner = LEFT('-', 0) AND ((TIMESTAMPDIFF(MICROSECOND, TIMESTAMP'1970-01-01 00:00:00', UTC_TIMESTAMP(6))
+    + MOD(TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) + 86850000000, 900000000) - 450000000) DIV 1000) < ?2;
+
+-- listTokens
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, data_token, NULL
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name LIKE ?1 ESCAPE '!' AND data_token > 0;
+
+-- listSince
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name LIKE ?1 ESCAPE '!' AND data_token >= ?2;
+
 -- schema
 CREATE TABLE IF NOT EXISTS `app`.`leases_cluster` (
   name    varbinary(255) NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it

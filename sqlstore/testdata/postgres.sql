@@ -109,6 +109,19 @@ SELECT owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) *
   SELECT owner, token, ttl, expires FROM "app"."leases" WHERE name = $1::text FOR KEY SHARE
 ) AS l;
 
+-- swap
+UPDATE "app"."leases" SET token = $5::bigint, data = $4::bytea, data_token = $5::bigint, updated = floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint
+WHERE name = $1::text AND token = $3::bigint AND owner = '' AND floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint < $2::bigint
+RETURNING token;
+
+-- listTokens
+SELECT current_setting('transaction_read_only')::boolean, name, data_token, NULL
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= $1::text AND name < $2::text AND data_token > 0;
+
+-- listSince
+SELECT current_setting('transaction_read_only')::boolean, name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= $1::text AND name < $2::text AND data_token >= $3::bigint;
+
 -- schema
 CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
   name    text COLLATE "C" NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it

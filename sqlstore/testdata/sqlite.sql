@@ -75,6 +75,19 @@ RETURNING token;
 -- check
 UPDATE "app"."leases" SET updated = updated WHERE name = ?1 RETURNING owner, token, ttl, expires, CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER);
 
+-- swap
+UPDATE "app"."leases" SET token = ?5, data = ?4, data_token = ?5, updated = CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER)
+WHERE name = ?1 AND token = ?3 AND owner = '' AND CAST(round((julianday('now') - 2440587.5) * 86400000.0) AS INTEGER) < ?2
+RETURNING token;
+
+-- listTokens
+SELECT 0, name, data_token, NULL
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= ?1 AND name < ?2 AND data_token > 0;
+
+-- listSince
+SELECT 0, name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= ?1 AND name < ?2 AND data_token >= ?3;
+
 -- schema
 CREATE TABLE IF NOT EXISTS "app"."leases_cluster" (
   name    TEXT COLLATE BINARY NOT NULL PRIMARY KEY, -- of a cluster; of a replica, with its disk behind it

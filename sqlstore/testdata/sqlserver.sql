@@ -173,6 +173,32 @@ SET NOCOUNT ON;
 UPDATE [app].[leases] SET updated = updated + 1 WHERE name = @p1;
 SELECT owner AS raftlease_result, token, ttl, expires, DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) FROM [app].[leases] WHERE name = @p1;
 
+-- swap
+SET NOCOUNT ON;
+SET XACT_ABORT ON;
+SET IMPLICIT_TRANSACTIONS OFF;
+DECLARE @changed TABLE (result bigint);
+BEGIN TRY
+BEGIN TRANSACTION;
+UPDATE [app].[leases] SET token = @p5, data = @p4, data_token = @p5, updated = DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME())
+OUTPUT inserted.token INTO @changed
+WHERE name = @p1 AND token = @p3 AND owner = '' AND DATEDIFF_BIG(millisecond, '1970-01-01T00:00:00', SYSUTCDATETIME()) < @p2;
+SELECT result AS raftlease_result FROM @changed;
+COMMIT TRANSACTION;
+END TRY
+BEGIN CATCH
+IF @@TRANCOUNT > 0 ROLLBACK TRANSACTION;
+THROW;
+END CATCH;
+
+-- listTokens
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, data_token, NULL
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases] ON name LIKE @p1 ESCAPE N'\' AND data_token > 0;
+
+-- listSince
+SELECT CASE WHEN CAST(DATABASEPROPERTYEX(DB_NAME(), 'Updateability') AS nvarchar(128)) = N'READ_ONLY' THEN 1 ELSE 0 END, name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN [app].[leases] ON name LIKE @p1 ESCAPE N'\' AND data_token >= @p2;
+
 -- schema
 IF OBJECT_ID(N'[app].[leases_cluster]', N'U') IS NULL
 CREATE TABLE [app].[leases_cluster] (

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
@@ -33,15 +34,29 @@ type Writer struct {
 
 	// Shorten makes Commit give up the history that exceeds the reserved size, as it does when the quota is full.
 	Shorten bool
+
+	// Optimistic lets Commit first try one conditional write in place of the companion lease, if the store is a SQL table. If
+	// another writer comes between, Commit takes the lease and calls change a second time.
+	Optimistic bool
 }
 
 // Commit applies change to the record atomically, and returns the data that the record has then. It reads and writes the
-// record under one grant of the companion lease, and the store rejects the write if that grant has ended. It calls change
-// at most once, and writes nothing if change returns an error or changes nothing. The error is [ErrOtherWriter] if the
-// companion lease is held.
+// record under one grant of the companion lease, and the store rejects the write if that grant has ended. Unless w is
+// Optimistic, it calls change at most once. The data stays the same if change returns an error or changes nothing. The error
+// is [ErrOtherWriter] if the companion lease is held.
 func (w Writer) Commit(ctx context.Context, change func(*jobrecord.Record) error) (data []byte, err error) {
 	if w.Decode == nil {
 		w.Decode = jobrecord.Decode
+	}
+	if table := rowdata.For(w.Store); table != nil && w.Optimistic {
+		// A change without effect is written too. Like a grant, that voids every write that is still on its way.
+		done, err := table.TryUpdate(ctx, w.Name+jobrecord.Suffix, w.TTL, func(previous []byte) (_ []byte, err error) {
+			data, err = w.apply(previous, change, func([]byte) error { return nil })
+			return data, err
+		})
+		if done || err != nil {
+			return data, err
+		}
 	}
 	var locks lease.Store = w.Store
 	if w.ReleaseLater != nil {
@@ -54,15 +69,7 @@ func (w Writer) Commit(ctx context.Context, change func(*jobrecord.Record) error
 		if err != nil {
 			return err
 		}
-		record, err := w.Decode(companion.Data)
-		if err != nil {
-			return err
-		}
-		record = record.Clone()
-		if err := change(record); err != nil {
-			return err
-		}
-		data, err = w.put(ctx, g, record, companion.Data)
+		data, err = w.apply(companion.Data, change, func(data []byte) error { return w.Store.Put(ctx, g, data) })
 		return err
 	})
 	if !locked && errors.Is(err, lease.ErrHeld) {
@@ -71,11 +78,19 @@ func (w Writer) Commit(ctx context.Context, change func(*jobrecord.Record) error
 	return data, err
 }
 
-// put replaces previous, the data of the companion lease g, by record. It returns the data that the lease has then.
+// apply changes the record in previous, and passes the new data to put. It returns the data that the record has then.
 //
 // A full data quota costs history and error texts, but no run. A store accepts every put that does not grow the data, so
 // each record takes at least its reserved size, and falls back to that size when the store refuses more.
-func (w Writer) put(ctx context.Context, g lease.Grant, record *jobrecord.Record, previous []byte) ([]byte, error) {
+func (w Writer) apply(previous []byte, change func(*jobrecord.Record) error, put func([]byte) error) ([]byte, error) {
+	record, err := w.Decode(previous)
+	if err != nil {
+		return nil, err
+	}
+	record = record.Clone()
+	if err := change(record); err != nil {
+		return nil, err
+	}
 	reserved := min(max(record.Reserved(), w.MinSize), lease.MaxDataLen)
 	if !w.Shorten {
 		data, err := record.Encode(previous)
@@ -83,7 +98,7 @@ func (w Writer) put(ctx context.Context, g lease.Grant, record *jobrecord.Record
 			return previous, err
 		}
 		data = jobrecord.Pad(data, reserved)
-		err = w.Store.Put(ctx, g, data)
+		err = put(data)
 		if !IsFull(err) {
 			return data, err
 		}
@@ -94,7 +109,7 @@ func (w Writer) put(ctx context.Context, g lease.Grant, record *jobrecord.Record
 		return nil, err
 	}
 	data = jobrecord.Pad(data, size)
-	return data, w.Store.Put(ctx, g, data)
+	return data, put(data)
 }
 
 // AwaitOtherWriters calls commit until it returns something other than [ErrOtherWriter], or ctx ends.

@@ -12,6 +12,7 @@ import (
 
 	_ "github.com/lib/pq"
 
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/servers"
@@ -85,6 +86,10 @@ func TestStore_LostResponseIsUnknownOutcome(t *testing.T) {
 			_, err := s.Renew(bg, g, time.Minute)
 			return err
 		},
+		"update": func(s *sqlstore.Store, _ lease.Grant) error {
+			_, err := rowdata.For(s).TryUpdate(bg, "record", time.Minute, func(data []byte) ([]byte, error) { return data, nil })
+			return err
+		},
 		"release": func(s *sqlstore.Store, g lease.Grant) error { return s.Release(bg, g) },
 		"put":     func(s *sqlstore.Store, g lease.Grant) error { return s.Put(bg, g, []byte("x")) },
 	} {
@@ -92,6 +97,7 @@ func TestStore_LostResponseIsUnknownOutcome(t *testing.T) {
 			d, proxy := openThroughGateway(t)
 			s := d.newStore(t)
 			g := acquire(t, s, "job", "a", time.Minute)
+			putData(t, s, "record", "x")
 			proxy.dropResponse.Store(true)
 			if err := call(s, g); !errors.Is(err, lease.ErrUnknownOutcome) {
 				t.Errorf("error %v, want lease.ErrUnknownOutcome", err)

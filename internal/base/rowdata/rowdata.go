@@ -1,0 +1,49 @@
+// Package rowdata gives package jobs cheaper access to the data of leases in a SQL table, without adding methods to the
+// public store.
+package rowdata
+
+import (
+	"context"
+	"time"
+)
+
+// Row is the data of one lease.
+type Row struct {
+	Name  string
+	Token uint64 // of the grant that wrote Data
+	Data  []byte
+}
+
+// Table reads and writes the data of leases. Its errors are those of a lease store.
+type Table interface {
+	// TryUpdate has the effect of acquiring a lease for ttl, replacing its data by the result of change, and releasing it.
+	// It holds nothing while change runs. Instead it writes only if the lease has not been granted or updated since it read the
+	// data. If it returns false and no error, it has written nothing, although it may have called change, and the caller must
+	// acquire the lease. That also happens if the lease has no data or was not released.
+	TryUpdate(ctx context.Context, name string, ttl time.Duration, change func(data []byte) ([]byte, error)) (bool, error)
+
+	// ListTokens returns the leases under prefix that have data, in any order and without that data.
+	ListTokens(ctx context.Context, prefix string) ([]Row, error)
+
+	// ListSince returns the leases under prefix whose data was written with token or a larger one, in any order.
+	ListSince(ctx context.Context, prefix string, token uint64) ([]Row, error)
+}
+
+// Offer is embedded in a store that has a Table.
+type Offer struct {
+	store any
+	table Table
+}
+
+// NewOffer returns the Offer for store, which must be a pointer.
+func NewOffer(store any, table Table) Offer { return Offer{store, table} }
+
+func (o Offer) offer() Offer { return o }
+
+// For returns the Table of store, or nil. A type that embeds a store has none, because a Table would bypass its methods.
+func For(store any) Table {
+	if s, ok := store.(interface{ offer() Offer }); ok && s.offer().store == store {
+		return s.offer().table
+	}
+	return nil
+}

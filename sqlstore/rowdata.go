@@ -1,0 +1,76 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// dataOffer lets Store embed a rowdata.Offer without exporting a field.
+type dataOffer = rowdata.Offer
+
+// dataTable is the rowdata.Table of a Store.
+type dataTable struct{ store *Store }
+
+var errUpdateUnconfirmed = errors.New("the connection failed during the write, and the row has changed since it was read")
+
+// TryUpdate implements rowdata.Table with one read and one write. The write takes the next token, as a grant would. So it
+// and a concurrent grant or update cannot both succeed from the same row, whichever release makes them.
+func (t dataTable) TryUpdate(ctx context.Context, name string, ttl time.Duration, change func([]byte) ([]byte, error)) (bool, error) {
+	const operation = "update data of"
+	c := &call{Store: t.store}
+	if err := lease.CheckAcquire(name, "writer", ttl, c.config.Limits); err != nil {
+		return false, err
+	}
+	row, found, err := c.readRowWithData(ctx, name)
+	if err == nil {
+		err = c.requireSafeTable(ctx, c.table, false)
+	}
+	if err != nil || !found || row.owner != "" || row.dataToken == 0 {
+		return false, wrapOperation(operation, name, err)
+	}
+	data, err := change(row.data)
+	if err != nil || len(data) == 0 || len(data) > lease.MaxDataLen {
+		return false, err
+	}
+	deadline, next := row.now+ttl.Milliseconds(), max(row.token+1, row.now*1000)
+	changed, err := c.writeWithRetries(ctx, nil, c.statements.swap, name, deadline, row.token, data, next)
+	if err == nil && !changed && c.mayHaveWritten {
+		err = c.finalError(ctx, errUpdateUnconfirmed)
+	}
+	return changed, wrapOperation(operation, name, err)
+}
+
+// ListTokens implements rowdata.Table.
+func (t dataTable) ListTokens(ctx context.Context, prefix string) ([]rowdata.Row, error) {
+	return t.list(ctx, t.store.statements.listTokens, prefix)
+}
+
+// ListSince implements rowdata.Table.
+func (t dataTable) ListSince(ctx context.Context, prefix string, token uint64) ([]rowdata.Row, error) {
+	return t.list(ctx, t.store.statements.listSince, prefix, int64(max(token, 1)))
+}
+
+func (t dataTable) list(ctx context.Context, text, prefix string, args ...any) (rows []rowdata.Row, err error) {
+	c := &call{Store: t.store}
+	args = append(c.dialect.prefixArgs(prefix), args...)
+	err = c.retry(ctx, effectNone, func(ctx context.Context) error {
+		rows = rows[:0]
+		var token int64
+		var data []byte
+		return c.lookup(ctx, text, args, []any{&token, &data}, func(name string) {
+			if strings.HasPrefix(name, prefix) {
+				rows = append(rows, rowdata.Row{Name: name, Token: uint64(token), Data: data})
+			}
+		})
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list leases: %w", err)
+	}
+	return rows, nil
+}
