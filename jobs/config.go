@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	defaultBackoff      = time.Second
-	maxBackoff          = time.Minute
 	defaultLoopAttempts = 3
 	maxPollInterval     = 2 * time.Second
 	maxURLLen           = 512
@@ -50,7 +48,8 @@ type Config struct {
 	// Require is the weakest guarantee that the jobs accept. The zero value accepts any store.
 	Require lease.Guarantee
 
-	// Logger receives every outcome except success, and errors of the store. Defaults to slog.Default().
+	// Logger receives every outcome except success, and errors of the store. A job waits at most a second for a log that
+	// blocks. Defaults to slog.Default().
 	Logger *slog.Logger
 }
 
@@ -64,7 +63,7 @@ type Options struct {
 	Attempts int
 
 	// Restartable makes a run of a cron job or a start-up task start again on another replica if an orderly shutdown
-	// interrupts it. The new run gets the checkpoint and uses up no attempt; crashes and failures still do. Set it only
+	// interrupts it. The new run gets its checkpoint and uses up no attempt; crashes and failures still do. Set it only
 	// if the function can repeat or resume its work.
 	Restartable bool
 
@@ -83,6 +82,11 @@ type Options struct {
 	// a further attempt may start after it became due. Defaults to no limit, so the latest missed time runs however late
 	// that is.
 	CatchUp time.Duration
+
+	// EveryTime is for a cron job that owes work for each scheduled time, such as a night's invoices. Missed times run
+	// afterwards, the oldest first, and a later time ends no attempts. Each time and each trigger has its own checkpoint.
+	// A time that does not succeed stays in Status.Problems until it is rerun or dismissed. It requires CatchUp.
+	EveryTime bool
 
 	// Jitter delays each run of a cron job by a fixed offset below Jitter, so that jobs with the same schedule do not all
 	// start at once. The offset depends only on the job's name. Run.ScheduledAt does not change, and CatchUp counts from
@@ -103,7 +107,7 @@ func (c Config) withDefaults(store Store) Config {
 		c.Replica = fmt.Sprintf("%s/%d", cmp.Or(host, "host"), os.Getpid())
 	}
 	c.TTL = cmp.Or(c.TTL, lease.DefaultTTL)
-	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.Logger = slog.New(impatientHandler{cmp.Or(c.Logger, slog.Default()).Handler(), new(logBacklog)})
 	return c
 }
 
@@ -145,6 +149,11 @@ func (o Options) validate(f *lease.Faults, cron bool) {
 	if o.Jitter < 0 || o.Jitter > 0 && !cron {
 		f.Add("Jitter", o.Jitter, "0, or more for a cron job")
 	}
+	if o.EveryTime && !cron {
+		f.Add("EveryTime", true, "false, because only a cron job has a schedule")
+	} else if o.EveryTime && o.CatchUp == 0 {
+		f.Add("CatchUp", o.CatchUp, "how late a missed time may still run, such as 72h, because the job runs every time")
+	}
 	if o.CatchUp != 0 && (!cron || o.CatchUp < time.Second) {
 		f.Add("CatchUp", o.CatchUp, "0, or at least 1s for a cron job")
 	}
@@ -158,14 +167,4 @@ func (o Options) offset(name string) time.Duration {
 	}
 	hash := sha256.Sum256([]byte(name))
 	return time.Duration(binary.BigEndian.Uint64(hash[:])%uint64(o.Jitter.Milliseconds())) * time.Millisecond
-}
-
-// backoff returns the delay after the given number of failures in a row.
-func (o Options) backoff(failures int) time.Duration {
-	first := cmp.Or(o.Backoff, defaultBackoff)
-	delay := first
-	for ; failures > 1 && delay < maxBackoff; failures-- {
-		delay *= 2
-	}
-	return min(delay, max(first, maxBackoff))
 }

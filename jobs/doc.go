@@ -9,7 +9,7 @@
 //	return r.Run(ctx)
 //
 // An error, a panic or a timeout is a failed run. It is logged and recorded, and never ends the runner
-// or the process. [List], [Get], [Pause], [Resume], [Trigger], [Cancel], [Rerun], [Forget] and [HolderURL]
+// or the process. [List], [Get], [Pause], [Resume], [Trigger], [Cancel], [Rerun], [Dismiss], [Forget] and [HolderURL]
 // work from any process that can reach the store, as does the command "raftlease jobs". [Runner.SetCron] and
 // [Runner.Remove] change the jobs of a running service, and [Runner.Use] and [Runner.OnResult] observe them.
 //
@@ -22,6 +22,9 @@
 // with the reason. Anything but success is logged and counted. A scheduled time starts at most
 // [Options.Attempts] times in the whole cluster, whatever crashes and whatever the clocks show. Outcomes
 // are recorded once a replica with the job can reach the store.
+//
+// A time that has an outcome but no success stays in Status.Unfinished until a rerun succeeds or it is dismissed. With
+// [Options.EveryTime], missed times also run by themselves, and each time has its own checkpoint.
 //
 // With [Config.ShutdownTimeout] and [Options.Restartable], an orderly deployment costs no run: one that is in
 // progress finishes, or continues on another replica without using up an attempt. Without them, a shutdown

@@ -12,6 +12,7 @@ import (
 	"github.com/netresearch/go-cron"
 
 	"github.com/raftlease/raftlease/internal/base/input"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -52,6 +53,15 @@ func parseSchedule(expression string, zone *time.Location, faults *lease.Faults)
 		return schedule{}
 	}
 	return s
+}
+
+// parseRange is the jobrecord.Parser of this package.
+func parseRange(g jobrecord.Range) lease.Schedule {
+	zone, err := time.LoadLocation(g.Zone)
+	if err != nil {
+		return nil
+	}
+	return parseSchedule(g.Schedule, zone, new(lease.Faults)).next
 }
 
 // newSchedule parses expression in zone, which may be nil. The text of an error says what is allowed instead.

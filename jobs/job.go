@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -35,11 +36,9 @@ type job struct {
 	kind     string
 	userFunc func(context.Context, *Run) error
 
-	schedule   schedule      // only for a cron job
-	offset     time.Duration // the delay that Options.Jitter adds
-	version    string        // only for a start-up task
-	succeeded  chan struct{} // closed when a start-up task has succeeded
-	shardCount int
+	rules     jobrules.Replica
+	schedule  schedule      // only for a cron job
+	succeeded chan struct{} // closed when a start-up task has succeeded
 
 	feed            *feed
 	active          context.Context // ends when the runner shuts down, or the job is replaced or removed
@@ -48,10 +47,9 @@ type job struct {
 	predecessorDone chan struct{} // done of the job that this one replaces, or nil
 
 	// Only the job's own goroutine uses these.
-	registeredAt time.Time
-	lastRead     []byte // the data of the record that readRecord returned last
-	rival        rival
-	warnedAt     time.Time // the start of the last conflict that was logged
+	lastRead []byte // the data of the record that readRecord returned last
+	rival    rival
+	warnedAt time.Time // the start of the last conflict that was logged
 
 	unconfirmed []outcome // written to the record, but not known to be stored; guarded by feed.writing
 }
@@ -64,15 +62,14 @@ func (j *job) run(ctx context.Context) {
 	if j.schedule.warning != "" {
 		j.config.Logger.Warn("the cron expression is ambiguous", "job", j.name, "schedule", j.schedule.expression, "reason", j.schedule.warning)
 	}
-	record, err := j.registerAtStart(ctx)
-	if err != nil {
+	if err := j.join(ctx); err != nil {
 		return
 	}
 	switch j.kind {
 	case jobrecord.KindCron:
-		j.runPlanned(ctx, (&cronPlanner{job: j}).plan)
+		newPlanner(j).run(ctx)
 	case jobrecord.KindStartup:
-		j.runStartup(ctx, record)
+		j.runStartup(ctx)
 	default:
 		j.runUnlessPaused(ctx)
 	}
@@ -103,8 +100,13 @@ func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err er
 // retry calls f until it succeeds or ctx ends, and logs the first error. An error that no retry can
 // fix stops the runner.
 func (j *job) retry(ctx context.Context, f func() error) error {
+	return j.retryEvery(ctx, j.config.pollInterval(), f)
+}
+
+// retryEvery is retry with a limit on the pause between two calls.
+func (j *job) retryEvery(ctx context.Context, maxPause time.Duration, f func() error) error {
 	logged := false
-	for pause := firstRetryDelay; ; pause = min(2*pause, j.config.pollInterval()) {
+	for pause := firstRetryDelay; ; pause = min(2*pause, maxPause) {
 		err := j.withRoom(ctx, f)
 		if err == nil || ctx.Err() != nil || j.stopIfPermanent(err) {
 			return err

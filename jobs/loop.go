@@ -5,21 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strconv"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
-var errPaused = errors.New(reasonPaused)
+var errPaused = errors.New("the job was paused")
 
 // runUnlessPaused competes for a loop or for shards whenever the job is not paused, until ctx ends.
 func (j *job) runUnlessPaused(ctx context.Context) {
-	failures := make([]int, max(j.shardCount, 1)) // consecutive failures on this replica, by shard
+	failures := make([]int, max(j.rules.Shards, 1)) // consecutive failures on this replica, by shard
 	for j.awaitPauseState(ctx, false) {
 		unpaused, pause := context.WithCancelCause(ctx)
 		done := make(chan struct{})
@@ -59,7 +59,7 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 	settings := j.leaseJob()
 	if j.kind == jobrecord.KindShards {
 		settings.Owner = ""
-		shards := lease.Shards{Names: lease.Numbered(j.shardCount), Owner: j.config.Replica}
+		shards := lease.Shards{Names: lease.Numbered(j.rules.Shards), Owner: j.config.Replica}
 		if j.runner.shardWatch != nil {
 			shards.Watcher = j.runner.shardWatch
 		}
@@ -70,7 +70,7 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 			})
 	}
 	settings.MaxFailures = 1
-	settings.Retry = func(error) time.Duration { return j.options.backoff(failures[0]) }
+	settings.Retry = func(error) time.Duration { return j.rules.BackoffAfter(failures[0]) }
 	return lease.RunLoop(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
 		return j.runRepeatedly(ctx, &failures[0], func(attempt int) *Result { return j.runLoop(ctx, g, attempt) })
 	})
@@ -84,7 +84,7 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 	for {
 		started, delay := time.Now(), j.config.pollInterval()
 		if result := run(*failures + 1); result != nil {
-			if result.Outcome == jobrecord.Succeeded || time.Since(started) > maxBackoff && j.options.Timeout == 0 {
+			if result.Outcome == jobrecord.Succeeded || time.Since(started) > jobrules.MaxBackoff && j.options.Timeout == 0 {
 				*failures = 0 // failures that are far apart do not count as consecutive
 			}
 			if result.Outcome == jobrecord.Failed {
@@ -93,7 +93,7 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 					return fmt.Errorf("giving way to other replicas after attempt %d: %s", *failures, result.Error)
 				}
 			}
-			delay = j.options.backoff(*failures)
+			delay = j.rules.BackoffAfter(*failures)
 		}
 		if !wait.Sleep(ctx, delay) {
 			return nil
@@ -104,10 +104,11 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 // runLoop calls a loop's function once and records the run. It returns nil if it did not call the function, for example
 // because the job is paused.
 func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
-	record, jobLease := j.startRun(ctx, g, func(p *plan) {
-		if !p.record.Pause.Active(p.now) {
-			p.run = &Result{Attempt: attempt}
+	record, jobLease := j.startRun(ctx, g, false, func(c *jobrules.Change, _ []byte) *jobrecord.Task {
+		if c.Record.Pause.Active(c.Now) {
+			return nil
 		}
+		return &jobrecord.Task{Attempt: attempt}
 	})
 	if record == nil {
 		return nil
@@ -147,13 +148,7 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 		Shard: strconv.Itoa(shard), Attempt: attempt, Replica: j.config.Replica, Token: g.Token, Started: jobrecord.Now(ctx),
 	}, nil)
 	if o.Outcome != jobrecord.Interrupted {
-		j.logOutcome(ctx, o)
-		j.updateWithRetries(func(r *jobrecord.Record) {
-			if !r.Has(o.Result) {
-				r.Add(o.Result)
-				j.unconfirmed = append(j.unconfirmed, o)
-			}
-		})
+		j.finishRun(ctx, o)
 	}
 	return &o.Result
 }
@@ -162,8 +157,8 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 // none of the job's leases. Those replicas are gone, because lease.Spread holds at least one lease for each running
 // replica.
 func (j *job) advertiseURL(ctx context.Context, key string) error {
-	return j.update(ctx, time.Now(), func(r *jobrecord.Record) error {
-		if r.URLs[key] == j.config.URL {
+	return j.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+		if c.Record.URLs[key] == j.config.URL {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -173,10 +168,7 @@ func (j *job) advertiseURL(ctx context.Context, key string) error {
 		for _, l := range leases {
 			present[jobrecord.ReplicaKey(l.Owner)] = true
 		}
-		urls := map[string]string{}
-		maps.Copy(urls, r.URLs)
-		maps.DeleteFunc(urls, func(other, _ string) bool { return !present[other] })
-		urls[key], r.URLs = j.config.URL, urls
+		c.Advertise(key, present)
 		return err
 	})
 }

@@ -2,15 +2,12 @@ package jobs
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
-	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
-	"github.com/raftlease/raftlease/lease"
 )
 
 // Pause pauses a job on all replicas for d, or until [Resume] if d is 0. The pause survives restarts.
@@ -18,179 +15,85 @@ import (
 // registered the job.
 //
 // The context of a running loop or shard is canceled, but Pause does not wait for that. A run of a cron
-// job or a start-up task may finish. Scheduled times during the pause are recorded as skipped.
+// job or a start-up task may finish. Scheduled times during the pause are recorded as skipped, or run
+// after it with [Options.EveryTime]. A scheduled run that a shutdown has interrupted restarts after the pause.
 func Pause(ctx context.Context, store Store, name string, d time.Duration) error {
-	return applyOperatorChange(ctx, store, "pause", name, func(r *jobrecord.Record, now time.Time) error {
-		var f lease.Faults
-		f.NotNegative("duration", d)
-		pause := &jobrecord.Pause{Since: now}
-		if r.Pause.Active(now) {
-			pause.Since = r.Pause.Since
-		}
-		if d > 0 {
-			pause.Until = now.Add(d)
-		}
-		r.Pause = pause
-		return f.Err()
-	})
+	return operate(ctx, store, "pause", name, func(c *jobrules.Change) error { return c.Pause(d) })
 }
 
 // Resume ends the pause of a job, if there is one. A cron job continues with its next scheduled time.
 // The error is [lease.ErrNotFound] if no runner has registered the job.
 func Resume(ctx context.Context, store Store, name string) error {
-	return applyOperatorChange(ctx, store, "resume", name, func(r *jobrecord.Record, now time.Time) error {
-		if r.Pause.Active(now) {
-			r.Pause.Until = now
-		}
-		if r.Pause != nil {
-			r.Pause.Resumed = true
-		}
-		return nil
-	})
+	return operate(ctx, store, "resume", name, (*jobrules.Change).Resume)
 }
 
 // Trigger requests one extra run of a cron job, and returns without waiting for it. The run starts as
-// soon as no other is in progress, even during a pause. Requests that arrive before it starts share
-// it, and attempts that wait follow it. Its ScheduledAt is the time of the request; to repeat a scheduled
+// soon as no other is in progress or about to restart, even during a pause. Requests that arrive before it
+// starts share it, and attempts that wait follow it. Its ScheduledAt is the time of the request; to repeat a scheduled
 // time, use [Rerun]. The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] for
 // other kinds of job. A retry after [lease.ErrUnknownOutcome] can cause a second run.
 func Trigger(ctx context.Context, store Store, name string) error {
-	return applyOperatorChange(ctx, store, "trigger", name, func(r *jobrecord.Record, now time.Time) error {
-		var f lease.Faults
-		if r.Kind != jobrecord.KindCron {
-			f.Add("kind", r.Kind, "a cron job")
-		}
-		if r.Trigger.IsZero() {
-			r.Trigger = now
-		}
-		return f.Err()
-	})
+	return operate(ctx, store, "trigger", name, (*jobrules.Change).Trigger)
 }
 
 // Cancel ends the run in progress of a cron job or a start-up task, on whichever replica it runs. It does not wait for the
 // function to return. The outcome is "canceled", and no further attempt follows. If no run is in progress, Cancel drops the
-// attempts, the trigger and the reruns that wait. Replicas that wait for a canceled start-up task return an error from Run,
+// attempts, the trigger and the reruns that wait. Either way, it withdraws the requests of [RerunUnfinished].
+// Replicas that wait for a canceled start-up task return an error from Run,
 // and a replica that starts later tries the task again, unless it is paused.
 //
 // The error is [lease.ErrNotFound] if no runner has registered the job, [lease.ErrInvalid] if there is nothing to cancel, and
 // [errors.ErrUnsupported] if the run is on a replica whose version of this package cannot cancel it.
 func Cancel(ctx context.Context, store Store, name string) error {
-	return applyOperatorChange(ctx, store, "cancel", name, func(r *jobrecord.Record, now time.Time) error {
-		var f lease.Faults
-		switch control := r.CurrentControl(); {
-		case r.Kind != jobrecord.KindCron && r.Kind != jobrecord.KindStartup:
-			f.Add("kind", r.Kind, "a cron job or a start-up task; pause a loop or shards instead")
-		case control != nil:
-			control.Canceled = true
-			if control.Deadline.IsZero() || now.Before(control.Deadline) {
-				control.Deadline = now
-			}
-		case r.Current != nil:
-			return unsupportedError(fmt.Sprintf("replica %s has an earlier version of raftlease, which cannot cancel a run; "+
-				"pause the job and stop that replica", r.Current.Replica))
-		case r.Kind == jobrecord.KindStartup:
-			f.Add("run in progress", "none", "one; pause a start-up task to stop its attempts")
-		case r.Trigger.IsZero() && len(r.Requests()) == 0:
-			f.Add("run in progress", "none", "one, or a run that waits to start")
-		default:
-			r.Trigger, r.Waiting, r.Retry, r.Restart = time.Time{}, nil, nil, 0
-		}
-		return f.Err()
-	})
+	return operate(ctx, store, "cancel", name, (*jobrules.Change).Cancel)
 }
 
 // Rerun requests that a past scheduled time of a cron job runs again, with that time as Run.ScheduledAt. If at is zero, it
-// chooses the latest time that did not succeed among the job's recent results. It returns the time, and does not wait for
+// chooses the latest of Status.Unfinished. It returns the time, and does not wait for
 // the run. The run starts as one of [Trigger] does, gets its own attempts, and replaces the attempts that wait for that time.
 //
 // The error is [lease.ErrNotFound] if no runner has registered the job, [lease.ErrInvalid] if the job has no such time, and
 // [errors.ErrUnsupported] if the job's replicas have a version of this package without reruns. A retry after
 // [lease.ErrUnknownOutcome] can cause a second run.
 func Rerun(ctx context.Context, store Store, name string, at time.Time) (time.Time, error) {
-	err := applyOperatorChange(ctx, store, "rerun", name, func(r *jobrecord.Record, now time.Time) error {
-		if at.IsZero() {
-			at = latestUnsuccessfulTime(r)
-		}
-		at = at.UTC()
-		if err := checkRerun(r, at, now); err != nil {
-			return err
-		}
-		r.DropRequests(func(q jobrecord.Request) bool { return q.ScheduledAt.Equal(at) })
-		r.Waiting = append(r.Waiting, jobrecord.Request{Reason: jobrecord.Rerun, ScheduledAt: at, Manual: true, Attempt: 1, At: now})
-		return nil
-	})
-	if err != nil {
-		return time.Time{}, err
-	}
-	return at, nil
+	return operateFor(ctx, store, "rerun", name, func(c *jobrules.Change) (time.Time, error) { return c.Rerun(at) })
 }
 
-// latestUnsuccessfulTime returns the latest scheduled time that has not succeeded, as far as the record tells. It returns the
-// zero time if there is none.
-func latestUnsuccessfulTime(r *jobrecord.Record) (latest time.Time) {
-	results, schedule := slices.Clone(r.Recent), recordedSchedule(r)
-	if r.LastRunFailed() {
-		results = append(results, *r.LastFailure)
-	}
-	succeeded := func(t time.Time) bool {
-		return slices.ContainsFunc(results, func(o Result) bool { return o.Outcome == jobrecord.Succeeded && o.ScheduledAt.Equal(t) })
-	}
-	for _, o := range results {
-		t := o.ScheduledAt
-		if o.Outcome == jobrecord.Skipped {
-			t = o.Through
-			for t.After(o.ScheduledAt) && succeeded(t) { // earlier reruns have made up for the end of the series
-				t = slotmark.LatestDue(schedule, o.ScheduledAt.Add(-1), t.Add(-1))
-			}
-		}
-		isScheduled := !o.Manual || schedule(t.Add(-1)).Equal(t)
-		if isScheduled && o.Error != reasonOnce && !succeeded(t) && t.After(latest) {
-			latest = t
-		}
-	}
-	return latest
+// RerunUnfinished is [Rerun] for each unfinished time between from and through, inclusive, apart from one that is running.
+// A zero bound is open. It returns the number of times, which may be 0. They run one after another, the oldest first, and
+// only on replicas whose version has this function. It is safe to retry, because it never requests a time that has succeeded.
+func RerunUnfinished(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
+	return operateFor(ctx, store, "rerun", name, func(c *jobrules.Change) (int, error) { return c.RerunUnfinished(from, through) })
 }
 
-// checkRerun returns an error unless the time at of the job can run again.
-func checkRerun(r *jobrecord.Record, at, now time.Time) error {
-	var f lease.Faults
-	text, next := at.Format(time.RFC3339Nano), recordedSchedule(r)(at.Add(-1))
-	isRecent := slices.ContainsFunc(r.Recent, func(o Result) bool { return o.ScheduledAt.Equal(at) || o.Through.Equal(at) })
-	switch {
-	case r.Kind != jobrecord.KindCron:
-		f.Add("kind", r.Kind, "a cron job")
-	case r.DefinedAs != r.Definition():
-		return unsupportedError("the job's replicas have an earlier version of raftlease, which cannot rerun a time; upgrade them, or trigger the job")
-	case at.IsZero():
-		f.Add("time", "missing", "a scheduled time, because all recent ones have succeeded")
-	case !isRecent && !next.Equal(at):
-		f.Add("time", text, fmt.Sprintf("a time of the schedule %q, such as %s", r.Schedule, next.Format(time.RFC3339Nano)))
-	case !isRecent && (at.After(now) || !r.Next.IsZero() && !at.Before(r.Next)):
-		f.Add("time", text, "a time that has passed and has an outcome")
-	case r.Current != nil && r.Current.ScheduledAt.Equal(at):
-		f.Add("time", text, "a time that is not running; cancel that run first")
-	case len(r.Waiting) >= jobrecord.MaxReruns:
-		f.Add("waiting runs", len(r.Waiting), fmt.Sprintf("fewer than %d; wait for them, or cancel them", jobrecord.MaxReruns))
-	}
-	return f.Err()
+// Dismiss gives up an unfinished time of a cron job, or the latest one if at is zero, and returns it. The time leaves
+// Status.Unfinished and Status.Problems, and loses its waiting attempts and its own checkpoint.
+//
+// The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] if the time is running or is not
+// unfinished. If at is zero, a retry after [lease.ErrUnknownOutcome] can dismiss a second time.
+func Dismiss(ctx context.Context, store Store, name string, at time.Time) (time.Time, error) {
+	return operateFor(ctx, store, "dismiss", name, func(c *jobrules.Change) (time.Time, error) { return c.Dismiss(at) })
 }
 
-// unsupportedError matches errors.ErrUnsupported.
-type unsupportedError string
+// DismissUnfinished is [Dismiss] for the times that [RerunUnfinished] would select, and returns their number. Without
+// bounds, it includes those that Status.UnfinishedDropped counts. It is safe to retry.
+func DismissUnfinished(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
+	return operateFor(ctx, store, "dismiss", name, func(c *jobrules.Change) (int, error) { return c.DismissUnfinished(from, through) })
+}
 
-func (e unsupportedError) Error() string      { return string(e) }
-func (unsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
+// operator applies the rules in a process that does not run the job.
+var operator = &jobrules.Replica{Parse: parseRange}
 
-// applyOperatorChange applies an operator's change to the record of an existing job.
-func applyOperatorChange(ctx context.Context, store Store, verb, name string, change func(*jobrecord.Record, time.Time) error) error {
+// operate commits an operator's command to the record of an existing job.
+func operate(ctx context.Context, store Store, verb, name string, command func(*jobrules.Change) error) error {
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
 		err = jobstore.AwaitOtherWriters(ctx, func() error {
-			_, err := jobstore.Writer{Store: store, Name: name, TTL: recordTTL(record)}.Commit(ctx, func(r *jobrecord.Record) error {
+			_, err := jobstore.Writer{Store: store, Name: name, TTL: record.TTL()}.Commit(ctx, func(r *jobrecord.Record) error {
 				if r.Kind == "" {
 					return notFoundError{}
 				}
-				return change(r, jobrecord.Now(ctx))
+				return command(operator.Begin(r, jobrecord.Now(ctx)))
 			})
 			return err
 		})
@@ -201,7 +104,15 @@ func applyOperatorChange(ctx context.Context, store Store, verb, name string, ch
 	return nil
 }
 
-// recordTTL returns the TTL that the job's runners use, which is known to be within the store's limits.
-func recordTTL(r *jobrecord.Record) time.Duration {
-	return time.Duration(r.TTLMillis) * time.Millisecond
+// operateFor is operate for a command with a result, which is zero after an error.
+func operateFor[T any](ctx context.Context, store Store, verb, name string, command func(*jobrules.Change) (T, error)) (T, error) {
+	var result, zero T
+	err := operate(ctx, store, verb, name, func(c *jobrules.Change) (err error) {
+		result, err = command(c)
+		return err
+	})
+	if err != nil {
+		return zero, err
+	}
+	return result, nil
 }

@@ -5,17 +5,16 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
-	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// shutdownGrace is how long a stopping runner keeps trying to record an outcome. It is also the timeout for releasing a
-// companion lease. It is long enough for an election. If the cluster has no quorum, a shutdown is delayed by this much.
+// shutdownGrace is how long a stopping runner keeps trying to record an outcome. It is long enough for an election.
+// If the cluster has no quorum, a shutdown is delayed by this much.
 const shutdownGrace = 3 * time.Second
 
 // outcome is a result with what only the replica that produced it knows.
@@ -35,33 +34,62 @@ func (j *job) end(ctx context.Context, result Result, verdict string, err error)
 	return outcome{result, err, verdict == jobrecord.Interrupted && runCtx.Err() != nil && errors.Is(err, context.Cause(runCtx))}
 }
 
-// startRun runs the planner under the grant g, and stores the changed record with the planned run as its current one. If an
-// earlier holder left a run without an outcome, startRun first records it as crashed. It returns the record and the job's
-// lease, or nil if no run has started.
-func (j *job) startRun(ctx context.Context, g lease.Grant, planner func(*plan)) (started *jobrecord.Record, jobLease lease.Record) {
+// startRun starts the task that choose returns, under the grant g. choose also receives the data of the job's lease, and is
+// not called once the shutdown has begun. startRun returns the record and that lease, or nil if no run has started.
+//
+// If an earlier holder left a run without an outcome, startRun first records it as crashed. That holder may be alive and have
+// finished while the store was down, so it gets time to say so: a few of its retries, and after an outage that this replica has
+// seen, also the time for a call that hangs.
+func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, choose func(*jobrules.Change, []byte) *jobrecord.Task) (
+	started *jobrecord.Record, jobLease lease.Record,
+) {
 	var proposed *Result // the last run written to the record; it may have been stored even if the update failed
 	var lost error
+	var orphanedAt time.Time // since when this replica has been able to record the crash
+	waiting := false
+	start := func(c *jobrules.Change) (err error) {
+		started, waiting = nil, false
+		jobLease, err = j.checkHolder(ctx, g)
+		if errors.Is(err, lease.ErrLost) {
+			lost = err
+		}
+		r := c.Record
+		if err != nil || r.Kind == "" {
+			return err
+		}
+		if r.Current != nil && r.Current.Token != g.Token {
+			grace := j.config.pollInterval() / 2
+			if afterOutage {
+				grace += min(j.config.TTL, callTimeout)
+			}
+			orphanedAt = cmp.Or(orphanedAt, time.Now())
+			waiting = time.Since(orphanedAt) < grace && jobrecord.KindOf(*r.Current) != jobrecord.KindLoop
+			if waiting {
+				return nil
+			}
+			c.Crash(c.Now.Add(-min(grace, j.rules.BackoffAfter(1)))) // the wait is part of the backoff
+		}
+		if r.Current == nil && j.active.Err() == nil { // a current run means that an earlier attempt at this update was stored
+			if task := choose(c, jobLease.Data); task != nil {
+				c.Start(*task, g.Owner, g.Token)
+			}
+		}
+		if r.Current != nil {
+			started, proposed = r, r.Current
+		}
+		return nil
+	}
 	err := j.retry(ctx, func() error {
-		err := j.update(ctx, urgent, func(r *jobrecord.Record) (err error) {
-			started = nil
-			jobLease, err = j.checkHolder(ctx, g)
-			if errors.Is(err, lease.ErrLost) {
-				lost = err
-			}
-			if err != nil || r.Kind == "" {
-				return err
-			}
-			if r.Current == nil || r.Current.Token != g.Token { // otherwise an earlier attempt at this update was stored
-				j.planRun(ctx, r, g, jobLease, planner)
-			}
-			if r.Current != nil {
-				started, proposed = r, r.Current
-			}
-			return nil
-		})
+		err := j.update(ctx, urgent, nil, start)
+		for err == nil && waiting && wait.Sleep(j.active, j.config.pollInterval()/2) {
+			err = j.update(ctx, time.Now(), nil, start)
+		}
 		if lost != nil || j.active.Err() != nil && proposed == nil {
 			started = nil
 			return nil
+		}
+		if err != nil && !afterOutage {
+			orphanedAt, afterOutage = time.Time{}, true
 		}
 		return err
 	})
@@ -69,60 +97,15 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, planner func(*plan)) 
 		return started, jobLease
 	}
 	if proposed != nil { // record it as interrupted, because a stored run without an outcome would count as a crash
-		o := j.end(ctx, *proposed, jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err))
-		j.updateWithRetries(func(r *jobrecord.Record) {
-			if r.Current != nil && r.Current.Token == g.Token {
-				j.logOutcome(ctx, o)
-				j.recordOutcome(r, o)
-			}
-		})
+		j.finishRun(ctx, j.end(ctx, *proposed, jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err)))
 	}
 	return nil, jobLease
 }
 
-// planRun changes r as the planner decides. It starts no run once the shutdown has begun.
-func (j *job) planRun(ctx context.Context, r *jobrecord.Record, g lease.Grant, jobLease lease.Record, planner func(*plan)) {
-	if r.Current != nil {
-		j.recordCrash(ctx, r)
-	}
-	if j.active.Err() != nil {
-		return
-	}
-	p := &plan{record: r, now: jobrecord.Now(ctx)}
-	p.mark, _ = slotmark.ParseMark(jobLease.Data)
-	planner(p)
-	if p.run != nil && r.Kind != j.kind { // the outcome and its retry must not go into the record of another kind of job
-		j.define(p, p.now.Add(-j.offset))
-	}
-	j.addSkipped(ctx, p)
-	if p.run == nil {
-		return
-	}
-	p.run.Replica, p.run.Token, p.run.Started = j.config.Replica, g.Token, p.now
-	r.Start(p.run)
-	r.Control = &jobrecord.Control{Token: g.Token}
-	if j.options.Timeout > 0 {
-		r.Control.Deadline = p.now.Add(j.options.Timeout)
-	}
-	if j.config.URL != "" {
-		r.URLs = map[string]string{jobrecord.ReplicaKey(g.Owner): j.config.URL}
-	}
-}
-
-// finishRun logs the outcome of the current run and records it, unless another replica has already recorded the run as
-// crashed.
+// finishRun logs the outcome of a run and records it, unless another replica has already recorded the run as crashed. It keeps
+// retrying even after the job's lease is lost, and gives up shutdownGrace after a shutdown has canceled the runs.
 func (j *job) finishRun(ctx context.Context, o outcome) {
 	j.logOutcome(ctx, o)
-	j.updateWithRetries(func(r *jobrecord.Record) {
-		if r.Current != nil && r.Current.Token == o.Token {
-			j.recordOutcome(r, o)
-		}
-	})
-}
-
-// updateWithRetries applies an idempotent change to the record. It keeps retrying even after the job's lease is lost, and gives
-// up shutdownGrace after a shutdown has canceled the runs.
-func (j *job) updateWithRetries(change func(*jobrecord.Record)) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runner.runCtx))
 	defer cancel()
 	limit := j.runner.runCtx
@@ -134,9 +117,13 @@ func (j *job) updateWithRetries(change func(*jobrecord.Record)) {
 		cancel()
 	})
 	defer stop()
-	err := j.retry(ctx, func() error {
-		return j.update(ctx, time.Now(), func(r *jobrecord.Record) error {
-			change(r)
+	err := j.retryEvery(ctx, j.config.pollInterval()/4, func() error {
+		return j.update(ctx, time.Now(), &o, func(c *jobrules.Change) error {
+			if o.Shard != "" {
+				c.EndShard(o.Result)
+			} else {
+				c.End(o.Result, o.byShutdown)
+			}
 			return nil
 		})
 	})
@@ -145,53 +132,21 @@ func (j *job) updateWithRetries(change func(*jobrecord.Record)) {
 	}
 }
 
-// recordCrash ends the current run of r, whose grant has ended.
-func (j *job) recordCrash(ctx context.Context, r *jobrecord.Record) {
-	crash := r.Crash()
-	o := j.end(ctx, crash, jobrecord.Crashed, errors.New(crash.Error))
-	j.logOutcome(ctx, o)
-	j.recordOutcome(r, o)
-}
-
-// recordOutcome replaces the current run by its outcome, and decides whether another attempt follows. Call it inside an
-// update.
-func (j *job) recordOutcome(r *jobrecord.Record, o outcome) {
-	control := r.CurrentControl()
-	canceled := control != nil && control.Canceled
-	restarts := o.byShutdown && j.options.Restartable && (!o.ScheduledAt.IsZero() || o.Version != "")
-	r.Current, r.Control, r.URLs = nil, nil, nil
-	r.Add(o.Result)
-	j.unconfirmed = append(j.unconfirmed, o)
-
-	succeeded := o.Outcome == jobrecord.Succeeded
-	again := !o.ScheduledAt.IsZero() && o.Attempt < j.options.Attempts
-	if i := slices.IndexFunc(r.Versions, func(v jobrecord.Version) bool { return v.Version == o.Version }); i >= 0 {
-		again = j.options.Attempts == 0 || o.Attempt%j.options.Attempts != 0
-		r.Versions[i].Succeeded = succeeded
-		if succeeded {
-			r.Checkpoint = nil
-		} else if !restarts {
-			r.Versions[i].Failures = o.Attempt
-		}
+// report logs what a change has recorded, and returns its outcomes for the hooks. own, if not nil, is the only outcome that
+// the change can have, and is already logged.
+func (j *job) report(ctx context.Context, c *jobrules.Change, own *outcome) (outcomes []outcome) {
+	if own != nil && len(c.Outcomes) > 0 {
+		return []outcome{*own}
 	}
-	if succeeded || canceled {
-		return
-	}
-	if restarts {
-		r.Restart = o.Token
-	}
-	if again { // after a restartable run, this is for the replicas of a release that knows no restarts
-		r.Retry = &jobrecord.Retry{At: o.Ended.Add(j.options.backoff(o.Attempt))}
-	}
-}
-
-// addSkipped logs the times that the plan has skipped, and notes them for the hooks. Call it inside an update.
-func (j *job) addSkipped(ctx context.Context, p *plan) {
-	for _, result := range p.skipped {
+	for _, result := range c.Outcomes {
 		o := outcome{Result: result, err: errors.New(result.Error)}
 		j.logOutcome(ctx, o)
-		j.unconfirmed = append(j.unconfirmed, o)
+		outcomes = append(outcomes, o)
 	}
+	for _, t := range c.TooLate {
+		j.config.Logger.Warn("attempt dropped", "job", j.name, "scheduled", t.ScheduledAt, "attempt", t.Attempt, "reason", j.rules.LateReason())
+	}
+	return outcomes
 }
 
 // logOutcome writes a line for an outcome that is not a success.

@@ -41,7 +41,10 @@ func (j *job) shortenRecord(ctx context.Context) bool {
 	}
 	return nil == j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
 		writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Shorten: true}
-		_, err := writer.Commit(ctx, func(*jobrecord.Record) error { return nil })
+		_, err := writer.Commit(ctx, func(r *jobrecord.Record) error {
+			r.Reconcile(parseRange) // while the record still has its history
+			return nil
+		})
 		return err
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -51,7 +52,7 @@ func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
 			return nil, err
 		}
 		j.observeRival(ctx, record)
-		if record.Kind != "" || j.kind == jobrecord.KindStartup && j.hasSucceeded() {
+		if record.Kind != "" {
 			return record, nil
 		}
 		if err := j.register(ctx); err != nil {
@@ -60,9 +61,9 @@ func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
 	}
 }
 
-// update makes one attempt to change the job's record, as jobstore.Writer.Commit describes. It then passes the outcomes that change
-// has added with addOutcome to the hooks.
-func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecord.Record) error) error {
+// update makes one attempt to commit an event. It logs the outcomes that the event records before the write, as report
+// describes, and passes them to the hooks after it.
+func (j *job) update(ctx context.Context, since time.Time, own *outcome, event func(*jobrules.Change) error) error {
 	select {
 	case j.feed.writing <- struct{}{}:
 	case <-ctx.Done():
@@ -85,7 +86,12 @@ func (j *job) update(ctx context.Context, since time.Time, change func(*jobrecor
 					}
 				}
 				j.unconfirmed, seen = nil, j.feed.data.Load()
-				return change(r)
+				c := j.rules.Begin(r, jobrecord.Now(ctx))
+				if err := event(c); err != nil {
+					return err
+				}
+				j.unconfirmed = j.report(ctx, c, own)
+				return nil
 			})
 			return err
 		})

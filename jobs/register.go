@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -40,8 +41,9 @@ func (r *Runner) Shards(name string, n int, f func(context.Context, *Run) error,
 // A time that daylight saving skips or repeats runs once, as [lease.InZone] describes.
 //
 // Runs of one job never overlap. They are spread over the replicas, and start within a second of their
-// time. After an outage or an overrun, only the latest missed time runs. A new or changed schedule
-// starts with its next time. While replicas with different schedules are running, each runs its own times.
+// time. After an outage or an overrun, only the latest missed time runs, unless [Options.EveryTime] is set.
+// A new or changed schedule starts with its next time. While replicas with different schedules are running,
+// each runs its own times.
 func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) error, options ...Options) {
 	r.add(r.newCron(name, expression, f, options))
 }
@@ -53,7 +55,7 @@ func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) err
 // f must be idempotent, because it is repeated if its replica dies before the success is recorded.
 func (r *Runner) Startup(name, version string, f func(context.Context, *Run) error, options ...Options) {
 	j, faults := r.newJob(name, jobrecord.KindStartup, f, options)
-	j.version, j.succeeded = version, make(chan struct{})
+	j.rules.Version, j.succeeded = version, make(chan struct{})
 	if lease.CheckName(version) != nil || len(version) > maxVersionLen {
 		faults.Add("version", version, fmt.Sprintf(`1 to %d bytes of text without surrounding spaces, such as "v7"`, maxVersionLen))
 	}
@@ -82,7 +84,7 @@ func (r *Runner) SetShards(name string, n int, f func(context.Context, *Run) err
 
 func (r *Runner) newShards(name string, n int, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
 	j, faults := r.newJob(name, jobrecord.KindShards, f, options)
-	j.shardCount = n
+	j.rules.Shards = n
 	if n < 1 || n > maxShards {
 		faults.Add("shards", n, fmt.Sprintf("1 to %d", maxShards))
 	}
@@ -91,7 +93,8 @@ func (r *Runner) newShards(name string, n int, f func(context.Context, *Run) err
 
 func (r *Runner) newCron(name, expression string, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
 	j, faults := r.newJob(name, jobrecord.KindCron, f, options)
-	j.schedule, j.offset = parseSchedule(expression, j.options.Zone, faults), j.options.offset(name)
+	j.schedule = parseSchedule(expression, j.options.Zone, faults)
+	j.rules.Schedule, j.rules.Zone, j.rules.Next = j.schedule.expression, j.schedule.zone, j.schedule.next
 	return j, faults
 }
 
@@ -113,7 +116,12 @@ func (r *Runner) newJob(name, kind string, f func(context.Context, *Run) error, 
 	if len(options) > 0 {
 		j.options = options[0]
 	}
-	j.options.validate(faults, kind == jobrecord.KindCron)
+	o := j.options
+	o.validate(faults, kind == jobrecord.KindCron)
+	j.rules = jobrules.Replica{
+		Job: name, Name: r.config.Replica, URL: r.config.URL, Parse: parseRange, Kind: kind, Offset: o.offset(name), TTL: r.config.TTL,
+		Backoff: o.Backoff, Timeout: o.Timeout, CatchUp: o.CatchUp, Attempts: o.Attempts, Restartable: o.Restartable, EveryTime: o.EveryTime,
+	}
 	return j, faults
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -54,10 +55,8 @@ func (r *Runner) remove(ctx context.Context, name string) error {
 		return err
 	}
 	r.changesJobs.Store(true)
-	return writer.update(ctx, time.Now(), func(record *jobrecord.Record) error {
-		if record.Removed.IsZero() {
-			record.Removed = jobrecord.Now(ctx)
-		}
+	return writer.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+		c.Remove()
 		return nil
 	})
 }
@@ -126,7 +125,7 @@ func forget(ctx context.Context, store Store, name string, condition func(*jobre
 			return &lease.HeldError{Name: shard.Name, Owner: shard.Owner, Token: shard.Token, Remaining: shard.Remaining}
 		}
 	}
-	ttl := recordTTL(record)
+	ttl := record.TTL()
 	deleteData := func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, nil) }
 	return jobstore.WithLease(ctx, store, name, ttl, func(ctx context.Context, own lease.Grant) error {
 		return jobstore.WithLease(ctx, store, name+jobrecord.Suffix, ttl, func(ctx context.Context, companion lease.Grant) error {

@@ -59,7 +59,7 @@ func TestRerun_ReplacesTheAttemptsOfTheLatestFailedTime(t *testing.T) {
 		repaired.Store(true)
 		s.wantRerun(time.Time{}, "06:45")
 		s.wantRerun(time.Time{}, "00:45")
-		s.wantRerun(time.Time{}, "all recent ones have succeeded")
+		s.wantRerun(time.Time{}, "lists no unfinished one")
 		s.wantRerun(time.Now().Add(-time.Hour), "want a time of the schedule")
 		s.wantRerun(time.Date(2000, 1, 1, 12, 45, 0, 0, time.UTC), "a time that has passed")
 		s.wantRerun(time.Date(2000, 1, 1, 1, 45, 0, 0, time.FixedZone("", 3600)), "00:45")
@@ -77,7 +77,7 @@ func TestRerun_MakesUpForSkippedTimes(t *testing.T) {
 		if status := s.wantStatus("report", "skipped {0 0 0 0 3}"); len(status.Problems) == 0 {
 			t.Error("a skipped time needs no attention")
 		}
-		for _, want := range []string{"12:45", "06:45", "00:45", "all recent ones have succeeded"} {
+		for _, want := range []string{"12:45", "06:45", "00:45", "lists no unfinished one"} {
 			s.wantRerun(time.Time{}, want)
 		}
 		s.wantStatus("report", "idle {3 0 0 0 3}")

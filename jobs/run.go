@@ -43,8 +43,8 @@ type Run struct {
 // retry. To save progress after the run's context has ended, pass a context that has not.
 //
 // Each shard, and each version of a start-up task, has its own checkpoint. That of a cron job carries
-// over to the next scheduled time. Empty data deletes it. The size limit is 32 KiB, or 64 KiB for loops
-// and shards.
+// over to the next run, unless [Options.EveryTime] is set. Empty data deletes it. The size limit is 32 KiB,
+// or 64 KiB for loops and shards. The checkpoints that a job keeps for its unfinished runs share 36 KiB.
 func (r *Run) Checkpoint(ctx context.Context, data []byte) error {
 	if r.saveCheckpoint != nil {
 		err := r.Grant.Check()

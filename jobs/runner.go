@@ -38,6 +38,7 @@ type Runner struct {
 	interrupt    func()
 	prefixGrew   chan struct{} // signaled when the watch no longer covers all jobs
 	changesJobs  atomic.Bool   // a Set method or Remove has been called
+	health       health
 	jobsReturned sync.WaitGroup
 
 	// Run sets the following before it starts a job.

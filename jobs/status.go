@@ -21,6 +21,8 @@ import (
 //   - Holder and URL: the owner of the job's lease, and the URL that it advertises.
 //   - Schedule, Zone and Next: the cron expression and its next time, including the jitter.
 //   - Upcoming: the next three times, in a result of [Get].
+//   - Unfinished: the scheduled times that have an outcome but no success, as at most 100 ranges with From, Through
+//     and Times, the oldest first. UnfinishedDropped counts the times for which there was no room.
 //   - Conflict: another definition of the job, if replicas have disagreed for ten minutes or more.
 //   - PausedSince and PausedUntil: zero unless the job is paused.
 //   - Current, LastSuccess and LastFailure: each a *[Result], or nil.
@@ -67,7 +69,7 @@ func Get(ctx context.Context, store Store, name string) (Status, error) {
 	}
 	status := statuses[0]
 	if record != nil && !status.Next.IsZero() {
-		schedule, offset := recordedSchedule(record), record.Offset()
+		schedule, offset := operator.RecordedSchedule(record), record.Offset()
 		for t := status.Next.Add(-offset); !t.IsZero() && len(status.Upcoming) < 3; t = schedule(t) {
 			status.Upcoming = append(status.Upcoming, t.Add(offset).UTC())
 		}
@@ -81,7 +83,7 @@ func listStatuses(ctx context.Context, store Store, prefix string, wanted func(n
 		return nil, err
 	}
 	statuses := []Status{}
-	for _, s := range jobrecord.Statuses(leases, jobrecord.Now(ctx)) {
+	for _, s := range jobrecord.StatusesWith(parseRange, leases, jobrecord.Now(ctx)) {
 		if wanted(s.Name) {
 			statuses = append(statuses, s)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 )
 
 // Replicas do not know each other. They decide who starts a run by how long each waits, its turn, before it competes for
@@ -20,74 +21,93 @@ const (
 	// failedTurn is added for a replica whose last run of the job failed.
 	failedTurn = 2 * turnSpread
 
-	// maxTurn is above the turn of every replica for a scheduled time.
-	maxTurn = time.Second
-
 	maxRestartTurn = 6 * time.Second
+
+	// failureMemory is how many times its own duration a failed run counts against its replica, at least. So a replica
+	// that hangs until the timeout blocks the job for at most a twentieth of the time.
+	failureMemory = 20
 )
 
-// turns remembers this replica's turn for each run that is waiting.
+// turns decides this replica's turn for the tasks of one job.
 type turns struct {
-	scheduledAt time.Time
-	random      time.Duration // the turn for scheduledAt
-	requests    map[jobrecord.Request]requestTurn
+	job     *job
+	seed    uint64
+	seen    map[jobrecord.Task]time.Time // when this replica first saw each task, on its monotonic clock
+	failure Result                       // its last run, if that failed
 }
 
-type requestTurn struct {
-	turn    time.Duration
-	startAt time.Time
-}
-
-// forScheduledTime returns how long after a scheduled time is due this replica competes for it.
-func (t *turns) forScheduledTime(j *job, r *jobrecord.Record, at time.Time) time.Duration {
-	if !t.scheduledAt.Equal(at) {
-		t.scheduledAt, t.random = at, rand.N(turnSpread).Truncate(time.Millisecond)
-	}
-	if j.failedLast(r) {
-		return failedTurn + t.random
-	}
-	return t.random
-}
-
-// failedLast reports whether the latest run on this replica that the record keeps has failed.
-func (j *job) failedLast(r *jobrecord.Record) bool {
-	own := func(result Result) bool { return result.Replica == j.config.Replica }
-	if i := slices.IndexFunc(r.Recent, own); i >= 0 {
-		return r.Recent[i].Outcome == jobrecord.Failed || r.Recent[i].Outcome == jobrecord.Crashed
-	}
-	return r.LastRunFailed() && own(*r.LastFailure)
-}
-
-// checkDue reports whether this replica may start q, and how late q is by then. If it may not yet, checkDue shortens p.wait
-// so that the planner runs again in time. It waits on the local clock, and for no longer than the backoff, so a replica
-// with a wrong clock cannot postpone an attempt.
-func (t *turns) checkDue(j *job, p *plan, q jobrecord.Request) (due bool, late time.Duration) {
-	own, ok := t.requests[q]
-	if !ok {
-		var backoff time.Duration
-		switch {
-		case q.Reason == jobrecord.Restart:
-			own.turn = restartTurn(time.Since(j.runner.startedAt))
-		case q.Reason == jobrecord.Retried:
-			backoff = j.options.backoff(q.Attempt - 1)
-			if j.failedLast(p.record) {
-				own.turn = min(backoff/4, j.config.pollInterval())
+// at returns the turns for a change.
+func (t *turns) at(c *jobrules.Change) jobrules.Turn {
+	j, failed := t.job, t.failedLast(c.Record, c.Now)
+	maps.DeleteFunc(t.seen, func(task jobrecord.Task, _ time.Time) bool {
+		return !slices.Contains(c.Record.Tasks, task) && !c.Record.IsUnfinished(task.ScheduledAt) || len(t.seen) > 4*jobrules.MaxTasks
+	})
+	return func(task jobrecord.Task) (wait, turn time.Duration) {
+		if task.Reason == jobrecord.Scheduled {
+			random := rand.NewPCG(t.seed, uint64(task.At.UnixMilli())).Uint64()
+			turn = time.Duration(random % uint64(turnSpread)).Truncate(time.Millisecond)
+			if failed {
+				turn += failedTurn
 			}
+			wait = task.At.Sub(c.Now) + turn
+		} else {
+			wait, turn = t.forWaiting(task, c.Now, failed)
 		}
-		own.startAt = time.Now().Add(min(q.At.Sub(p.now), backoff) + own.turn)
-		waiting := p.record.Requests()
-		maps.DeleteFunc(t.requests, func(q jobrecord.Request, _ requestTurn) bool { return !slices.Contains(waiting, q) })
-		if t.requests == nil {
-			t.requests = map[jobrecord.Request]requestTurn{}
+		// What became due during the failed run is due for the other replicas only once they have seen that run end.
+		if since := c.Now.Sub(t.failure.Ended); failed && since >= 0 && !task.At.After(t.failure.Ended) {
+			wait, turn = max(wait, j.runner.noticeTime()-since), max(turn, j.runner.noticeTime())
 		}
-		t.requests[q] = own
+		return wait, turn
 	}
-	left := time.Until(own.startAt)
-	if left > 0 {
-		p.wait = min(p.wait, left)
-	}
-	return left <= 0, p.now.Sub(q.At) - own.turn
 }
+
+// forWaiting returns the turn for a task other than a scheduled time. It waits on the monotonic clock, and for no longer than
+// the backoff, so a replica or an operator with a wrong clock cannot postpone the task.
+func (t *turns) forWaiting(task jobrecord.Task, now time.Time, failed bool) (wait, turn time.Duration) {
+	j := t.job
+	seen, ok := t.seen[task]
+	if !ok {
+		seen = time.Now()
+		t.seen[task] = seen
+	}
+	var backoff time.Duration
+	switch task.Reason {
+	case jobrecord.Restart:
+		turn = restartTurn(seen.Sub(j.runner.startedAt))
+		if failed {
+			turn += maxRestartTurn
+		}
+	case jobrecord.Retried:
+		backoff = j.rules.BackoffAfter(task.Attempt - 1)
+	}
+	if failed {
+		turn += max(min(backoff/4, j.config.pollInterval()), j.runner.noticeTime()-backoff)
+	}
+	return min(task.At.Sub(now), backoff-time.Since(seen)) + turn, turn
+}
+
+// noticeTime returns how long the other replicas may need to see a change of a record and take their turn.
+func (r *Runner) noticeTime() time.Duration {
+	if r.shardWatch != nil {
+		return failedTurn
+	}
+	return r.config.pollInterval() + turnSpread
+}
+
+// failedLast reports whether the latest run on this replica has failed, and not long ago.
+func (t *turns) failedLast(r *jobrecord.Record, now time.Time) bool {
+	return now.Sub(t.failure.Ended).Abs() < failureMemory*t.failure.Ended.Sub(t.failure.Started) || failedLastOn(r, t.job.config.Replica)
+}
+
+// failedLastOn reports whether the latest run on a replica that the record keeps has failed.
+func failedLastOn(r *jobrecord.Record, replica string) bool {
+	if i := slices.IndexFunc(r.Recent, func(o Result) bool { return o.Replica == replica }); i >= 0 {
+		return isFailure(r.Recent[i])
+	}
+	return r.LastRunFailed() && r.LastFailure.Replica == replica
+}
+
+func isFailure(o Result) bool { return o.Outcome == jobrecord.Failed || o.Outcome == jobrecord.Crashed }
 
 // restartTurn returns the turn for a run that a shutdown has interrupted. It grows with the replica's uptime, because in a
 // rollout the replica that started last is the one that will stay.

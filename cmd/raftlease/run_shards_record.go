@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -17,13 +18,12 @@ import (
 const (
 	maxRecordPollInterval = 2 * time.Second
 	recordCallTimeout     = 10 * time.Second
-	recordReleaseTimeout  = time.Second
 
 	// recordPatience is how long a host waits before it repeats a write that the store has refused, and before it replaces
 	// the shard count of another host. Package jobs waits as long, so the two take turns and the record notes the conflict.
-	recordPatience = time.Minute
+	recordPatience = jobrules.RivalPatience
 
-	// shardRecordSize holds a full list of recent exits. The record always has this size, so that it still fits when the
+	// shardRecordSize holds a full list of recent exits. The record reserves this size, so that it still fits when the
 	// data quota is full.
 	shardRecordSize = 3 << 10
 )
@@ -60,6 +60,10 @@ func (s *shardRecord) addExit(result jobrecord.Result, err error) {
 	if err != nil {
 		result.Outcome, result.Error = jobrecord.Failed, err.Error()
 	}
+	s.queue(result)
+}
+
+func (s *shardRecord) queue(result jobrecord.Result) {
 	select {
 	case s.exits <- result:
 	default:
@@ -95,7 +99,7 @@ func (s *shardRecord) runUnlessPaused(ctx context.Context, spread func(ctx conte
 // pollUntil keeps the record up to date until done accepts the state of the pause. It returns false if ctx ends first.
 func (s *shardRecord) pollUntil(ctx context.Context, done func(paused bool) bool) bool {
 	for ctx.Err() == nil {
-		record, _, err := s.read(ctx)
+		record, err := s.read(ctx)
 		if ctx.Err() != nil {
 			break
 		}
@@ -130,21 +134,24 @@ func isTransient(err error) bool {
 	return false
 }
 
-// read returns the record, whose Kind is empty if there is none, and its stored form. The record of another kind of job is
-// an error.
-func (s *shardRecord) read(ctx context.Context) (*jobrecord.Record, []byte, error) {
+// read returns the record, whose Kind is empty if there is none.
+func (s *shardRecord) read(ctx context.Context) (*jobrecord.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, recordCallTimeout)
 	defer cancel()
-	companion, err := s.store.Get(ctx, s.name+jobrecord.Suffix)
-	if err != nil && !errors.Is(err, lease.ErrNotFound) {
-		return nil, nil, err
+	record, err := jobstore.Read(ctx, s.store, s.name)
+	if err != nil {
+		return nil, err
 	}
-	record, err := jobrecord.Decode(companion.Data)
-	if err == nil && record.Kind != "" && record.Kind != jobrecord.KindShards {
-		s.pause = nil
-		return nil, nil, fmt.Errorf(`a %s job has the same name; if that job no longer exists, use "raftlease jobs forget"`, record.Kind)
+	return record, s.checkKind(record)
+}
+
+// checkKind rejects the record of another kind of job, whose pause does not apply.
+func (s *shardRecord) checkKind(record *jobrecord.Record) error {
+	if record.Kind == "" || record.Kind == jobrecord.KindShards {
+		return nil
 	}
-	return record, companion.Data, err
+	s.pause = nil
+	return fmt.Errorf(`a %s job has the same name; if that job no longer exists, use "raftlease jobs forget"`, record.Kind)
 }
 
 // shouldDefine reports whether this host should write its shard count into record. It does so when it starts, and again
@@ -162,59 +169,41 @@ func (s *shardRecord) shouldDefine(record *jobrecord.Record) bool {
 	return time.Since(s.rivalSince) >= recordPatience
 }
 
-// write stores the shard count and the queued exits. Like package jobs, it reads and writes the record under one grant of
-// the companion lease.
+// write stores the shard count and the queued exits.
 func (s *shardRecord) write(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recordCallTimeout)
 	defer cancel()
-	lock := lease.Job{
-		Name: s.name + jobrecord.Suffix, TTL: s.ttl, NoWait: true, ReleaseTimeout: recordReleaseTimeout,
-		RecordFailuresOnly: true, Logger: slog.New(slog.DiscardHandler),
-	}
-	var writeErr error
-	err := lease.Run(ctx, s.store, lock, func(ctx context.Context, g lease.Grant) error {
-		writeErr = s.writeLocked(ctx, g)
-		return nil // the history of the lease must not show a failed job
+	var exits []jobrecord.Result
+	defines := false
+	rules := jobrules.Replica{Kind: jobrecord.KindShards, Shards: s.count, TTL: s.ttl}
+	writer := jobstore.Writer{Store: s.store, Name: s.name, TTL: s.ttl, MinSize: shardRecordSize}
+	_, err := writer.Commit(ctx, func(record *jobrecord.Record) error {
+		if err := s.checkKind(record); err != nil {
+			return err
+		}
+		c := rules.Begin(record, jobrecord.Now(ctx))
+		defines = s.shouldDefine(record)
+		if defines && s.registered && record.Kind != "" {
+			c.Displace()
+		}
+		if defines {
+			c.Register()
+		}
+		for range len(s.exits) {
+			exits = append(exits, <-s.exits)
+			c.EndShard(exits[len(exits)-1])
+		}
+		return nil
 	})
-	err = errors.Join(writeErr, err)
-	if err != nil && !isTransient(err) && ctx.Err() == nil {
+	switch {
+	case err == nil && defines:
+		s.registered, s.rivalSince = true, time.Time{}
+	case errors.Is(err, jobstore.ErrOtherWriter):
+		for _, result := range exits {
+			s.queue(result)
+		}
+	case err != nil && !isTransient(err) && ctx.Err() == nil:
 		s.refusedAt = time.Now()
 	}
 	return err
-}
-
-func (s *shardRecord) writeLocked(ctx context.Context, g lease.Grant) error {
-	record, previous, err := s.read(ctx)
-	if err != nil {
-		return err
-	}
-	defines := s.shouldDefine(record)
-	if defines {
-		s.define(record)
-	}
-	for range len(s.exits) {
-		record.Add(<-s.exits)
-	}
-	size := max(shardRecordSize, len(previous))
-	data, err := record.EncodeWithin(previous, size)
-	if err == nil {
-		err = s.store.Put(ctx, g, jobrecord.Pad(data, size))
-	}
-	if err == nil && defines {
-		s.registered, s.rivalSince = true, time.Time{}
-	}
-	return err
-}
-
-// define puts this host's definition of the job into record.
-func (s *shardRecord) define(record *jobrecord.Record) {
-	if now := time.Now().UTC(); s.registered && record.Kind != "" && record.Shards != s.count {
-		conflict := &jobrecord.Conflict{Since: now, Last: now, Other: record.Definition()}
-		if record.Conflict.Ongoing(now) {
-			conflict.Since = record.Conflict.Since
-		}
-		record.Conflict = conflict
-	}
-	record.Kind, record.Shards, record.TTLMillis, record.Removed = jobrecord.KindShards, s.count, s.ttl.Milliseconds(), time.Time{}
-	record.DefinedAs = record.Definition()
 }

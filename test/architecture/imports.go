@@ -136,9 +136,10 @@ var ImportRules = []ImportRule{
 	}},
 	{Path: "internal/consensus/raftshim", Forbidden: heavyDeps, Allowed: []string{"internal/base/wait", "internal/base/clock", "internal/consensus/failover", "internal/consensus/lag", "internal/disk/raftstore", raft, hclog}},
 	{Path: "internal/consensus/failover", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/wait", "internal/base/clock", "internal/consensus/lag", hclog}},
-	{Path: "jobs", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/wait", "internal/base/input", "internal/jobstate/jobrecord", "internal/jobstate/jobstore", "internal/jobstate/slotmark", "lease", cron}},
+	{Path: "jobs", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/wait", "internal/base/input", "internal/jobstate/jobrecord", "internal/jobstate/jobrules", "internal/jobstate/jobstore", "internal/jobstate/slotmark", "lease", cron}},
 	{Path: "internal/jobstate/jobstore", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/rowdata", "internal/base/wait", "internal/jobstate/jobrecord", "lease"}},
-	{Path: "internal/jobstate/jobrecord", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease"}},
+	{Path: "internal/jobstate/jobrules", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/jobrecord", "internal/jobstate/slotmark", "lease"}},
+	{Path: "internal/jobstate/jobrecord", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/slotmark", "lease"}},
 	{Path: "client", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{
 		"internal/base/wait", "internal/base/async", "internal/network/deprecated", "internal/network/dnscache", "internal/base/input", "internal/base/renewal", "internal/network/wire", "internal/base/clock",
 		"transport/rpc", "transport/secure", generatedPackage, "cluster", "lease", connect, protobuf,

@@ -6,12 +6,12 @@ import (
 )
 
 // Clone returns a copy of r that can be changed without affecting r. The two share the elements of Recent, which are most of
-// a record and which Add replaces instead of changing them.
+// a record and which Add replaces instead of changing them, and the data of parked checkpoints.
 func (r *Record) Clone() *Record {
 	c := *r
-	c.Retry, c.Pause, c.Conflict, c.Control = clonePointer(r.Retry), clonePointer(r.Pause), clonePointer(r.Conflict), clonePointer(r.Control)
+	c.Failing, c.Pause, c.Conflict, c.Control = clonePointer(r.Failing), clonePointer(r.Pause), clonePointer(r.Conflict), clonePointer(r.Control)
 	c.Current, c.LastSuccess, c.LastFailure = clonePointer(r.Current), clonePointer(r.LastSuccess), clonePointer(r.LastFailure)
-	c.Versions, c.Waiting = slices.Clone(r.Versions), slices.Clone(r.Waiting)
+	c.Versions, c.Tasks, c.Unfinished, c.Parked = slices.Clone(r.Versions), slices.Clone(r.Tasks), slices.Clone(r.Unfinished), slices.Clone(r.Parked)
 	c.Checkpoint, c.URLs = slices.Clone(r.Checkpoint), maps.Clone(r.URLs)
 	return &c
 }

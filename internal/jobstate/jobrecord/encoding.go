@@ -20,17 +20,17 @@ var ErrUnreadable = errors.New("unreadable job record")
 // Decode parses the data of a companion lease. Empty data yields the zero Record, whose Kind is
 // empty. The error matches [ErrUnreadable].
 func Decode(data []byte) (*Record, error) {
-	r := new(Record)
 	if len(data) == 0 {
-		return r, nil
+		return new(Record), nil
 	}
+	r := new(stored)
 	data = bytes.TrimRight(data, " ") // the parser would scan the padding twice
 	strict := json.NewDecoder(bytes.NewReader(data))
 	strict.DisallowUnknownFields()
 	err := strict.Decode(r)
 	r.complete = err == nil && strict.InputOffset() == int64(len(data))
 	if !r.complete {
-		*r = Record{}
+		*r = stored{}
 		err = json.Unmarshal(data, r)
 	}
 	switch {
@@ -41,13 +41,17 @@ func Decode(data []byte) (*Record, error) {
 	case r.Format != Format || r.Kind == "":
 		return nil, fmt.Errorf("%w: the data has no format or no kind", ErrUnreadable)
 	}
-	return r, nil
+	return r.toRecord(), nil
 }
 
 // Encode returns the stored form of r. It copies the top-level fields that this version does not know
-// from previous, the data that r was decoded from. It drops the oldest results if the record would
-// exceed [lease.MaxDataLen]. A record without a Kind has no data.
+// from previous, the data that r was decoded from. It shortens a record that would
+// exceed [lease.MaxDataLen], as EncodeWithin does. A record without a Kind has no data.
 func (r Record) Encode(previous []byte) ([]byte, error) {
+	return r.EncodeWithin(previous, lease.MaxDataLen)
+}
+
+func (r Record) encode(previous []byte) ([]byte, error) {
 	if r.Kind == "" {
 		return nil, nil
 	}
@@ -57,25 +61,20 @@ func (r Record) Encode(previous []byte) ([]byte, error) {
 		if err := json.Unmarshal(bytes.TrimRight(previous, " "), &unknown); err != nil {
 			return nil, err
 		}
-		for field := range reflect.TypeFor[Record]().Fields() {
+		for _, field := range reflect.VisibleFields(reflect.TypeFor[stored]()) {
 			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			delete(unknown, key)
 		}
 	}
-	for {
-		data, err := json.Marshal(r)
-		if err != nil {
-			return nil, err
-		}
-		for _, key := range slices.Sorted(maps.Keys(unknown)) {
-			quoted, _ := json.Marshal(key)
-			data = fmt.Appendf(bytes.TrimSuffix(data, []byte("}")), ",%s:%s}", quoted, unknown[key])
-		}
-		if len(data) <= lease.MaxDataLen || len(r.Recent) == 0 {
-			return data, nil
-		}
-		r.Recent = r.Recent[:len(r.Recent)-1]
+	data, err := json.Marshal(r.toStored())
+	if err != nil {
+		return nil, err
 	}
+	for _, key := range slices.Sorted(maps.Keys(unknown)) {
+		quoted, _ := json.Marshal(key)
+		data = fmt.Appendf(bytes.TrimSuffix(data, []byte("}")), ",%s:%s}", quoted, unknown[key])
+	}
+	return data, nil
 }
 
 // Reserved returns the least number of bytes that r should take in the store. A store always accepts a put that does not
@@ -90,7 +89,13 @@ func (r Record) Reserved() int {
 	for _, v := range r.Versions {
 		size += len(v.Version) + 48
 	}
-	return size
+	for _, p := range r.Parked {
+		size += base64.StdEncoding.EncodedLen(p.Size())
+	}
+	for _, g := range r.Unfinished {
+		size += len(g.Schedule) + len(g.Zone) + 144
+	}
+	return size + 128*max(len(r.Tasks)-2, 0)
 }
 
 // Pad appends spaces to an encoded record until it has the given size. Every release ignores them.
@@ -101,8 +106,8 @@ func Pad(data []byte, size int) []byte {
 	return slices.Concat(data, bytes.Repeat([]byte(" "), size-len(data)))
 }
 
-// EncodeWithin is Encode for a store whose quota is full. It gives up history and error texts until the record has at
-// most size bytes, or until only the state that decides about runs is left.
+// EncodeWithin is Encode for a store whose quota is full. It gives up history, error texts and then unfinished times
+// until the record has at most size bytes, or until only the state that decides about runs is left.
 func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 	shorten := func(result *Result, length int) *Result {
 		if result == nil {
@@ -117,17 +122,19 @@ func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 	}
 	lengths := []int{80, 0}
 	for {
-		data, err := r.Encode(previous)
+		data, err := r.encode(previous)
 		switch {
-		case err != nil || len(data) <= size:
+		case err != nil || len(data)+r.Spare <= size:
 			return data, err
 		case len(r.Recent) > 1 || len(r.Recent) == 1 && !r.skippedLate():
 			r.Recent = r.Recent[:len(r.Recent)-1]
 		case len(lengths) > 0:
 			r.LastSuccess, r.LastFailure = shorten(r.LastSuccess, lengths[0]), shorten(r.LastFailure, lengths[0])
 			lengths = lengths[1:]
+		case len(r.Unfinished) > 0 && (r.Spare == 0 || size == lease.MaxDataLen):
+			r.dropOldestRange()
 		default:
-			return data, nil
+			return Pad(data, len(data)+r.Spare), nil
 		}
 	}
 }

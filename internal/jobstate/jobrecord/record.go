@@ -2,7 +2,7 @@
 // status from it. It does not import the cron parser, so a node can show jobs without compiling it.
 //
 // The record is JSON, stored as the data of a companion lease: the job's name followed by [Suffix].
-// docs/design/jobs.md describes how it changes.
+// Package jobrules decides how it changes.
 package jobrecord
 
 import (
@@ -53,6 +53,9 @@ const (
 // ReasonLate starts the reason of a time that was skipped because of the job's CatchUp.
 const ReasonLate = "it would have started more than "
 
+// ReasonOnce is the reason of a time that was skipped because its work was done outside package jobs.
+const ReasonOnce = "a caller of lease.Once or lease.RunSchedule has run this or a later time"
+
 // Record is the stored state of a job. Its times come from the clocks of the writers.
 //
 // Replicas of earlier releases preserve unknown fields only at the top level, and do not update them. So state that they
@@ -66,8 +69,7 @@ type Record struct {
 	Zone     string    `json:"zone,omitempty"`
 	Next     time.Time `json:"next,omitzero"`   // the first time of Schedule that has no outcome
 	Times    string    `json:"times,omitempty"` // the scheduled times that have an outcome or a run, as an encoded slotmark.Mark
-	Retry    *Retry    `json:"retry,omitempty"`
-	Trigger  time.Time `json:"trigger,omitzero"` // when an operator requested a run that has not started
+	Tasks    []Task    `json:"-"`               // the runs that wait to start; a trigger comes first
 	Pause    *Pause    `json:"pause,omitempty"`
 
 	Shards   int               `json:"shards,omitempty"`
@@ -79,7 +81,7 @@ type Record struct {
 	LastFailure *Result  `json:"lastFailure,omitempty"`
 	Recent      []Result `json:"recent,omitempty"` // the newest first
 	Counts      Counts   `json:"counts"`
-	Checkpoint  []byte   `json:"checkpoint,omitempty"` // only for a cron job or a start-up task
+	Checkpoint  []byte   `json:"checkpoint,omitempty"` // of the latest run of a cron job or a start-up task
 
 	// The first release of package jobs does not know the following fields.
 
@@ -88,11 +90,24 @@ type Record struct {
 	Conflict     *Conflict `json:"conflict,omitempty"`
 	Removed      time.Time `json:"removed,omitzero"` // when a replica removed the job
 	Control      *Control  `json:"control,omitempty"`
-	Waiting      []Request `json:"waiting,omitempty"`   // reruns, and attempts that another run has overtaken
-	Restart      uint64    `json:"restart,omitempty"`   // the token of LastFailure, if that run starts again as the same attempt
-	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if no replica has its version any more
+	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if it was dismissed or no replica has its version any more
 	HadShards    bool      `json:"hadShards,omitempty"` // an earlier definition may have left checkpoints of shards
 
+	// Nor does the second release know these.
+
+	EveryTime  bool     `json:"everyTime,omitempty"`  // the job owes work for each scheduled time
+	Unfinished []Range  `json:"unfinished,omitempty"` // the times that have an outcome but no success, the oldest first
+	Dropped    int      `json:"dropped,omitempty"`    // the number of such times for which the record had no room
+	Failing    *Failing `json:"failing,omitempty"`
+	Parked     []Parked `json:"-"`
+	Borrowed   uint64   `json:"borrowed,omitempty"` // the token of a restartable run that has saved no checkpoint of its own
+
+	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep all unfinished times and
+	// leave this many bytes of the record free.
+	Spare int `json:"-"`
+
+	noted    position // the outcomes up to here are reflected in Unfinished and Failing
+	parse    Parser
 	complete bool // Decode has found no unknown field, so Encode need not parse the data again
 }
 
@@ -110,6 +125,9 @@ func (r *Record) Definition() string {
 	}
 	return r.Kind
 }
+
+// TTL returns the TTL that the job's runners use, which is known to be within the store's limits.
+func (r *Record) TTL() time.Duration { return time.Duration(r.TTLMillis) * time.Millisecond }
 
 // Offset returns the delay that the job's jitter adds to each scheduled time.
 func (r *Record) Offset() time.Duration { return time.Duration(r.OffsetMillis) * time.Millisecond }
@@ -136,6 +154,7 @@ type Control struct {
 	Token    uint64    `json:"token"`
 	Deadline time.Time `json:"deadline,omitzero"`  // when the run should have ended, by its timeout or a cancellation
 	Canceled bool      `json:"canceled,omitempty"` // an operator has canceled the run
+	Expires  time.Time `json:"expires,omitzero"`   // the holder keeps this time in the future, so a crash happened before it
 }
 
 // CurrentControl returns the Control of the current run, or nil if there is no run or its replica cannot cancel it.
@@ -168,8 +187,8 @@ type Result struct {
 	Ended   time.Time `json:"ended,omitzero"` // for a crash or a skip, when it was recorded
 }
 
-// kind returns the kind of job that produced the result. A record can have results of an earlier definition.
-func (r Result) kind() string {
+// KindOf returns the kind of job that produced the result. A record can have results of an earlier definition.
+func KindOf(r Result) string {
 	switch {
 	case !r.ScheduledAt.IsZero():
 		return KindCron
@@ -192,11 +211,6 @@ type Counts struct {
 	Canceled    uint64 `json:"canceled,omitempty"`
 }
 
-// Retry records that the run in Record.LastFailure gets another attempt.
-type Retry struct {
-	At time.Time `json:"at"`
-}
-
 // Pause is an operator's request not to run a job. A cron job keeps an ended pause in its record until a replica has
 // recorded the scheduled times during the pause as skipped.
 type Pause struct {
@@ -215,6 +229,7 @@ type Version struct {
 	Version   string `json:"version"`
 	Failures  int    `json:"failures,omitempty"`
 	Succeeded bool   `json:"succeeded,omitempty"`
+	Canceled  uint64 `json:"canceled,omitempty"` // the token of its latest run that an operator canceled
 }
 
 // ReplicaKey returns the part of an owner that is the same for all shards of one replica.
@@ -227,6 +242,7 @@ func ShardPrefix(name string) string { return name + "/shard/" }
 // that a long pause does not evict the recent runs.
 func (r *Record) Add(result Result) {
 	result.Error = cut(result.Error, MaxError)
+	defer r.note(result)
 	switch result.Outcome {
 	case Succeeded:
 		r.Counts.Succeeded++
@@ -242,7 +258,7 @@ func (r *Record) Add(result Result) {
 		r.LastFailure = &result
 	case Interrupted:
 		r.Counts.Interrupted++
-		if result.kind() != KindLoop { // every deployment interrupts a loop
+		if KindOf(result) != KindLoop { // every deployment interrupts a loop
 			r.LastFailure = &result
 		}
 	case Skipped:

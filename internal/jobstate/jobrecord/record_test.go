@@ -2,8 +2,10 @@ package jobrecord
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -19,17 +21,33 @@ func TestGolden_Record(t *testing.T) {
 		Outcome: Failed, Error: "gateway is down", ScheduledAt: timeAtHour(1), Manual: true, Through: timeAtHour(2), Times: 2,
 		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: timeAtHour(3), Ended: timeAtHour(4),
 	}
-	golden.JSON(t, "record.json", Record{
+	golden.JSON(t, "record-unfinished.json", stored{Record: Record{
 		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5),
-		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z", Retry: &Retry{At: timeAtHour(6)}, Trigger: timeAtHour(7),
+		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z",
 		Pause: &Pause{Since: timeAtHour(8), Until: timeAtHour(9), Resumed: true}, Shards: 16,
-		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true}}, URLs: map[string]string{"a": "http://a:8080"},
+		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true, Canceled: 5}}, URLs: map[string]string{"a": "http://a:8080"},
 		Current: &result, LastSuccess: &result, LastFailure: &result, Recent: []Result{result},
 		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5, Canceled: 6}, Checkpoint: []byte("row 17"),
 		OffsetMillis: 1500, DefinedAs: "16 shards", Conflict: &Conflict{Since: timeAtHour(10), Last: timeAtHour(11), Other: "loop"},
-		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true},
-		Waiting: []Request{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}}, Restart: 7, Abandoned: 8, HadShards: true,
+		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true, Expires: timeAtHour(16)},
+		Abandoned: 8, HadShards: true, EveryTime: true, Dropped: 9, Failing: &Failing{timeAtHour(17), StateFailed}, Borrowed: 10,
+		Unfinished: []Range{{timeAtHour(18), timeAtHour(19), 2, "@hourly", "UTC", timeAtHour(20)}},
+	},
+		Retry: &storedRetry{At: timeAtHour(6)}, Trigger: timeAtHour(7), Restart: 7, Noted: position{11, 12},
+		Waiting: []Task{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}},
+		Parked:  []storedParked{{Parked{timeAtHour(21), "v6", []byte("row 9"), true}, true}},
 	})
+}
+
+func TestGolden_RecordWithoutUnfinishedTimes(t *testing.T) {
+	data := golden.File(t, "record.json", nil)
+	var s stored
+	var got, want any
+	readErr := json.Unmarshal(data, &s)
+	written, err := json.Marshal(s)
+	if err := errors.Join(readErr, err, json.Unmarshal(written, &got), json.Unmarshal(data, &want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("this build writes %s (%v), want %s", written, err, data)
+	}
 }
 
 func TestRecord_KeepsUnknownFields(t *testing.T) {

@@ -28,11 +28,15 @@ const (
 // ProblemConflict is the entry of Status.Problems for a job whose replicas disagree about its definition.
 const ProblemConflict = "conflict"
 
+// ProblemUnfinished is the entry of Status.Problems for a job with EveryTime that has a time without a success and
+// without attempts of its own left.
+const ProblemUnfinished = "unfinished"
+
 // ProblemStates lists the states that need attention, the most urgent first.
 var ProblemStates = []string{StateUnreadable, StateHung, StateCrashed, StateOverdue, StateUnheld, StateFailed, StateSkipped, StateRetrying}
 
-// Problems returns the value of s.Problems. A run that starts again after an interruption is no problem, because
-// every rollout causes that.
+// Problems returns the problems that the State and Conflict of s imply. A run that starts again after an interruption is no
+// problem, because every rollout causes that.
 func Problems(s Status) (problems []string) {
 	restarting := s.State == StateRetrying && s.LastFailure != nil && s.LastFailure.Outcome == Interrupted
 	if slices.Contains(ProblemStates, s.State) && !restarting {
@@ -53,8 +57,8 @@ type Status struct {
 	Kind  string `json:"kind"`
 	State string `json:"state"`
 
-	// Problems lists why the job needs an operator's attention: its State, ProblemConflict, both or neither. The command,
-	// the status page and the metrics all use this field, so that they agree.
+	// Problems lists why the job needs an operator's attention: one of ProblemStates, ProblemUnfinished and
+	// ProblemConflict, as they apply. The command, the status page and the metrics all use this field, so that they agree.
 	Problems []string `json:"problems,omitempty"`
 
 	Holder string `json:"holder,omitempty"` // the owner of the job's lease; empty for shards
@@ -67,6 +71,11 @@ type Status struct {
 
 	Upcoming []time.Time `json:"upcoming,omitempty"` // Next and the two times after it; only in a result of jobs.Get
 	Conflict string      `json:"conflict,omitempty"` // another definition of the job, which running replicas have had for 10 minutes or more
+
+	OffsetMillis      int64   `json:"offsetMillis,omitempty"` // the delay that the jitter adds to each scheduled time
+	EveryTime         bool    `json:"everyTime,omitempty"`
+	Unfinished        []Range `json:"unfinished,omitempty"`        // the times that have an outcome but no success, the oldest first
+	UnfinishedDropped int     `json:"unfinishedDropped,omitempty"` // the number of such times for which the record had no room
 
 	Triggered   bool      `json:"triggered,omitempty"`  // a requested run has not started yet
 	PausedSince time.Time `json:"pausedSince,omitzero"` // zero unless the job is paused
@@ -89,6 +98,21 @@ type Status struct {
 // A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases is not an atomic
 // snapshot, a run that has just started can wrongly appear as crashed.
 func Statuses(leases []lease.Record, now time.Time) []Status {
+	return StatusesWith(assumeEvenSpacing, leases, now)
+}
+
+// assumeEvenSpacing is the Parser of a reader that has no cron parser. A reader needs one only to split a range of which
+// an earlier release has rerun a time.
+func assumeEvenSpacing(g Range) lease.Schedule {
+	step := g.Through.Sub(g.From) / time.Duration(max(g.Times-1, 1))
+	if step <= 0 {
+		return nil
+	}
+	return func(t time.Time) time.Time { return g.From.Add((t.Sub(g.From) + step).Truncate(step)) }
+}
+
+// StatusesWith is Statuses for a reader that can evaluate schedules.
+func StatusesWith(parse Parser, leases []lease.Record, now time.Time) []Status {
 	var statuses []Status
 	for _, companion := range leases {
 		name, ok := strings.CutSuffix(companion.Name, Suffix)
@@ -97,15 +121,15 @@ func Statuses(leases []lease.Record, now time.Time) []Status {
 		}
 		r, err := Decode(companion.Data)
 		if err != nil {
-			statuses = append(statuses, Status{Name: name, State: StateUnreadable, LastFailure: &Result{Outcome: Failed, Error: err.Error()}})
+			statuses = append(statuses, Status{
+				Name: name, State: StateUnreadable, Problems: []string{StateUnreadable}, LastFailure: &Result{Outcome: Failed, Error: err.Error()},
+			})
 			continue
 		}
+		r.Reconcile(parse)
 		if s := deriveStatus(name, r, leases, now); r.Removed.IsZero() || s.Current != nil {
 			statuses = append(statuses, s)
 		}
-	}
-	for i, s := range statuses {
-		statuses[i].Problems = Problems(s)
 	}
 	slices.SortFunc(statuses, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
 	return statuses
@@ -117,13 +141,14 @@ func deriveStatus(name string, r *Record, leases []lease.Record, now time.Time) 
 		jobLease = rest[0]
 	}
 	crashed := r.Current != nil && r.Current.Token != jobLease.Token
+	owesTimes := r.owesTimes() // a crash that no replica has recorded may still get an attempt
 	if crashed {
 		r.Add(r.Crash())
 		r.Current = nil
 	}
 	s := Status{
 		Name: name, Kind: r.Kind, Holder: jobLease.Owner, URL: r.URLs[ReplicaKey(jobLease.Owner)],
-		Schedule: r.Schedule, Zone: r.Zone, Triggered: !r.Trigger.IsZero(), Shards: r.Shards,
+		Schedule: r.Schedule, Zone: r.Zone, OffsetMillis: r.OffsetMillis, Shards: r.Shards,
 		Current: r.Current, LastSuccess: r.LastSuccess, LastFailure: r.LastFailure, Recent: r.Recent, Counts: r.Counts,
 	}
 	if !r.Next.IsZero() {
@@ -139,10 +164,21 @@ func deriveStatus(name string, r *Record, leases []lease.Record, now time.Time) 
 		s.ShardsHeld = countHeld(leases, ShardPrefix(name))
 	}
 	late := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) > OverdueAfter }
-	overdue := late(s.Next) || late(r.Trigger)
-	for _, q := range r.Requests() {
+	overdue, failing := late(s.Next), ""
+	if r.Kind == KindCron {
+		s.EveryTime, s.Unfinished, s.UnfinishedDropped = r.EveryTime, r.Unfinished, r.Dropped
+		if r.Failing != nil {
+			failing = r.Failing.State
+		}
+	}
+	for _, g := range s.Unfinished {
+		overdue, s.Triggered = overdue || late(g.Rerun), s.Triggered || !g.Rerun.IsZero()
+	}
+	for _, q := range r.Tasks {
 		overdue = overdue || late(q.At) && r.Kind == KindCron
-		if q.Reason == Rerun {
+		if q.Reason == Scheduled {
+			s.Next = slices.MinFunc([]time.Time{s.Next, q.At}, time.Time.Compare)
+		} else if q.IsRequest() {
 			s.Triggered = true
 		} else if s.RetryAt.IsZero() || q.At.Before(s.RetryAt) {
 			s.RetryAt = q.At
@@ -165,16 +201,40 @@ func deriveStatus(name string, r *Record, leases []lease.Record, now time.Time) 
 		s.State = StateRetrying
 	case len(r.Versions) > 0 && (r.Versions[len(r.Versions)-1].Succeeded || r.LastFailure != nil && r.LastFailure.Token == r.Abandoned):
 		s.State = StateDone
-	case r.skippedLate():
+	case failing == StateSkipped && (r.skippedLate() || !r.LastRunFailed()):
 		s.State = StateSkipped
-	case r.LastRunFailed() && r.LastFailure.Outcome == Canceled:
+	case failing == "" && r.LastRunFailed() && r.LastFailure.Outcome == Canceled:
 		s.State = StateCanceled
-	case r.LastRunFailed():
+	case failing != "" || r.LastRunFailed():
 		s.State = StateFailed
 	default:
 		s.State = StateIdle
 	}
+	s.Problems = Problems(s)
+	if failing != "" && s.State == StateRunning && r.Current.Manual && r.Current.ScheduledAt.Before(r.Failing.ScheduledAt) {
+		s.Problems = slices.Insert(s.Problems, 0, failing) // the rerun of an older time must not hide it
+	}
+	if owesTimes && s.EveryTime {
+		s.Problems = append(s.Problems, ProblemUnfinished)
+	}
 	return s
+}
+
+// owesTimes reports whether the job has EveryTime, and an unfinished time that only an operator's rerun can finish.
+func (r *Record) owesTimes() bool {
+	owed := CountTimes(r.Unfinished)
+	discount := func(t time.Time, manual bool) {
+		if !manual && slices.ContainsFunc(r.Unfinished, func(g Range) bool { return g.Spans(t) }) {
+			owed--
+		}
+	}
+	for _, t := range r.Tasks {
+		discount(t.ScheduledAt, t.Manual)
+	}
+	if r.Current != nil {
+		discount(r.Current.ScheduledAt, r.Current.Manual)
+	}
+	return r.EveryTime && owed+r.Dropped > 0
 }
 
 // skippedLate reports whether the newest outcome is a time that was skipped because of CatchUp.
@@ -182,11 +242,11 @@ func (r *Record) skippedLate() bool {
 	return r.Kind == KindCron && len(r.Recent) > 0 && r.Recent[0].Outcome == Skipped && strings.HasPrefix(r.Recent[0].Error, ReasonLate)
 }
 
-// LastRunFailed reports whether the last run is the one in LastFailure, and is not a run of another kind of job or of an
-// abandoned version. It orders runs by token, because clocks may be wrong.
+// LastRunFailed reports whether the last run is the one in LastFailure, and is neither abandoned nor a run of another kind of
+// job. It orders runs by token, because clocks may be wrong.
 func (r *Record) LastRunFailed() bool {
 	failure, success := r.LastFailure, r.LastSuccess
-	if failure == nil || failure.kind() != r.Kind || r.Abandoned != 0 && failure.Token == r.Abandoned {
+	if failure == nil || KindOf(*failure) != r.Kind || r.Abandoned != 0 && failure.Token == r.Abandoned {
 		return false
 	}
 	return success == nil || failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)

@@ -1,0 +1,219 @@
+package jobrecord
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	// MaxRanges is the number of separate ranges of unfinished times that a record keeps.
+	MaxRanges = 100
+
+	// maxCounted limits how many times of a range are counted, because a wrong clock can cause billions of them.
+	maxCounted = 100_000
+)
+
+// Range is a series of consecutive times of one schedule.
+type Range struct {
+	From     time.Time `json:"from"`
+	Through  time.Time `json:"through"` // inclusive
+	Times    int       `json:"times"`   // their number
+	Schedule string    `json:"schedule,omitempty"`
+	Zone     string    `json:"zone,omitempty"`
+	Rerun    time.Time `json:"rerun,omitzero"` // when an operator asked to run all of them again; zero if none has
+}
+
+// Spans reports whether t lies within the bounds of g.
+func (g Range) Spans(t time.Time) bool { return !t.Before(g.From) && !t.After(g.Through) }
+
+// CountTimes returns the number of times in ranges.
+func CountTimes(ranges []Range) (n int) {
+	for _, g := range ranges {
+		n += g.Times
+	}
+	return n
+}
+
+// Parser returns the schedule that a range names, or nil if this process cannot evaluate it.
+type Parser func(Range) lease.Schedule
+
+// IsTimeOf reports whether t is a time of s, which may be nil.
+func IsTimeOf(s lease.Schedule, t time.Time) bool { return s != nil && s(t.Add(-1)).Equal(t) }
+
+// LastTime returns the last time of s from first, which is one of its times, up to limit.
+func LastTime(s lease.Schedule, first, limit time.Time) time.Time {
+	if last := slotmark.LatestDue(s, first, limit); !last.IsZero() && !last.After(limit) {
+		return last.UTC()
+	}
+	return first.UTC()
+}
+
+// Count returns the number of times of s from first up to limit, but at most 100,000.
+func Count(s lease.Schedule, first, limit time.Time) (n int) {
+	for t := first; !t.IsZero() && !t.After(limit) && n < maxCounted; t = s(t) {
+		n++
+	}
+	return n
+}
+
+// Failing is the latest scheduled time, if it has failed or was too late to run and no later work has succeeded.
+type Failing struct {
+	ScheduledAt time.Time `json:"scheduledAt"`
+	State       string    `json:"state"` // StateFailed or StateSkipped
+}
+
+// note updates what the record derives from the outcomes of a cron job.
+func (r *Record) note(o Result) {
+	if KindOf(o) != KindCron {
+		return
+	}
+	r.noted = position{max(r.noted.Token, o.Token), r.Counts.Skipped}
+	g := r.rangeOf(o)
+	switch {
+	case r.Failing != nil && g.Through.Before(r.Failing.ScheduledAt) && (o.Manual || r.EveryTime): // older work hides nothing
+	case o.Outcome == Skipped && strings.HasPrefix(o.Error, ReasonLate):
+		r.Failing = &Failing{g.Through, StateSkipped}
+	case o.Outcome == Succeeded || o.Outcome == Canceled || o.Outcome == Skipped && !r.LastRunFailed():
+		r.Failing = nil
+	case o.Outcome != Skipped && !o.Manual:
+		r.Failing = &Failing{g.Through, StateFailed}
+	}
+	listed := g.Times == 1 && len(r.TakeUnfinished(g.From, g.From)) > 0
+	_, waits := r.TaskFor(g.From)
+	switch {
+	case o.Outcome == Succeeded:
+		r.Parked = slices.DeleteFunc(r.Parked, func(p Parked) bool { return p.ScheduledAt.Equal(g.From) })
+	case o.Outcome == Skipped && o.Error == ReasonOnce:
+	case listed || !o.Manual || !waits && (r.EveryTime || r.isScheduled(g) && !r.hasSucceeded(g.From)):
+		r.AddUnfinished(g)
+	}
+}
+
+func (r *Record) rangeOf(o Result) Range {
+	g := Range{From: o.ScheduledAt, Through: o.ScheduledAt, Times: 1, Schedule: r.Schedule, Zone: r.Zone}
+	if o.Outcome == Skipped && o.Through.After(g.From) {
+		g.Through, g.Times = o.Through, max(o.Times, 2)
+	}
+	return g
+}
+
+func (r *Record) hasSucceeded(t time.Time) bool {
+	return slices.ContainsFunc(r.Recent, func(o Result) bool { return o.Outcome == Succeeded && o.ScheduledAt.Equal(t) })
+}
+
+func (r *Record) isScheduled(g Range) bool {
+	_, ok := r.scheduleOf(g)
+	return ok
+}
+
+// scheduleOf returns the schedule of g. If this process cannot evaluate it, or gets other times from it, scheduleOf returns
+// false and a schedule that has only the bounds of g.
+func (r *Record) scheduleOf(g Range) (lease.Schedule, bool) {
+	if r.parse != nil {
+		if s := r.parse(g); IsTimeOf(s, g.From) && IsTimeOf(s, g.Through) {
+			return s, true
+		}
+	}
+	return func(t time.Time) time.Time {
+		for _, bound := range []time.Time{g.From, g.Through} {
+			if bound.After(t) {
+				return bound
+			}
+		}
+		return time.Time{}
+	}, false
+}
+
+// IsUnfinished reports whether t is among the unfinished times.
+func (r *Record) IsUnfinished(t time.Time) bool {
+	return slices.ContainsFunc(r.Unfinished, func(g Range) bool {
+		if !g.Spans(t) {
+			return false
+		}
+		s, _ := r.scheduleOf(g)
+		return IsTimeOf(s, t)
+	})
+}
+
+// AddUnfinished adds ranges to the unfinished times, and joins those that are adjacent. Beyond MaxRanges it drops the oldest.
+func (r *Record) AddUnfinished(ranges ...Range) {
+	for _, g := range ranges {
+		i, _ := slices.BinarySearchFunc(r.Unfinished, g, compareRanges)
+		r.Unfinished = slices.Insert(r.Unfinished, i, g)
+		r.joinWithNext(i)
+		r.joinWithNext(i - 1)
+	}
+	for len(r.Unfinished) > MaxRanges {
+		r.dropOldestRange()
+	}
+}
+
+func compareRanges(a, b Range) int { return a.From.Compare(b.From) }
+
+func (r *Record) dropOldestRange() {
+	r.Dropped, r.Unfinished = r.Dropped+r.Unfinished[0].Times, r.Unfinished[1:]
+}
+
+func (r *Record) joinWithNext(i int) {
+	if i < 0 || i+1 >= len(r.Unfinished) {
+		return
+	}
+	a, b := &r.Unfinished[i], r.Unfinished[i+1]
+	if a.Schedule != b.Schedule || a.Zone != b.Zone || !a.Rerun.Equal(b.Rerun) {
+		return
+	}
+	if s, _ := r.scheduleOf(*a); s(a.Through).Equal(b.From) {
+		a.Through, a.Times = b.Through, a.Times+b.Times
+		r.Unfinished = slices.Delete(r.Unfinished, i+1, i+2)
+	}
+}
+
+// TakeUnfinished removes the unfinished times between the given bounds, inclusive, and returns them. If it must split a
+// range whose schedule it cannot evaluate, the inner times of that range count as dropped.
+func (r *Record) TakeUnfinished(from, through time.Time) (taken []Range) {
+	var kept []Range
+	for _, g := range r.Unfinished {
+		switch {
+		case g.Through.Before(from) || g.From.After(through):
+			kept = append(kept, g)
+			continue
+		case !g.From.Before(from) && !g.Through.After(through):
+			taken = append(taken, g)
+			continue
+		}
+		s, known := r.scheduleOf(g)
+		if g.From.Before(from) && s(from.Add(-1)).After(through) { // the bounds lie between two of its times
+			kept = append(kept, g)
+			continue
+		}
+		if !known {
+			r.Dropped, g.Times = r.Dropped+g.Times-2, 2
+		}
+		if g.From.Before(from) {
+			kept = append(kept, g.cutHead(s, from.Add(-1)))
+		}
+		if g.Through.After(through) {
+			head := g.cutHead(s, through)
+			kept, g = append(kept, g), head
+		}
+		taken = append(taken, g)
+	}
+	slices.SortStableFunc(kept, compareRanges)
+	r.Unfinished = kept
+	return taken
+}
+
+// cutHead removes the times up to limit from g, and returns them. Neither part may be empty.
+func (g *Range) cutHead(s lease.Schedule, limit time.Time) Range {
+	head := *g
+	head.Through, head.Times = LastTime(s, g.From, limit), Count(s, g.From, limit)
+	g.From, g.Times = s(limit).UTC(), g.Times-head.Times
+	if g.Times < 2 || head.Times == maxCounted { // the former count may have been cut off
+		g.Times = Count(s, g.From, g.Through)
+	}
+	return head
+}

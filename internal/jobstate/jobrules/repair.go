@@ -1,0 +1,183 @@
+package jobrules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func isRequested(g jobrecord.Range) bool { return !g.Rerun.IsZero() }
+
+func rerunOf(at, requested time.Time) jobrecord.Task {
+	return jobrecord.Task{Reason: jobrecord.Rerun, ScheduledAt: at, Manual: true, Attempt: 1, At: requested}
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// isKnown reports whether the record shows that work with the given time has an outcome.
+func (c *Change) isKnown(at time.Time) bool {
+	r := c.Record
+	return r.IsUnfinished(at) || slices.ContainsFunc(r.Parked, func(k jobrecord.Parked) bool { return k.ScheduledAt.Equal(at) }) ||
+		slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return o.ScheduledAt.Equal(at) || o.Through.Equal(at) })
+}
+
+// present returns the time up to which outcomes are plausible. A replica with a fast clock can record later ones.
+func (c *Change) present() time.Time { return c.Now.Add(time.Minute) }
+
+// latestUnfinished returns the latest unfinished time, or the zero time if there is none.
+func (c *Change) latestUnfinished() (latest time.Time) {
+	for _, g := range c.Record.Clone().TakeUnfinished(time.Time{}, c.present()) {
+		latest = later(latest, g.Through)
+	}
+	return latest
+}
+
+// chooseTime returns at, or the latest unfinished time if at is zero.
+func (c *Change) chooseTime(at time.Time) (time.Time, error) {
+	if at.IsZero() {
+		at = c.latestUnfinished()
+	}
+	switch dropped := c.Record.Dropped; {
+	case at.IsZero() && dropped > 0:
+		return at, invalid("time", "missing", fmt.Sprintf("a scheduled time, because the record had no room for the %d that are unfinished", dropped))
+	case at.IsZero():
+		return at, invalid("time", "missing", "a scheduled time, because the job lists no unfinished one")
+	case c.Record.IsRunning(at):
+		return at, invalid("time", formatTime(at), "a time that is not running; cancel that run first")
+	}
+	return at.UTC(), nil
+}
+
+func (c *Change) requireReruns() error {
+	if c.Record.Kind == jobrecord.KindCron && !c.Record.IsMaintained() {
+		return unsupportedError("the job's replicas have an earlier version of raftlease, which cannot rerun a time; upgrade them, or trigger the job")
+	}
+	return c.requireCron()
+}
+
+// Rerun requests a run for a past time, or for the latest unfinished one if at is zero. It returns the time.
+func (c *Change) Rerun(at time.Time) (time.Time, error) {
+	r := c.Record
+	at, err := c.chooseTime(at)
+	if err := cmp.Or(c.requireReruns(), err); err != nil {
+		return at, err
+	}
+	waiting, waits := r.TaskFor(at)
+	switch known := c.isKnown(at); {
+	case !known && !jobrecord.IsTimeOf(c.replica.RecordedSchedule(r), at):
+		return at, invalid("time", formatTime(at), c.describeSchedule(at))
+	case !known && (at.After(c.Now) || !r.Next.IsZero() && !at.Before(r.Next)) || waiting.Reason == jobrecord.Scheduled:
+		return at, invalid("time", formatTime(at), "a time that has passed and has an outcome")
+	}
+	reruns := len(slices.DeleteFunc(slices.Clone(r.Tasks), func(t jobrecord.Task) bool { return t.Reason != jobrecord.Rerun }))
+	if !waits && (reruns >= MaxReruns || len(r.Tasks) >= MaxTasks+MaxReruns) {
+		return at, invalid("waiting runs", len(r.Tasks), fmt.Sprintf("fewer than %d; wait for them, or cancel them", MaxReruns))
+	}
+	c.removeTasks(isFor(at))
+	r.Tasks = append(r.Tasks, rerunOf(at, c.Now))
+	return at, nil
+}
+
+// describeSchedule says which times Rerun accepts, with an example near at if there is one.
+func (c *Change) describeSchedule(at time.Time) string {
+	r := c.Record
+	text, schedule := fmt.Sprintf("a time of the schedule %q", r.Schedule), c.replica.RecordedSchedule(r)
+	if r.OffsetMillis != 0 {
+		text += fmt.Sprintf(" without its jitter of %v", r.Offset())
+	}
+	limit := earlier(earlier(at, c.Now), r.Next.Add(-1))
+	example := jobrecord.LastTime(schedule, schedule(limit.AddDate(-1, 0, 0)), limit)
+	if _, waits := r.TaskFor(example); example.IsZero() || example.After(limit) || r.IsRunning(example) || waits && !c.isKnown(example) {
+		return text
+	}
+	return text + ", such as " + formatTime(example)
+}
+
+// takeUnfinished removes and returns the unfinished times between the bounds, apart from the one that is running.
+func (c *Change) takeUnfinished(from, through time.Time) (taken []jobrecord.Range, err error) {
+	r, dropped := c.Record, c.Record.Dropped
+	if through.Before(from) {
+		return nil, nil
+	}
+	var running []jobrecord.Range
+	if r.Current != nil {
+		running = r.TakeUnfinished(r.Current.ScheduledAt, r.Current.ScheduledAt)
+	}
+	taken = r.TakeUnfinished(from, through)
+	if r.Dropped > dropped {
+		return nil, invalid("zone", r.Zone, "one that this process has too, to tell the times of a range apart; select all unfinished times while none runs")
+	}
+	r.AddUnfinished(running...)
+	return taken, nil
+}
+
+func checkBounds(from, through time.Time) error {
+	if through.Before(from) {
+		return invalid("through", formatTime(through), "zero, or "+formatTime(from)+" or later")
+	}
+	return nil
+}
+
+// RerunUnfinished requests a run for each unfinished time between the bounds, and returns their number. The request is a
+// mark on the time, which its next outcome removes. So repeating it cannot run a time again that has succeeded.
+func (c *Change) RerunUnfinished(from, through time.Time) (int, error) {
+	if through.IsZero() {
+		through = endOfTime
+	}
+	taken, err := c.takeUnfinished(from, earlier(through, c.present()))
+	for _, g := range taken {
+		g.Rerun = cmp.Or(g.Rerun, c.Now)
+		c.Record.AddUnfinished(g)
+	}
+	return jobrecord.CountTimes(taken), cmp.Or(c.requireReruns(), checkBounds(from, through), err)
+}
+
+// Dismiss gives up an unfinished time, or the latest one if at is zero. It returns the time.
+func (c *Change) Dismiss(at time.Time) (time.Time, error) {
+	at, err := c.chooseTime(at)
+	if err := cmp.Or(c.requireCron(), err); err != nil {
+		return at, err
+	}
+	parked := len(c.Record.Parked)
+	n, err := c.DismissUnfinished(at, at)
+	if err != nil || n > 0 || len(c.Record.Parked) < parked {
+		return at, err
+	}
+	if latest := c.latestUnfinished(); !latest.IsZero() {
+		return at, invalid("time", formatTime(at), "an unfinished time, such as "+formatTime(latest))
+	}
+	return at, invalid("time", formatTime(at), "an unfinished time, but the job lists none")
+}
+
+// DismissUnfinished gives up the unfinished times between the bounds, with their tasks and checkpoints, and returns their
+// number. Without bounds, that includes the times that were dropped.
+func (c *Change) DismissUnfinished(from, through time.Time) (n int, err error) {
+	r, bounds := c.Record, jobrecord.Range{From: from, Through: through}
+	if through.IsZero() {
+		bounds.Through = endOfTime
+	}
+	if from.IsZero() && through.IsZero() {
+		n, r.Dropped = r.Dropped, 0
+	}
+	c.removeTasks(func(t jobrecord.Task) bool { return bounds.Spans(t.ScheduledAt) && r.IsUnfinished(t.ScheduledAt) })
+	taken, err := c.takeUnfinished(from, bounds.Through)
+	dismissed := func(at time.Time) bool {
+		return bounds.Spans(at) && !r.IsRunning(at) && !slices.ContainsFunc(r.Tasks, isFor(at))
+	}
+	r.Parked = slices.DeleteFunc(r.Parked, func(k jobrecord.Parked) bool { return dismissed(k.ScheduledAt) })
+	if r.Failing != nil && dismissed(r.Failing.ScheduledAt) {
+		r.Failing = nil
+	}
+	if r.LastRunFailed() && dismissed(r.LastFailure.ScheduledAt) {
+		r.Abandoned = r.LastFailure.Token
+		if r.EveryTime && r.Current == nil {
+			r.Checkpoint = nil
+		}
+	}
+	return n + jobrecord.CountTimes(taken), cmp.Or(c.requireCron(), checkBounds(from, bounds.Through), err)
+}

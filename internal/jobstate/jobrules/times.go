@@ -1,0 +1,213 @@
+package jobrules
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// This file keeps one invariant: every time of the record's schedule, from the start of that schedule up to the latest time
+// in Record.Times, has an outcome, a task or the current run. So code that closes a time must also account for the open
+// times before it.
+
+// The reasons for which a scheduled time is skipped.
+const (
+	reasonPaused   = "the job was paused"
+	reasonMissed   = "a later time was due before it could start, because of an outage or an overrun"
+	reasonReplaced = "the schedule was changed before it could start"
+)
+
+// LateReason says that a run was given up because of CatchUp.
+func (p *Replica) LateReason() string {
+	return fmt.Sprintf("%s%v late", jobrecord.ReasonLate, p.CatchUp)
+}
+
+// scheduled returns the first attempt at a time.
+func (p *Replica) scheduled(at time.Time) jobrecord.Task {
+	return jobrecord.Task{Reason: jobrecord.Scheduled, ScheduledAt: at.UTC(), Attempt: 1, At: at.Add(p.Offset).UTC()}
+}
+
+// closedTimes returns the scheduled times that must not become due again.
+func (c *Change) closedTimes() slotmark.Mark {
+	times, _ := slotmark.ParseMark([]byte(c.Record.Times))
+	return times
+}
+
+// CheckClock returns the job's first time. It also reports whether the replica's clock must be wrong, because it is more than
+// a day before that time, and another replica has run the job since. Without such a run, the wrong clock may be the one
+// that registered the job.
+func (c *Change) CheckClock() (first time.Time, wrong bool) {
+	byOther := func(o *jobrecord.Result) bool { return o != nil && o.Replica != c.replica.Name }
+	first = c.closedTimes().First()
+	return first, first.Sub(c.Now) > 24*time.Hour && (byOther(c.Record.LastSuccess) || byOther(c.Record.LastFailure))
+}
+
+// dueTime returns the latest open time of the replica's schedule that is due, or with EveryTime the oldest within CatchUp.
+// It returns the zero time if none is due.
+func (c *Change) dueTime() time.Time {
+	p := c.replica
+	times, now := c.closedTimes(), c.Now.Add(-p.Offset)
+	after := times.Before(now)
+	if after.IsZero() || !p.HasSchedule(c.Record) && after.Before(p.JoinedAt) {
+		after = p.JoinedAt
+	}
+	due := slotmark.LatestDue(p.Next, after, now).UTC()
+	// If a later time is already recorded, due may run only if a replica with a fast clock recorded that later time. To
+	// be sure of that, the later time must be further in the future than due is in the past. Otherwise a slightly slow
+	// clock on this replica would run an outdated time.
+	if due.After(now) || !times.IsOpen(due, c.Now.Add(now.Sub(due))) {
+		return time.Time{}
+	}
+	if _, wrong := c.CheckClock(); wrong {
+		return time.Time{}
+	}
+	if p.EveryTime {
+		return earlier(due, p.Next(later(later(after, times.Before(due)), now.Add(-p.CatchUp-1))).UTC())
+	}
+	return due
+}
+
+// pauseSkips reports whether a pause costs the first attempt t, which is due.
+func (c *Change) pauseSkips(t jobrecord.Task) bool {
+	pause := c.Record.Pause
+	return !c.replica.EveryTime && (pause.Active(c.Now) || pause != nil && t.At.Before(pause.Until))
+}
+
+// skipReason returns why the due time must not run, or "" if it may or is zero.
+func (c *Change) skipReason(turn Turn, once slotmark.Mark, due time.Time) string {
+	switch t := c.replica.scheduled(due); {
+	case due.IsZero():
+	case !once.IsOpen(due, c.Now):
+		return jobrecord.ReasonOnce
+	case c.pauseSkips(t):
+		return reasonPaused
+	case c.isTooLate(turn, t):
+		return c.replica.LateReason()
+	}
+	return ""
+}
+
+// closeTime closes the due time and skips the open times before it. With a reason, it skips the due time too. Without one,
+// the caller starts it.
+func (c *Change) closeTime(due time.Time, reason string) {
+	r, p, times := c.Record, c.replica, c.closedTimes()
+	if reason != reasonPaused {
+		c.supersede(due)
+	}
+	if previous := times.Before(due); p.HasSchedule(r) && !previous.IsZero() {
+		first, missed := p.scheduled(p.Next(previous)), reasonMissed
+		if p.EveryTime {
+			missed = p.LateReason()
+		} else if reason == reasonPaused && !first.At.Before(r.Pause.Since) {
+			missed = reasonPaused
+		}
+		c.skip(p.Next, first.ScheduledAt, due.Add(-1), missed)
+	}
+	if reason != "" {
+		c.skipOne(due, reason)
+	}
+	times = times.With(due)
+	r.Times = string(times.Encode())
+	if p.HasSchedule(r) {
+		r.Next = nextOpenTime(p.Next, times, due)
+	}
+}
+
+// supersede ends the attempts of other scheduled times, unless the job owes every time.
+func (c *Change) supersede(at time.Time) {
+	c.dropTasks(reasonMissed, func(t jobrecord.Task) bool {
+		return !c.replica.EveryTime && !t.Manual && (t.Reason != jobrecord.Scheduled || t.ScheduledAt.Before(at))
+	})
+}
+
+// skip records the times of s from first up to limit as skipped.
+func (c *Change) skip(s lease.Schedule, first, limit time.Time, reason string) {
+	if !first.IsZero() && !first.After(limit) {
+		c.add(jobrecord.Result{
+			Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now,
+			ScheduledAt: first.UTC(), Through: jobrecord.LastTime(s, first, limit), Times: jobrecord.Count(s, first, limit),
+		})
+	}
+}
+
+func (c *Change) skipOne(at time.Time, reason string) {
+	c.add(jobrecord.Result{Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now, ScheduledAt: at, Through: at, Times: 1})
+}
+
+// replaceSchedule makes the replica's schedule, if it has one, that of the record, beginning with its first time after start.
+func (c *Change) replaceSchedule(start time.Time) {
+	r, p, times := c.Record, c.replica, c.closedTimes()
+	if !r.Next.IsZero() && !r.Next.After(c.Now) {
+		start = later(start, c.settleFormerTimes(start))
+	}
+	if _, wrong := c.CheckClock(); wrong {
+		start = times.Latest
+	}
+	if times.IsOpen(start, start) {
+		times = times.With(start) // closes all earlier times
+	}
+	r.Schedule, r.Zone, r.Times, r.Next = p.Schedule, p.Zone, string(times.Encode()), time.Time{}
+	if p.Next != nil {
+		r.Next = nextOpenTime(p.Next, times, start)
+	}
+}
+
+// settleFormerTimes accounts for the open times of the record's schedule that have passed, and returns the last one. Those
+// that still wait for their jitter, or that EveryTime owes, become tasks, and the others are skipped. The replica's own
+// times between start and the last one become tasks too, because closing that time closes them.
+func (c *Change) settleFormerTimes(start time.Time) (last time.Time) {
+	r, p, times := c.Record, c.replica, c.closedTimes()
+	former, next := p.RecordedSchedule(r), r.Next
+	last = jobrecord.LastTime(former, next, c.Now)
+	expired := c.Now.Add(-r.Offset())
+	if p.EveryTime && r.Removed.IsZero() {
+		expired = expired.Add(-p.CatchUp)
+	}
+	carry := func(at time.Time, offset time.Duration) {
+		t := p.scheduled(at)
+		t.At = t.ScheduledAt.Add(offset)
+		if times.IsOpen(at, c.Now) && !slices.ContainsFunc(r.Tasks, isFor(at)) {
+			r.Tasks = append(r.Tasks, t)
+		}
+	}
+	hasRoom := func() bool { return p.Next != nil && len(r.Tasks) < MaxTasks }
+	advance := func(limit time.Time) {
+		if !next.IsZero() && !next.After(limit) {
+			next = former(limit)
+		}
+	}
+	settle := func(limit time.Time) {
+		c.skip(former, next, earlier(expired, limit), reasonReplaced)
+		for advance(earlier(expired, limit)); !next.IsZero() && !next.After(limit) && hasRoom(); next = former(next) {
+			carry(next, r.Offset())
+		}
+		c.skip(former, next, limit, reasonReplaced)
+	}
+	for own := start; hasRoom(); {
+		own = p.Next(own)
+		if own.IsZero() || own.After(last) {
+			break
+		}
+		settle(own.Add(-1))
+		carry(own, p.Offset)
+		advance(own)
+	}
+	settle(last)
+	return last
+}
+
+// nextOpenTime returns the first time of s after t that may still run. It passes over times that a replica with a fast
+// clock has already closed.
+func nextOpenTime(s lease.Schedule, times slotmark.Mark, t time.Time) time.Time {
+	for range 8 {
+		t = s(t)
+		if t.IsZero() || times.IsOpen(t, t) {
+			return t.UTC()
+		}
+	}
+	return s(times.Latest).UTC()
+}
