@@ -229,3 +229,22 @@ func TestWaiting_ManyWaiters(t *testing.T) {
 	}
 	t.Logf("%d acquires", tries())
 }
+
+// Without notifications, a release still wakes the next waiter of the same Store. No poll is due within the test.
+func TestWaiting_ReleaseWakesTheSameStore(t *testing.T) {
+	s := openPostgres(t).newStore(t)
+	ctx, cancel := context.WithTimeout(bg, waitTimeout)
+	defer cancel()
+	const waiters = 10
+	errs := make(chan error, waiters)
+	for range waiters {
+		go func() {
+			errs <- lease.Run(ctx, s, lease.Job{Name: "job", TTL: veryLongTime, Poll: veryLongTime}, func(ctx context.Context, g lease.Grant) error {
+				return s.Put(ctx, g, []byte("work"))
+			})
+		}()
+	}
+	for range waiters {
+		must(t, <-errs)
+	}
+}
