@@ -72,6 +72,7 @@ func (f *feed) replace(seen *[]byte, data []byte) {
 // followRecords feeds each job with its record, until ctx ends or the store closes. It uses one watch for all jobs, because
 // a node allows only a few watches. While no watch is running, it polls.
 func (r *Runner) followRecords(ctx context.Context) error {
+	lister := &jobstore.Lister{Store: r.store}
 	for {
 		select {
 		case <-r.prefixGrew:
@@ -83,7 +84,7 @@ func (r *Runner) followRecords(ctx context.Context) error {
 		if r.shardWatch != nil && hasJobs && r.watchRecords(ctx, prefix) {
 			continue
 		}
-		if err := r.pollRecords(ctx); errors.Is(err, lease.ErrClosed) {
+		if err := r.pollRecords(ctx, lister); errors.Is(err, lease.ErrClosed) {
 			return err
 		}
 		if !wait.SleepOrWake(ctx, r.config.pollInterval(), r.prefixGrew) {
@@ -142,7 +143,7 @@ func (r *Runner) watchRecords(ctx context.Context, prefix string) (again bool) {
 	return synced && !errors.Is(err, lease.ErrClosed) && wait.Sleep(ctx, 200*time.Millisecond+rand.N(100*time.Millisecond))
 }
 
-func (r *Runner) pollRecords(ctx context.Context) error {
+func (r *Runner) pollRecords(ctx context.Context, lister *jobstore.Lister) error {
 	jobs := r.currentJobs()
 	r.mu.Lock()
 	prefix := r.prefix
@@ -152,26 +153,22 @@ func (r *Runner) pollRecords(ctx context.Context) error {
 		for i, j := range jobs {
 			seen[i] = j.feed.data.Load()
 		}
-		records := map[string][]byte{}
 		if len(jobs) > maxIndividualReads {
-			leases, err := r.store.List(ctx, prefix)
+			records, err := lister.List(ctx, prefix)
 			if err != nil {
 				return err
 			}
-			for _, l := range leases {
-				records[l.Name] = l.Data
+			for i, j := range jobs {
+				j.feed.replace(seen[i], records[j.name+jobrecord.Suffix].Data)
 			}
+			return nil
 		}
 		for i, j := range jobs {
-			name := j.name + jobrecord.Suffix
-			if len(jobs) <= maxIndividualReads {
-				l, err := jobstore.GetLease(ctx, r.store, name)
-				if err != nil {
-					return err
-				}
-				records[name] = l.Data
+			companion, err := jobstore.GetLease(ctx, r.store, j.name+jobrecord.Suffix)
+			if err != nil {
+				return err
 			}
-			j.feed.replace(seen[i], records[name])
+			j.feed.replace(seen[i], companion.Data)
 		}
 		return nil
 	})

@@ -151,7 +151,7 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 }
 
 // recordHasChanged reads a polled record, and reports whether it differs from the preview's. Another replica has then
-// usually done the work, and one read has saved four writes.
+// usually done the work, and one read has saved three writes.
 func (p *planner) recordHasChanged(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -74,6 +74,9 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 	var stored []byte
 	var companion lease.Grant
 	writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Decode: j.feed.decode}
+	// The start and the end of a run rarely meet another writer. All replicas make the other changes at once, and each would
+	// report the same outcomes.
+	writer.Optimistic = since.Equal(urgent) || own != nil
 	if since.Equal(urgent) {
 		writer.ReleaseLater = func(g lease.Grant) { companion = g }
 	}
@@ -132,8 +135,8 @@ func (j *job) unlock(ctx context.Context, companion lease.Grant) {
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
-// Calling it inside an update of the record fences that update, because any later holder can read the record only after
-// the update.
+// Calling it inside an update of the record fences that update, because the first update of any later holder either
+// sees it or makes it fail.
 func (j *job) checkHolder(ctx context.Context, g lease.Grant) (lease.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
