@@ -132,7 +132,10 @@ func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Cont
 			if expression != "" && known[name] == expression { // SetCron rejects an empty one
 				continue
 			}
-			options := jobs.Options{Attempts: 3, Restartable: true, Jitter: 10 * time.Minute}
+			options := jobs.Options{
+				EveryTime: true, CatchUp: 72 * time.Hour, Jitter: 10 * time.Minute,
+				Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Restartable: true,
+			}
 			if err := r.SetCron(name, expression, invoice, options); err != nil {
 				errs = append(errs, err) // one bad expression must not stop the other tenants
 				continue
@@ -208,6 +211,25 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 		table = map[string]string{"invoices/core": ""}
 		followForAnHour(lease.ErrInvalid, "invoices/core")
 		s.wantEvents("04:15 invoices/core")
+	})
+}
+
+func TestTenants_MissedNightsRunAfterAnOutage(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		readTable := func(context.Context) (map[string]string, error) {
+			return map[string]string{"invoices/acme": "0 3 * * *"}, nil
+		}
+		invoice := func(_ context.Context, run *jobs.Run) error {
+			s.recordEvent("%s", run.ScheduledAt.Format("Jan 2"))
+			return nil
+		}
+		for range 2 {
+			s.startReplicas(2, func(r *jobs.Runner, _ string) { s.must(tenantUpdater(s.store, r, readTable, invoice)(t.Context())) })
+			time.Sleep(time.Minute)
+			s.stopAll()
+			time.Sleep(72 * time.Hour)
+		}
+		s.wantEvents("Jan 1", "Jan 2", "Jan 3")
 	})
 }
 

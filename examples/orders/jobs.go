@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,9 +49,10 @@ func (w *worker) newRunner(store jobs.Store) *jobs.Runner {
 	// The four partitions of the shipping queue are spread evenly over the replicas.
 	r.Shards("shipping", 4, w.poll, jobs.Options{Events: w.metrics.Events("shipping")})
 
-	// One replica writes the invoices each night, or as soon as possible if the service was down then. If a deployment
-	// interrupts the run, another replica continues it.
+	// One replica writes the invoices each night. The nights that an outage has missed follow later, for up to three days.
+	// If a deployment interrupts the run, another replica continues it.
 	r.Cron("invoices", w.invoiceSchedule, w.writeInvoices, jobs.Options{
+		EveryTime: true, CatchUp: 72 * time.Hour,
 		Restartable: true, Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Events: w.metrics.Events("invoices"),
 	})
 	return r
@@ -66,14 +66,14 @@ func (w *worker) migrate(_ context.Context, run *jobs.Run) error {
 	return nil
 }
 
-// writeInvoices writes the invoices of one night that no earlier run has written. A checkpoint outlives its scheduled
-// time, so it names the night. A run that ends between an invoice and its checkpoint leaves that invoice to be repeated,
+// writeInvoices writes the invoices of one night that no earlier run has written. With EveryTime each night has its
+// own checkpoint, so an offset is enough. A crash between an invoice and its checkpoint leaves that invoice to be repeated,
 // so a real service makes the night and the number a unique key.
 func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 	night, written := run.ScheduledAt.Format(time.RFC3339), 0
-	if count, ok := strings.CutPrefix(string(run.LastCheckpoint()), night+" "); ok {
+	if offset := string(run.LastCheckpoint()); offset != "" {
 		var err error
-		written, err = strconv.Atoi(count)
+		written, err = strconv.Atoi(offset)
 		if err != nil {
 			return fmt.Errorf("read the checkpoint: %w", err)
 		}
@@ -85,7 +85,8 @@ func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 			return context.Cause(ctx)
 		}
 		w.log.Info("invoice written", "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
-		if err := run.Checkpoint(ctx, fmt.Append(nil, night, " ", number)); err != nil {
+		// The invoice is written, so save the offset even if a shutdown has just ended ctx.
+		if err := run.Checkpoint(context.WithoutCancel(ctx), fmt.Append(nil, number)); err != nil {
 			return err
 		}
 	}

@@ -127,8 +127,7 @@ func (s *site) checkRun(night string, moves bool) {
 	moved := 0
 	for _, l := range invoices {
 		isNewRun := last.Token != 0 && l.Token != last.Token
-		// An interruption between an invoice and its checkpoint repeats that invoice.
-		if l.Number != last.Number+1 && (!isNewRun || l.Number != last.Number) {
+		if l.Number != last.Number+1 {
 			s.t.Errorf("%s wrote invoice %d after %s wrote invoice %d", l.Replica, l.Number, last.Replica, last.Number)
 		}
 		if isNewRun {
