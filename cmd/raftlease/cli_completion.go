@@ -62,6 +62,7 @@ func (c *cli) registerCompletions(root *cobra.Command) {
 	})
 	fixed := map[string]string{
 		"output": "table json", "log-level": "trace debug info warn error", "dialect": strings.ReplaceAll(dialectNames(), ",", ""),
+		"state": strings.Join(selectableStates(), " "),
 	}
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {

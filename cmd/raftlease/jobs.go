@@ -15,6 +15,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -33,6 +34,14 @@ func (c *cli) jobsCommand() *cobra.Command {
 state is the first that applies:
 
 ` + states.String() + `
+A scheduled time is unfinished if it has an outcome but no success. That is the
+problem "unfinished" in a job with --every-time, once no attempt is left.
+
+--prefix and --state select many jobs. --state also matches problems, such as
+unfinished and conflict. --timeout then applies to each job. If a change fails
+for some jobs, the command reports each and exits with 1. Repeating it never
+reruns a time that has succeeded.
+
 With access rules, list and show need the right to read the job's name, and the
 other commands need the right to hold it.`,
 		Example: `  raftlease jobs
@@ -46,39 +55,52 @@ other commands need the right to hold it.`,
 			return list.RunE(cmd, nil)
 		},
 	}
+	cmd.Flags().AddFlagSet(list.Flags())
 	cmd.AddCommand(list, c.jobsShowCommand(), c.jobsPauseCommand(), c.jobsResumeCommand(), c.jobsTriggerCommand(),
-		c.jobsCancelCommand(), c.jobsRerunCommand(), c.jobsForgetCommand())
+		c.jobsCancelCommand(), c.jobsRerunCommand(), c.jobsDismissCommand(), c.jobsForgetCommand())
 	return cmd
 }
 
 func (c *cli) jobsListCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "list [PREFIX]",
 		Aliases: []string{"ls"},
 		Short:   "List jobs",
 		Long: `Lists the jobs whose names begin with PREFIX, sorted by name. The table shortens
 errors.`,
-		Example: `  raftlease jobs list billing/
+		Example: `  raftlease jobs list billing/ --state failed,unfinished
   raftlease jobs list -o json | jq -r '.jobs[] | select(.problems) | .name'`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
-			prefix := optionalArg(args)
-			all, err := jobs.List(ctx, backend, prefix)
-			if err != nil {
-				return err
-			}
-			for i := range all {
-				all[i].Recent = nil // the recent runs are most of the output, so only "jobs show" prints them
-			}
-			result := struct {
-				Jobs     []jobs.Status     `json:"jobs"`
-				Warnings []cluster.Warning `json:"warnings,omitempty"`
-			}{all, fetchDataLoss(ctx, backend)}
-			err = c.showWrapped(result, func(w io.Writer) { jobview.WriteList(w, all, prefix, time.Now()) })
-			c.warnAboutJobs(result.Warnings, all)
-			return err
-		}),
 	}
+	var selection jobSelection
+	selection.addFlags(cmd)
+	cmd.RunE = c.withStore(func(ctx context.Context, backend store, args []string) error {
+		if len(args) > 0 && cmd.Flags().Changed("prefix") {
+			return usageError{errors.New("PREFIX and --prefix cannot be used together")}
+		}
+		selection.prefix += optionalArg(args)
+		all, withPrefix, err := selection.fetchJobs(ctx, cmd, backend)
+		if err != nil {
+			return err
+		}
+		for i := range all {
+			all[i].Recent = nil // the recent runs are most of the output, so only "jobs show" prints them
+		}
+		result := struct {
+			Jobs     []jobs.Status     `json:"jobs"`
+			Warnings []cluster.Warning `json:"warnings,omitempty"`
+		}{all, fetchDataLoss(ctx, backend)}
+		err = c.showWrapped(result, func(w io.Writer) {
+			if len(all) == 0 && withPrefix > 0 {
+				fmt.Fprintln(w, selection.describeNoMatch(withPrefix))
+			} else {
+				jobview.WriteList(w, all, selection.prefix, time.Now())
+			}
+		})
+		c.warnAboutJobs(result.Warnings, all)
+		return err
+	})
+	return cmd
 }
 
 func (c *cli) jobsShowCommand() *cobra.Command {
@@ -86,8 +108,8 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Aliases: []string{"get"},
 		Short:   "Show a job and its recent runs",
-		Long: `Shows the state of the job NAME, its next three times and its recent runs, the
-newest first. Times are local.`,
+		Long: `Shows the state of the job NAME, its next three times, its unfinished times and
+its recent runs, the newest first. Times are local.`,
 		Example: "  raftlease jobs show nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
@@ -142,11 +164,19 @@ func isJobsCommand(cmd *cobra.Command) bool {
 	return cmd.Name() == "jobs" || cmd.HasParent() && cmd.Parent().Name() == "jobs"
 }
 
+// lockedRecordAdvice is the advice after jobstore.ErrOtherWriter.
+const lockedRecordAdvice = "Another command or a replica has locked the job's record. If that process was killed, " +
+	"the lock ends after the job's TTL (15s by default). Then retry the same command."
+
 // jobsAdvice returns the next step after an error of a jobs command, or "" if the general advice fits.
 // storeFlag is the flag that selects the store, with a leading space.
 func jobsAdvice(cmd *cobra.Command, err error, storeFlag string) string {
 	switch code := exitCode(err); {
 	case !isJobsCommand(cmd):
+	case code == exitUnavailable && errors.Is(err, jobstore.ErrOtherWriter):
+		return notExecuted + lockedRecordAdvice
+	case code == exitOutcomeUnknown && cmd.Name() == "dismiss":
+		return "The time may have been dismissed, and a retry without TIME can dismiss another. Check with: raftlease jobs show NAME" + storeFlag
 	case code == exitHeld:
 		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
 	case code == exitOutcomeUnknown && (cmd.Name() == "trigger" || cmd.Name() == "rerun"):

@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,17 +43,20 @@ pause survives restarts. Pausing again replaces the time limit.
 
 Loops and shards are stopped, but the command does not wait for that. A run of a
 cron job or a start-up task may finish. Scheduled times during the pause are
-recorded as skipped, and run later only through "raftlease jobs rerun".`,
+recorded as skipped, and run later only through "raftlease jobs rerun". A job
+with --every-time runs them after the pause, within its --catch-up.`,
 		Example: "  raftlease jobs pause nightly --for 2h",
 		Args:    cobra.ExactArgs(1),
 	}
 	cmd.Flags().DurationVar(&limit, "for", 0, "resume automatically after this time (default: no limit)")
-	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
+	cmd.PreRunE = c.newRunE(func(context.Context, *cobra.Command, []string) error {
+		var f lease.Faults
 		if cmd.Flags().Changed("for") && limit <= 0 { // a script that computed 0 does not mean "forever"
-			var f lease.Faults
 			f.Add("for", limit, "a positive duration, such as 2h")
-			return "", f.Err()
 		}
+		return f.Err()
+	})
+	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 		until := "it is resumed"
 		if limit > 0 {
 			until = jobview.FormatTime(time.Now().Add(limit))
@@ -68,25 +72,35 @@ recorded as skipped, and run later only through "raftlease jobs rerun".`,
 		}
 		return message, jobs.Pause(ctx, backend, job.Name, limit)
 	})
-	return cmd
+	return c.addBulkForm(cmd, bulkChange{done: "Paused", apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
+		return 1, jobs.Pause(ctx, backend, job.Name, limit)
+	}})
 }
 
 func (c *cli) jobsResumeCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "End the pause of a job",
 		Long: `Ends the pause of the job NAME, if it has one. A cron job continues with its
-next time.`,
+next time, or with --every-time first runs the times that it has missed.`,
 		Example: "  raftlease jobs resume nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Resumed job %q.", job.Name)
 			if job.PausedSince.IsZero() {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
+			} else if job.EveryTime {
+				message += " Times that it has missed run now, within its catch-up limit."
 			}
 			return message, jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
 		}),
 	}
+	return c.addBulkForm(cmd, bulkChange{done: "Resumed", apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
+		if job.PausedSince.IsZero() {
+			return 0, nil
+		}
+		return 1, jobs.Resume(ctx, backend, job.Name)
+	}})
 }
 
 func (c *cli) jobsTriggerCommand() *cobra.Command {
@@ -104,7 +118,7 @@ past time, use "raftlease jobs rerun".`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Requested a run of job %q.", job.Name)
-			if job.Triggered {
+			if job.Triggered && !slices.ContainsFunc(job.Unfinished, func(g jobrecord.Range) bool { return !g.Rerun.IsZero() }) {
 				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
 			}
 			return message + describeStartDelay(job), jobs.Trigger(ctx, backend, job.Name)
@@ -124,13 +138,15 @@ func describeStartDelay(job jobs.Status) string {
 }
 
 func (c *cli) jobsCancelCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "cancel NAME",
 		Short: "Stop the run in progress",
 		Long: `Cancels the run in progress of the cron job or start-up task NAME, wherever it
 runs, and does not wait for it to end. Its outcome is "canceled", and it is not
 retried. With no run in progress, the command drops the attempts and requested
-runs that are waiting. Later scheduled times run as usual.
+runs that are waiting. Either way, it withdraws reruns requested in bulk.
+A canceled time stays unfinished. Later scheduled times run as usual, and with
+--every-time so do missed ones.
 
 To stop a loop or shards, use "raftlease jobs pause". The command fails if the
 run is on a replica whose version cannot cancel it.`,
@@ -148,39 +164,13 @@ run is on a replica whose version cannot cancel it.`,
 			return message + ` "raftlease jobs show" shows the result.`, jobs.Cancel(ctx, backend, job.Name)
 		}),
 	}
-}
-
-func (c *cli) jobsRerunCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "rerun NAME [TIME]",
-		Short: "Run a past scheduled time again",
-		Long: `Requests a run of the cron job NAME for a past time of its schedule, even during
-a pause, and does not wait for it. The run gets that scheduled time and its own
-attempts. The default is the latest recent time that did not succeed.
-
-TIME is in the job's time zone, unless it ends with a zone, as the times in
-"raftlease jobs show" do. A time of day alone means its latest occurrence. A day
-alone is enough for a job that runs at most once a day.
-
-The command fails if the replicas' version cannot rerun a time.`,
-		Example: `  raftlease jobs rerun nightly
-  raftlease jobs rerun nightly yesterday
-  raftlease jobs rerun nightly "2026-12-24 02:30"
-  raftlease jobs rerun nightly 2026-12-24T01:30:00Z`,
-		Args: cobra.MinimumNArgs(1), // TIME may have spaces, and people do not quote it
-	}
-	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (_ string, err error) {
-		var at time.Time
-		if words := cmd.Flags().Args()[1:]; len(words) > 0 && job.Kind == jobrecord.KindCron {
-			at, err = jobview.ParseTime(strings.Join(words, " "), job, time.Now(), time.Local)
-			if err != nil {
-				return "", err
-			}
+	return c.addBulkForm(cmd, bulkChange{done: "Canceled the current or waiting runs of", apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
+		err := jobs.Cancel(ctx, backend, job.Name)
+		if errors.Is(err, lease.ErrInvalid) { // the job has nothing to cancel
+			return 0, nil
 		}
-		at, err = jobs.Rerun(ctx, backend, job.Name, at)
-		return fmt.Sprintf("Requested a rerun of job %q for %s.%s", job.Name, jobview.FormatTime(at), describeStartDelay(job)), err
-	})
-	return cmd
+		return 1, err
+	}})
 }
 
 func (c *cli) jobsForgetCommand() *cobra.Command {

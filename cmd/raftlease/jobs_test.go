@@ -159,7 +159,7 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 		do("trigger", "billing/poller").want(t, exitUsage, "a cron job")
 		do("pause", "billing/poller", "--for", "0").want(t, exitUsage, "--for is 0s")
 		do("puase", "mail").want(t, exitUsage, "did you mean pause")
-		for _, verb := range []string{"show", "pause", "resume", "trigger", "cancel", "rerun", "forget"} {
+		for _, verb := range []string{"show", "pause", "resume", "trigger", "cancel", "rerun", "dismiss", "forget"} {
 			do(verb, "billing/reprot").want(t, exitFailed, "List the existing jobs")
 		}
 		completed := runCLI(t, nil, slices.Concat([]string{"__complete", "jobs", "pause"}, storeFlags, []string{"billing/r"})...).out

@@ -33,7 +33,7 @@ type cronOptions struct {
 }
 
 var (
-	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "jitter", "restartable", "shutdown-timeout"}
+	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "every-time", "jitter", "restartable", "shutdown-timeout"}
 	flagsConflictingWithCron = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
 )
 
@@ -42,6 +42,7 @@ func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.zone, "zone", "", "with --cron: time zone of the expression, such as Europe/Berlin (default: UTC)")
 	flags.IntVar(&o.options.Attempts, "attempts", 1, "with --cron: attempts for each scheduled time, on all hosts together")
 	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
+	flags.BoolVar(&o.options.EveryTime, "every-time", false, "with --cron and --catch-up: run every missed time, and report a failed one until it is rerun or dismissed")
 	flags.DurationVar(&o.options.Jitter, "jitter", 0, "with --cron: delay every run by a fixed offset below this, which depends on NAME alone")
 	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 0, "with --cron: how long a run may go on after a stop signal, before the program gets SIGTERM")
 	flags.BoolVar(&o.options.Restartable, "restartable", false, "with --cron: start a run again if a stop signal has interrupted it, without using up an attempt")
@@ -70,7 +71,9 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 	if o.options.Attempts < 1 {
 		f.Add("attempts", o.options.Attempts, "1 or more")
 	}
-	if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
+	if o.options.EveryTime && o.options.CatchUp < time.Second {
+		f.Add("catch-up", o.options.CatchUp, "1s or more with --every-time: how late a missed time may still run, such as 72h")
+	} else if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
 		f.Add("catch-up", o.options.CatchUp, "1s or more, or 0 for no limit")
 	}
 	f.NotNegative("jitter", o.options.Jitter)

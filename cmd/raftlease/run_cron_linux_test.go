@@ -23,6 +23,8 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 		"--shutdown-timeout is -1s":          {"--cron", "@daily", "--shutdown-timeout", "-1s"},
 		"--shutdown-timeout requires --cron": {"--shutdown-timeout", "1m"},
 		"--restartable requires --cron":      {"--restartable"},
+		"--every-time requires --cron":       {"--every-time"},
+		"--catch-up is required":             {"--cron", "@daily", "--every-time"},
 		"--jitter requires --cron":           {"--jitter", "1m"},
 		`"0 9,17 * * *"`:                     {"--cron", "0 9, 17 * * *"},
 		"--zone requires --cron":             {"--zone", "UTC"},
@@ -93,8 +95,9 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	waitForDeath(t, "the worker of the stopped command", worker)
 	awaitJobs(t, storeFlags, "1 interrupted", "show", "job")
 
-	r = trigger("job")
+	r = trigger("job", "--every-time", "--catch-up", "1h")
 	worker = r.readPID()
+	awaitJobs(t, storeFlags, "Every time: yes", "show", "job")
 	r.signal(syscall.SIGKILL)
 	waitForDeath(t, "the worker of the killed command", worker)
 	r.wantExit(-int(syscall.SIGKILL))

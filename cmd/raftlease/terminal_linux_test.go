@@ -287,3 +287,16 @@ func TestTerminal_Top(t *testing.T) {
 		tty.expect(" icanon")
 	}
 }
+
+func TestTerminal_BulkChangeShowsProgress(t *testing.T) {
+	t.Parallel()
+	storeFlags := []string{"--addr", openSingleNode(t)}
+	startBillingJobs(t, openStore(t, storeFlags))
+	awaitJobs(t, storeFlags, "mail running")
+	tty := openTerminal(t, storeFlags[1])
+	tty.send("stty cols 80; raftlease jobs pause --prefix mail --timeout 1h\n")
+	tty.expect("0 of 1 job\r\x1b[KPaused 1 of 1")
+	if got := runJobsCommand(t, storeFlags, "resume", "--prefix", "mail").want(t, exitOK); got.err != "" {
+		t.Errorf("a pipe gets %q", got.err)
+	}
+}

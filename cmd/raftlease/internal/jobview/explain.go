@@ -23,7 +23,7 @@ var States = []struct{ Name, Meaning string }{
 	{jobrecord.StateDone, "the latest version of a start-up task has succeeded"},
 	{jobrecord.StateSkipped, "its latest scheduled time was too far in the past to run"},
 	{jobrecord.StateCanceled, "an operator canceled the last run"},
-	{jobrecord.StateFailed, "the last run did not succeed"},
+	{jobrecord.StateFailed, "the last run or the latest scheduled time did not succeed"},
 	{jobrecord.StateIdle, "it waits for its next run"},
 }
 
@@ -48,6 +48,9 @@ func Explain(job jobs.Status) string {
 	}
 	if job.Conflict != "" {
 		answer += " " + DescribeConflict(job) + "."
+	}
+	if n := jobrecord.CountTimes(job.Unfinished) + job.UnfinishedDropped; n > 0 {
+		answer += fmt.Sprintf(` It has %s; see "raftlease jobs show".`, text.Plural(n, "unfinished time"))
 	}
 	// The skipped times of a pause would otherwise hide the run that made the operator pause the job.
 	for i, r := range job.Recent {

@@ -31,8 +31,31 @@ func WriteList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 		if r := job.LastSuccess; r != nil {
 			success = relativeTime(r.Ended, now)
 		}
-		text.WriteRow(w, text.EscapeLine(job.Name), job.State, describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
+		text.WriteRow(w, text.EscapeLine(job.Name), describeState(job), describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
 	}
+}
+
+// describeState returns the job's state and its further problems, apart from a conflict, which each view reports in its own way.
+func describeState(job jobs.Status) string {
+	state := job.State
+	for _, p := range job.Problems {
+		if p != job.State && p != jobrecord.ProblemConflict {
+			state += ", " + p
+		}
+	}
+	return state
+}
+
+// describeRange keeps the fraction of a second that the time of a trigger has, because "jobs dismiss" needs it.
+func describeRange(g jobrecord.Range) string {
+	line := g.From.Local().Format("2006-01-02 15:04:05.999 MST")
+	if g.Times > 1 {
+		line += fmt.Sprintf(" through %s (%d times)", FormatTime(g.Through), g.Times)
+	}
+	if !g.Rerun.IsZero() {
+		line += ", rerun requested"
+	}
+	return line
 }
 
 func describeLastError(job jobs.Status, now time.Time) string {
@@ -89,7 +112,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	field("Name", text.EscapeLine(job.Name))
 	field("Kind", text.EscapeLine(job.Kind))
-	field("State", job.State)
+	field("State", describeState(job))
 	if job.Conflict != "" {
 		field("Conflict", "other replicas have "+text.EscapeLine(job.Conflict))
 	}
@@ -101,6 +124,12 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	field("URL", text.EscapeLine(job.URL))
 	field("Schedule", text.EscapeLine(job.Schedule))
 	field("Time zone", text.EscapeLine(job.Zone))
+	if job.OffsetMillis > 0 {
+		field("Jitter", fmt.Sprintf("runs start %v after their scheduled time; the next times include that", time.Duration(job.OffsetMillis)*time.Millisecond))
+	}
+	if job.EveryTime {
+		field("Every time", "yes, missed times run afterwards")
+	}
 	field("Next time", when(job.Next))
 	later := slices.DeleteFunc(slices.Clone(job.Upcoming), job.Next.Equal)
 	for _, t := range later {
@@ -118,6 +147,12 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	if r := job.LastFailure; r != nil {
 		field("Last failure", when(r.Ended))
 		field("Last error", text.EscapeLine(cmp.Or(r.Error, r.Outcome)))
+	}
+	for _, g := range job.Unfinished {
+		field("Unfinished", describeRange(g))
+	}
+	if job.UnfinishedDropped > 0 {
+		field("Dropped", text.Plural(job.UnfinishedDropped, "unfinished time")+" for which the record had no room")
 	}
 	n := job.Counts
 	totals := fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped)

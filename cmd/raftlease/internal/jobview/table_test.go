@@ -86,3 +86,15 @@ func TestWrapToWidth_KeepsEveryWordOfTheJobTables(t *testing.T) {
 		}
 	}
 }
+
+func TestViews_ReportUnfinishedAndDroppedTimes(t *testing.T) {
+	job := jobs.Status{State: "idle", Problems: []string{"unfinished"}, Unfinished: []jobrecord.Range{{Times: 2}}, UnfinishedDropped: 5}
+	var show, top strings.Builder
+	WriteJob(&show, job, time.Now())
+	WriteSummary(&top, []jobs.Status{job}, 1, time.Now())
+	for got, want := range map[string]string{show.String(): "Dropped:\t5 unfinished times", top.String(): "idle, unfinished", Explain(job): "7 unfinished times"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+}

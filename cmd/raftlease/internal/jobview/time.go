@@ -3,6 +3,7 @@ package jobview
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,6 +90,9 @@ func ParseTime(input string, job jobs.Status, now time.Time, local *time.Locatio
 	if err != nil || at.IsZero() { // Rerun takes the zero time as its default
 		return reject(wantTime)
 	}
+	if slices.ContainsFunc(job.Unfinished, func(g jobrecord.Range) bool { return g.From.Equal(at) || g.Through.Equal(at) }) {
+		return at, nil
+	}
 	for _, r := range job.Recent { // the tables omit the fraction of a second that the time of a trigger has
 		if r.ScheduledAt.Truncate(time.Second).Equal(at) && r.Outcome != jobrecord.Succeeded {
 			return r.ScheduledAt, nil
@@ -106,11 +110,25 @@ func dailyTime(job jobs.Status, zone *time.Location) (clock string) {
 			return ""
 		}
 	}
+	var times []time.Time
 	for _, r := range job.Recent {
-		if r.Manual || r.ScheduledAt.IsZero() || zone == nil {
+		if !r.Manual {
+			times = append(times, r.ScheduledAt)
+		}
+	}
+	if len(times) == 0 { // reruns have displaced them
+		for _, g := range job.Unfinished {
+			times = append(times, g.From, g.Through)
+		}
+	}
+	if len(job.Upcoming) == 0 && !job.Next.IsZero() { // a result of jobs.List has no other sign of a job that runs more often
+		times = append(times, job.Next.Add(-time.Duration(job.OffsetMillis)*time.Millisecond))
+	}
+	for _, t := range times {
+		if t.IsZero() || zone == nil {
 			continue
 		}
-		this := r.ScheduledAt.In(zone).Format(time.TimeOnly)
+		this := t.In(zone).Format(time.TimeOnly)
 		if clock != "" && this != clock {
 			return ""
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 	_ "time/tzdata" // the machine may have no time zones
 
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -64,5 +65,22 @@ func TestParseTime_ReadsTheTables(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The history may no longer have a run for an unfinished time.
+func TestParseTime_FindsUnfinishedTimes(t *testing.T) {
+	night := time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
+	job := jobs.Status{Zone: "UTC", Next: night.Add(24*time.Hour + time.Second), OffsetMillis: 1000, Unfinished: []jobrecord.Range{{From: night, Through: night}}}
+	trigger := night.Add(250 * time.Millisecond)
+	job.Recent = []jobs.Result{{Manual: true, ScheduledAt: trigger}}
+	for text, want := range map[string]time.Time{"today": night, describeRange(jobrecord.Range{From: trigger}): trigger} {
+		if got, err := ParseTime(text, job, night.Add(time.Hour), time.Local); err != nil || !got.Equal(want) {
+			t.Errorf("%q: got %v, %v, want %v", text, got, err, want)
+		}
+	}
+	job.Next = night.Add(time.Hour)
+	if got, err := ParseTime("today", job, night, time.Local); err == nil {
+		t.Errorf("got %v for an hourly job, want an error", got)
 	}
 }

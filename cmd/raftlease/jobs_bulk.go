@@ -1,0 +1,198 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// bulkConcurrency is how many jobs a command changes at once.
+const bulkConcurrency = 64
+
+// bulkChange is the form of a command that changes many jobs. Repeating it must not repeat work that has succeeded.
+type bulkChange struct {
+	jobSelection
+	dryRun bool
+
+	done        string // begins the summary, such as "Paused"
+	countsTimes bool   // the command acts on unfinished times
+	// prepare, if not nil, checks the arguments after NAME before any job changes. It may return a note for the summary.
+	prepare func(selected []jobs.Status, args []string) (note string, err error)
+	// apply changes one job. It returns the number of times or else 1, and 0 if the job needs no change.
+	apply func(ctx context.Context, backend store, job jobs.Status) (int, error)
+}
+
+// bulkResult is the result of a bulkChange for one job.
+type bulkResult struct {
+	Name    string         `json:"name"`
+	Changed bool           `json:"changed"`
+	Times   int            `json:"times,omitempty"`
+	Error   map[string]any `json:"error,omitempty"`
+	err     error
+}
+
+// dryRunStore discards writes, so that a dry run follows the same rules and needs the same rights as the real change.
+type dryRunStore struct{ store }
+
+// Put implements lease.DataStore.
+func (dryRunStore) Put(context.Context, lease.Grant, []byte) error { return nil }
+
+// addBulkForm lets cmd, which changes the job NAME, take a selection in place of that argument.
+func (c *cli) addBulkForm(cmd *cobra.Command, b bulkChange) *cobra.Command {
+	b.addFlags(cmd)
+	cmd.Flags().BoolVar(&b.dryRun, "dry-run", false, "list the selected jobs that would change, and change nothing")
+	cmd.Long += "\n\n--prefix and --state replace NAME; see \"raftlease jobs --help\"."
+	checkArgs, changeOne := cmd.Args, cmd.RunE
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if selectsJobs(cmd) {
+			return nil
+		}
+		return checkArgs(cmd, args)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch unfinished, _ := cmd.Flags().GetBool("unfinished"); { // false if cmd has no such flag
+		case selectsJobs(cmd) && len(args) > 0 && !b.countsTimes:
+			return usageError{errors.New("NAME cannot be used together with --prefix or --state")}
+		case selectsJobs(cmd) || unfinished:
+			return withBackend(c, c.openStore, nil, func(ctx context.Context, backend store, args []string) error {
+				return c.changeJobs(ctx, cmd, backend, b, args)
+			})(cmd, args)
+		case b.dryRun:
+			return usageError{errors.New("--dry-run requires a selection, such as --prefix invoices/ in place of NAME")}
+		}
+		return changeOne(cmd, args)
+	}
+	return cmd
+}
+
+// changeJobs selects jobs, changes them and prints the result.
+func (c *cli) changeJobs(ctx context.Context, cmd *cobra.Command, backend store, b bulkChange, args []string) (err error) {
+	reading, cancel := c.withTimeout(ctx, c.timeout)
+	defer cancel()
+	selected, withPrefix, note := make([]jobs.Status, 1), 1, ""
+	if selectsJobs(cmd) {
+		selected, withPrefix, err = b.fetchJobs(reading, cmd, backend)
+	} else {
+		selected[0], err = jobs.Get(reading, backend, args[0])
+		args = args[1:]
+	}
+	if err == nil && b.prepare != nil {
+		note, err = b.prepare(selected, args)
+	}
+	switch {
+	case err != nil:
+		return err
+	case withPrefix == 0:
+		return fmt.Errorf("no job has the prefix %q, so nothing was changed; \"raftlease jobs\" lists the jobs", b.prefix)
+	case len(selected) == 0:
+		note = " " + b.describeNoMatch(withPrefix)
+	case b.dryRun:
+		backend = dryRunStore{backend}
+	}
+	return c.showBulkResults(b, c.applyToEach(ctx, backend, b, selected), len(selected), note)
+}
+
+// applyToEach changes the jobs concurrently, each within --timeout, and reports failures and progress on stderr. It starts no
+// further change once ctx has ended or the store seems to be down, and then returns fewer results than jobs.
+func (c *cli) applyToEach(ctx context.Context, backend store, b bulkChange, selected []jobs.Status) []bulkResult {
+	results, finished := []bulkResult{}, make(chan bulkResult)
+	apply := func(job jobs.Status) {
+		ctx, cancel := c.withTimeout(context.WithoutCancel(ctx), c.timeout) // a change that is cut off can leave its record locked
+		defer cancel()
+		var n int
+		var err error
+		if job.State == jobrecord.StateUnreadable {
+			err = fmt.Errorf("read job %q: %s", job.Name, job.LastFailure.Error)
+		} else {
+			n, err = b.apply(ctx, backend, job)
+		}
+		r := bulkResult{Name: job.Name, Changed: n > 0 && err == nil, err: err}
+		if b.countsTimes {
+			r.Times = n
+		}
+		finished <- r
+	}
+	showProgress := func(line string) {
+		if terminalColumns(c.err) != math.MaxInt {
+			fmt.Fprint(c.err, "\r\x1b[K"+line)
+		}
+	}
+	defer showProgress("")
+	for started, unanswered := 0, 0; ; {
+		for ; started < min(len(selected), len(results)+bulkConcurrency) && ctx.Err() == nil && unanswered < bulkConcurrency; started++ {
+			go apply(selected[started])
+		}
+		if len(results) == started {
+			return results
+		}
+		showProgress(fmt.Sprintf("%d of %s", len(results), text.Plural(len(selected), "job")))
+		r := <-finished
+		if r.err != nil {
+			r.Error = errorJSON(r.err)
+			showProgress("")
+			fmt.Fprintln(c.err, "raftlease:", text.EscapeLine(errorText(r.err)))
+		}
+		if code := exitCode(r.err); (code == exitUnavailable || code == exitOutcomeUnknown) && !errors.Is(r.err, jobstore.ErrOtherWriter) {
+			unanswered++
+		}
+		results = append(results, r)
+	}
+}
+
+// showBulkResults prints a summary, and returns an error unless each of the selected jobs has a result without one.
+func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, note string) error {
+	slices.SortFunc(results, func(a, b bulkResult) int { return strings.Compare(a.Name, b.Name) })
+	var rows strings.Builder
+	changed, times, failed, advice := 0, 0, 0, "Repeat the command for the remaining jobs."
+	for _, r := range results {
+		if errors.Is(r.err, jobstore.ErrOtherWriter) {
+			advice = lockedRecordAdvice
+		}
+		if r.err != nil {
+			failed++
+		} else if r.Changed {
+			changed, times = changed+1, times+r.Times
+			fmt.Fprintln(&rows, text.EscapeLine(r.Name)+describeTimes("\t%s", r.Times))
+		}
+	}
+	scope := describeTimes("%s in ", times) + fmt.Sprintf("%d of %s", changed, text.Plural(selected, "selected job"))
+	message := b.done + " " + scope + "." + note
+	switch {
+	case selected == 0:
+		message = "Nothing was changed." + note
+	case changed+failed == 0 && len(results) == selected:
+		message = fmt.Sprintf("Nothing was changed, because there was nothing to do in %s.%s", text.Plural(selected, "selected job"), note)
+	case b.dryRun:
+		message = "Nothing was changed. Without --dry-run, the command would act on " + scope + "." + note
+	}
+	err := c.showWrapped(map[string]any{"message": message, "dryRun": b.dryRun, "selected": selected, "jobs": results}, func(w io.Writer) {
+		if b.dryRun {
+			fmt.Fprint(w, rows.String())
+		}
+		fmt.Fprintln(w, message)
+	})
+	if failed > 0 || len(results) < selected {
+		return fmt.Errorf("the change failed for %s, and was not tried for %d\n%s", text.Plural(failed, "job"), selected-len(results), advice)
+	}
+	return err
+}
+
+// describeTimes puts a phrase such as "3 unfinished times" into format. It returns "" if n is 0.
+func describeTimes(format string, n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, text.Plural(n, "unfinished time"))
+}

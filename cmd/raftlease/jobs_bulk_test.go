@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// wantJobsOutput runs a "raftlease jobs" command in a virtual cluster, checks its output, and lets its effect settle.
+func wantJobsOutput(t *testing.T, line string, wants ...string) {
+	t.Helper()
+	out := runJobsCommand(t, nil, strings.Fields(line)...).want(t, exitOK).out
+	for _, want := range wants {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			t.Errorf("jobs %s lacks %q:\n%s", line, want, out)
+		}
+	}
+	time.Sleep(2 * time.Second)
+}
+
+// afterBadNight calls f when the jobs bill/a, bill/b and other have failed at 00:01, 00:02 and 00:03 UTC. Reruns succeed.
+func afterBadNight(t *testing.T, f func(t *testing.T, c *virtualCluster, stopReplica func())) {
+	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+		c.open("a", raftlease.Alone())
+		runner := jobs.New(c.node, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
+		for _, name := range []string{"bill/a", "bill/b", "other"} {
+			runner.Cron(name, "1-3 0 * * *", func(_ context.Context, run *jobs.Run) error {
+				if run.Manual {
+					return nil
+				}
+				return errors.New("the provider is down")
+			}, jobs.Options{EveryTime: true, CatchUp: time.Hour, Jitter: time.Second})
+		}
+		runner.Startup("bill/migrate", "1", func(context.Context, *jobs.Run) error { return nil })
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = runner.Run(ctx) })
+		stop := func() {
+			cancel()
+			running.Wait()
+		}
+		defer stop()
+		time.Sleep(190 * time.Second)
+		f(t, c, stop)
+	})
+}
+
+func TestJobs_RerunsAndDismissesUnfinishedTimes(t *testing.T) {
+	afterBadNight(t, func(t *testing.T, _ *virtualCluster, _ func()) {
+		wantJobsOutput(t, "show other", "State: failed, unfinished", "Jitter: runs start", "Every time: yes", "(3 times)")
+		wantJobsOutput(t, "rerun --prefix bill/ --unfinished --dry-run", "bill/b 3 unfinished times", "would act on 6 unfinished times in 2 of 3")
+		wantJobsOutput(t, "rerun --prefix bill/ 00:02:30", "nothing to do")
+		wantJobsOutput(t, "rerun --prefix bill/ 00:03", "2 unfinished times in 2 of 3")
+		wantJobsOutput(t, "rerun --prefix bill/ 00:03", "nothing to do")
+		wantJobsOutput(t, "--state Unfinished,hung", "bill/a idle, unfinished", "other failed, unfinished")
+		wantJobsOutput(t, "rerun --prefix bill/ --state unfinished --unfinished -o json", `"name": "bill/a", "changed": true, "times": 2`)
+		wantJobsOutput(t, "rerun --prefix bill/ --state unfinished --unfinished", "Nothing was changed. Found 3 jobs, but none")
+		wantJobsOutput(t, "list bill/ --state unfinished", "Found 3 jobs, but none")
+		wantJobsOutput(t, "show bill/b", "3 succeeded, 3 failed")
+		wantJobsOutput(t, "rerun bill/b 00:01", "had already succeeded")
+		wantJobsOutput(t, "show bill/b", "4 succeeded")
+
+		wantJobsOutput(t, "dismiss other", "Dismissed the time")
+		runJobsCommand(t, nil, "dismiss", "other", "00:03").want(t, exitUsage, "an unfinished time, such as 2000-01-01T00:02:00Z")
+		wantJobsOutput(t, "rerun other 00:03", "may have succeeded")
+		wantJobsOutput(t, "dismiss other --unfinished", "Dismissed 2 unfinished times")
+		wantJobsOutput(t, "list --state failed --state unfinished", "Found 4 jobs, but none")
+	})
+}
+
+func TestJobs_ChangesOnlyAValidSelection(t *testing.T) {
+	afterBadNight(t, func(t *testing.T, _ *virtualCluster, stopReplica func()) {
+		stopReplica()
+		before := runJobsCommand(t, nil, "-o", "json").out
+		for line, want := range map[string]string{
+			"pause":                                     "wrong number of arguments",
+			"pause --prefix=":                           `--prefix is ""`,
+			"pause --prefix bill/ --state=":             `--state is ""`,
+			"pause --state failed,faild":                "one or more of",
+			"pause --prefix bill/ --for 0":              "--for is 0s",
+			"pause other --state failed":                "NAME cannot",
+			"pause other --dry-run":                     "requires a selection",
+			"dismiss --unfinished":                      "wrong number of arguments",
+			"dismiss --prefix bill/":                    "either TIME or --unfinished",
+			"dismiss other --state failed --unfinished": "no NAME",
+			"dismiss other --state failed":              `TIME is "other"`,
+			"dismiss --prefix bill/ today":              "a time of day",
+			"list a --prefix b":                         "cannot be used together",
+		} {
+			runJobsCommand(t, nil, strings.Fields(line)...).want(t, exitUsage, want)
+		}
+		runJobsCommand(t, nil, "pause", "--prefix", "bill/*").want(t, exitFailed, "nothing was changed")
+		if after := runJobsCommand(t, nil, "-o", "json").out; after != before {
+			t.Errorf("the jobs have changed from\n%s\nto\n%s", before, after)
+		}
+		wantJobsOutput(t, "pause --prefix bill/ --state failed", "Paused 2 of 2")
+		wantJobsOutput(t, "resume --prefix bill/", "Resumed 2 of 3")
+		wantJobsOutput(t, "rerun bill/a --unfinished")
+		wantJobsOutput(t, "show bill/a", "(3 times), rerun requested")
+		wantJobsOutput(t, "cancel --prefix bill/", "runs of 1 of 3")
+		wantJobsOutput(t, "cancel --prefix bill/", "nothing to do")
+	})
+}
+
+func TestJobs_ReportsALockedRecord(t *testing.T) {
+	afterBadNight(t, func(t *testing.T, c *virtualCluster, _ func()) {
+		if _, err := c.node.Acquire(t.Context(), "bill/a"+jobrecord.Suffix, "killed", 15*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		brief := []string{"--timeout", "2s"}
+		runJobsCommand(t, brief, "pause", "bill/a").want(t, exitUnavailable, lockedRecordAdvice)
+		runJobsCommand(t, brief, "rerun", "--prefix", "bill/", "--unfinished").want(t, exitFailed, `"bill/a"`, "failed for 1 job", lockedRecordAdvice)
+		wantJobsOutput(t, "rerun --prefix bill/ --unfinished", "3 unfinished times in 1 of 3")
+	})
+}
+
+func TestJobs_DryRunWritesNothing(t *testing.T) {
+	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
+		startBillingJobs(t, openStore(t, storeFlags))
+		awaitJobs(t, storeFlags, "billing/report idle")
+		awaitJobs(t, storeFlags, "would act on 1 of 1", "pause", "--prefix", "billing/r", "--dry-run")
+		awaitJobs(t, storeFlags, "billing/report idle")
+	})
+}
+
+func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
+	const total = 10 * bulkConcurrency
+	for _, test := range []struct {
+		err         error
+		signalAfter time.Duration
+		want        int
+	}{
+		{nil, time.Hour, total}, // takes longer than --timeout
+		{lease.ErrDenied, time.Hour, total},
+		{lease.ErrUnavailable, time.Hour, 2*bulkConcurrency - 1},
+		{nil, time.Millisecond, bulkConcurrency},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), test.signalAfter)
+			defer cancel()
+			c := &cli{streams: streams{out: io.Discard, err: io.Discard}, timeout: 2 * time.Second}
+			b := bulkChange{apply: func(ctx context.Context, _ store, _ jobs.Status) (int, error) {
+				time.Sleep(time.Second)
+				if ctx.Err() != nil {
+					t.Error("a change was cut off")
+				}
+				return 1, test.err
+			}}
+			results := c.applyToEach(ctx, nil, b, make([]jobs.Status, total))
+			err := c.showBulkResults(b, results, total, "")
+			if len(results) != test.want || test.want < total && !strings.Contains(fmt.Sprint(err), fmt.Sprint("not tried for ", total-test.want)) {
+				t.Errorf("%+v: got %d results and the error %v", test, len(results), err)
+			}
+		})
+	}
+}
