@@ -83,6 +83,9 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 // untilNextCheck returns how long to wait while another replica has the job. On a polled store that replica may have
 // finished unnoticed, so this one also checks when its turn for the next scheduled time comes.
 func (p *planner) untilNextCheck(ctx context.Context, record *jobrecord.Record) time.Duration {
+	if record.Current == nil && record.LastRunFailed() && jobrecord.Now(ctx).Sub(record.LastFailure.Ended).Abs() < failedTurn {
+		return firstRetryDelay // the replica that failed is about to release the lease, and must not be the first to get it again
+	}
 	if p.kind != jobrecord.KindCron || p.runner.shardWatch != nil || record.Kind != p.kind {
 		return p.config.pollInterval()
 	}

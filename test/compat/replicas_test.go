@@ -16,8 +16,8 @@ import (
 	"github.com/raftlease/raftlease/test/process"
 )
 
-// jobsRelease is the release whose replicas share jobs with those of this build.
-const jobsRelease = "fafea46"
+// replicaBuilds maps the start of a replica's name to its build.
+var replicaBuilds = map[string]string{"old": "fafea46", "second": "b5e3cb4", "new": "current"}
 
 // replicaSet runs builds of testdata/replica against one node.
 type replicaSet struct {
@@ -25,7 +25,7 @@ type replicaSet struct {
 	events *os.File // the standard output of all replicas, so its lines are in the order of the events
 }
 
-// replica is a process of testdata/replica. Its name starts with "old" for jobsRelease, and with "new" for this build.
+// replica is a process of testdata/replica.
 type replica struct {
 	*process.Process
 	name string
@@ -54,10 +54,8 @@ func newReplicaSet(t *testing.T) *replicaSet {
 // add starts a replica, and waits until it competes for shards, which shows that it runs its jobs.
 func (s *replicaSet) add(name string, shutdownTimeout time.Duration) *replica {
 	s.t.Helper()
-	build := "current"
-	if strings.HasPrefix(name, "old") {
-		build = jobsRelease
-	}
+	prefix, _, _ := strings.Cut(name, "-")
+	build := replicaBuilds[prefix]
 	cmd := exec.Command(programOf(build+"-replica"), "-addr", s.addrs, "-name", name, "-version", build, "-shutdown-timeout", shutdownTimeout.String())
 	cmd.Stdout = s.events
 	r := &replica{process.Start(s.t, cmd), name}

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// Two replicas of a release are replaced by this build one at a time, and then rolled back. Every job goes on with its
+// Two replicas of each release are replaced by this build one at a time, and rolled back. Every job goes on with its
 // checkpoint, and no scheduled time runs more often than either version allows.
 func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
 	const shutdownTimeout = 200 * time.Millisecond // too short for the job "slow"
 	running := []*replica{s.add("old-a", shutdownTimeout), s.add("old-b", shutdownTimeout)}
 	awaitAllJobs("old")
-	for _, generation := range []string{"new-", "old-again-"} {
+	for _, generation := range []string{"new-1", "second-", "new-2", "old-again-"} {
 		for i, suffix := range []string{"a", "b"} {
 			next := s.add(generation+suffix, shutdownTimeout)
 			started := len(s.starts("slow"))
@@ -45,7 +45,7 @@ func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
 	checkAttempts(t, s.starts("once"), 1)
 	checkAttempts(t, s.starts("failing"), 3)
 	checkAttempts(t, s.starts("slow"), 3)
-	if got := s.starts("migrate"); len(got) != 2 || !strings.HasPrefix(got[1].Replica, "new") {
+	if got := s.starts("migrate"); len(got) != 3 || !strings.HasPrefix(got[1].Replica, "new") {
 		t.Errorf("the start-up task ran as %+v, want once for each version", got)
 	}
 }
@@ -64,7 +64,7 @@ func checkExclusiveAndContinuous(t *testing.T, calls []call) {
 }
 
 // checkAttempts checks that a scheduled time starts again only after a run that has failed or that a shutdown may have
-// interrupted. The attempt must then rise, unless this build restarts its own run, and must stay within limit.
+// interrupted. The attempt must then rise, unless both builds know restarts, and must stay within limit.
 func checkAttempts(t *testing.T, starts []call, limit int) {
 	previous := map[int64]int{} // the index of each time's latest start
 	for i, c := range starts {
@@ -74,7 +74,7 @@ func checkAttempts(t *testing.T, starts []call, limit int) {
 			lastOfReplica := !slices.ContainsFunc(starts[j+1:], func(o call) bool { return o.Replica == before.Replica })
 			retried := c.Attempt > before.Attempt && (lastOfReplica || c.Job == "failing")
 			restarted := c.Attempt == before.Attempt && lastOfReplica && limit > 1 &&
-				strings.HasPrefix(before.Replica, "new") && strings.HasPrefix(c.Replica, "new")
+				!strings.HasPrefix(before.Replica, "old") && !strings.HasPrefix(c.Replica, "old")
 			allowed = allowed && (retried || restarted)
 		}
 		if !allowed {
@@ -85,7 +85,7 @@ func checkAttempts(t *testing.T, starts []call, limit int) {
 }
 
 // A run moves between the versions as the options of its replica say, and an operator learns when an old replica cannot
-// obey. The job "manual" has three attempts, and only this build can make it restartable.
+// obey. The job "manual" has three attempts, and the first release cannot make it restartable.
 func TestBinaries_ShareOneRun(t *testing.T) {
 	t.Parallel()
 	s := newReplicaSet(t)
@@ -169,6 +169,35 @@ func TestBinaries_ShareOneRun(t *testing.T) {
 	letSucceed(last)
 	if got := s.starts(job)[len(want)-1].Time; !got.Equal(at) {
 		t.Errorf("the last run has the time %v, want %v", got, at)
+	}
+
+	t.Log("a run restarts on the second release and back, and that release obeys a cancellation")
+	s.remove(old)
+	trigger()
+	awaitStart(last, 1)
+	for _, name := range []string{"second-a", "new-e", "second-b"} {
+		next := s.add(name, 0)
+		s.remove(last)
+		awaitStart(next, 1)
+		last = next
+	}
+	must(t, jobs.Cancel(testContext(t), s.client, job))
+	awaitOutcome("canceled", "canceled")
+
+	t.Log("a time becomes unfinished on that release, and its rerun there finishes it")
+	for _, unfinished := range []int{1, 0} {
+		_, err = jobs.Rerun(testContext(t), s.client, job, time.Date(2024, 2, 29, 0, 0, 0, 0, time.UTC))
+		must(t, err)
+		awaitStart(last, 1)
+		if unfinished == 0 {
+			letSucceed(last)
+		} else {
+			must(t, jobs.Cancel(testContext(t), s.client, job))
+			awaitOutcome("canceled", "canceled")
+		}
+		if got := s.status(job).Unfinished; len(got) != unfinished {
+			t.Errorf("the unfinished times are %+v, want %d", got, unfinished)
+		}
 	}
 	checkExclusiveAndContinuous(t, s.calls(job))
 }

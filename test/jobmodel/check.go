@@ -1,9 +1,11 @@
 package jobmodel
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -13,6 +15,7 @@ import (
 // history is the combined content of all versions of the job record.
 type history struct {
 	runs        map[uint64]jobrecord.Result // by token
+	ordered     []jobrecord.Result          // the same, the oldest first
 	skips       []jobrecord.Result
 	epochs      []epoch
 	finalRecord *jobrecord.Record
@@ -33,6 +36,9 @@ func (e epoch) scheduledTimes() (times []time.Time) {
 }
 
 func (w *world) readHistory(end time.Time) history {
+	if _, err := (&link{store: w.store, world: w}).Get(w.t.Context(), jobName+jobrecord.Suffix); err != nil { // confirms the last version
+		w.t.Fatal(err)
+	}
 	h := history{runs: map[uint64]jobrecord.Result{}, finalRecord: new(jobrecord.Record)}
 	for _, token := range slices.Sorted(maps.Keys(w.versions)) {
 		v := w.versions[token]
@@ -44,14 +50,14 @@ func (w *world) readHistory(end time.Time) history {
 			w.t.Fatal(err)
 		}
 		if r.Schedule != h.finalRecord.Schedule {
-			if n := len(h.epochs); n > 0 { // a replica that changes the schedule starts with its own latest scheduled time
-				h.epochs[n-1].until = v.writerTime.Add(-periods[r.Schedule] - time.Second)
+			if n := len(h.epochs); n > 0 {
+				h.epochs[n-1].until = v.writerTime.Add(-time.Second)
 			}
 			from := v.writerTime
 			if closed, _ := slotmark.ParseMark([]byte(h.finalRecord.Times)); closed.Latest.After(from) {
 				from = closed.Latest
 			}
-			h.epochs = append(h.epochs, epoch{periods[r.Schedule], from, end.Add(-3 * time.Second)})
+			h.epochs = append(h.epochs, epoch{periods[r.Schedule], from, end.Add(-ttl - r.Offset())})
 		}
 		for _, result := range r.Recent {
 			if result.Outcome == jobrecord.Skipped {
@@ -65,7 +71,13 @@ func (w *world) readHistory(end time.Time) history {
 		}
 		h.finalRecord = r
 	}
+	h.ordered = slices.SortedFunc(maps.Values(h.runs), func(a, b jobrecord.Result) int { return cmp.Compare(a.Token, b.Token) })
 	return h
+}
+
+// runsFor returns the runs of one time, the oldest first.
+func (h history) runsFor(t time.Time) []jobrecord.Result {
+	return slices.DeleteFunc(slices.Clone(h.ordered), func(r jobrecord.Result) bool { return !r.ScheduledAt.Equal(t) })
 }
 
 // addSkip adds a skipped result. If the history already has a shorter version of the same range of skipped times,
@@ -100,23 +112,34 @@ func (h history) countOutcomes(t time.Time) (runs, skips int) {
 
 // faultOverlaps reports whether a fault, or the recovery from it, overlaps the given interval.
 func (w *world) faultOverlaps(from, until time.Time) bool {
-	return slices.ContainsFunc(w.faults, func(f interval) bool { return !f.from.After(until) && f.until.Add(2*ttl).After(from) })
+	return slices.ContainsFunc(w.faults, func(f interval) bool { return f.overlaps(from, until) })
 }
 
-func (w *world) check(minCalls int) {
+// disturbed is faultOverlaps for the faults that can cost a lease or a response.
+func (w *world) disturbed(from, until time.Time) bool {
+	return slices.ContainsFunc(w.faults, func(f interval) bool { return f.overlaps(from, until) && !strings.HasPrefix(f.what, deployment) })
+}
+
+// overlaps allows for a lease to expire, for its holder to store an outcome, and for a change of the schedule.
+func (f interval) overlaps(from, until time.Time) bool {
+	return !f.from.After(until) && f.until.Add(4*ttl).After(from)
+}
+
+func (w *world) check() {
 	h := w.readHistory(w.end)
 	w.checkCalls(h)
 	w.checkRequests(h)
 	w.checkCancels(h)
 	w.checkAttempts(h)
+	w.checkCheckpoints(h)
 	w.checkReports(h)
 	w.checkHook(h)
 	for _, e := range h.epochs {
 		for _, t := range e.scheduledTimes() {
-			w.checkScheduledTime(h, t)
+			w.checkScheduledTime(h, t, e.period)
 		}
 	}
-	if len(w.calls) < minCalls {
+	if len(w.calls) < 10 {
 		w.t.Errorf("only %d calls: the run has tested too little", len(w.calls))
 	}
 	if w.t.Failed() {
@@ -126,11 +149,11 @@ func (w *world) check(minCalls int) {
 
 func (w *world) logTimeline(h history) {
 	events := slices.Clone(w.faults)
-	for _, c := range slices.Concat(w.cancels, w.reruns) {
+	for _, c := range slices.Concat(w.triggers, w.cancels, w.reruns, w.dismissals) {
 		events = append(events, c.interval)
 	}
-	for _, t := range w.triggers {
-		events = append(events, interval{t, t, "trigger"})
+	for _, s := range h.skips {
+		events = append(events, interval{s.ScheduledAt, s.Through, "  skipped: " + s.Error})
 	}
 	for _, c := range w.calls {
 		what := fmt.Sprintf("  attempt %d of %s, manual: %t, token %d: %s",
@@ -145,7 +168,7 @@ func (w *world) logTimeline(h history) {
 
 // checkScheduledTime checks that the scheduled time t has an outcome. Unless clocks are wrong, it also checks that t
 // was not both run and skipped, and that the job ran on time if nothing prevented it.
-func (w *world) checkScheduledTime(h history, t time.Time) {
+func (w *world) checkScheduledTime(h history, t time.Time, period time.Duration) {
 	runs, skips := h.countOutcomes(t)
 	if runs+skips == 0 {
 		w.t.Errorf("the scheduled time %v has no outcome", t)
@@ -156,62 +179,65 @@ func (w *world) checkScheduledTime(h history, t time.Time) {
 	if min(runs, 1)+skips > 1 {
 		w.t.Errorf("the scheduled time %v has %d runs and %d skips", t, runs, skips)
 	}
+	w.checkFinished(h, t)
+	due := t.Add(h.finalRecord.Offset())
 	busy := slices.ContainsFunc(w.calls, func(c *call) bool {
-		return !c.scheduledAt.Equal(t) && c.start.Before(t.Add(time.Second)) && c.end.Add(time.Second).After(t)
+		return !c.scheduledAt.Equal(t) && c.start.Before(due.Add(ttl)) && c.end.Add(w.longestTurn()).After(due)
 	})
-	punctual := slices.ContainsFunc(w.calls, func(c *call) bool { return c.scheduledAt.Equal(t) && c.start.Sub(t) < ttl })
-	if !punctual && !busy && !w.faultOverlaps(t, t.Add(ttl)) {
+	punctual := slices.ContainsFunc(w.calls, func(c *call) bool { return c.scheduledAt.Equal(t) && within(c.start, due, due.Add(ttl)) })
+	if !punctual && !busy && period == w.periodAt(t) && !w.faultOverlaps(t, due.Add(ttl)) {
 		w.t.Errorf("the scheduled time %v did not run on time, although nothing prevented it", t)
 	}
 }
 
-// checkCalls checks each call of the job's function. A call must match its recorded outcome, stay within the limit of
-// attempts, and neither overlap another call nor repeat one, unless it is a rerun.
+// checkCalls checks each call of the job's function. A call must match its recorded outcome, and overlap no other.
 func (w *world) checkCalls(h history) {
 	for i, c := range w.calls {
 		recorded := h.runs[c.token]
-		unreachable := c.replica.dead.Load() || w.faultOverlaps(c.start, c.end.Add(ttl))
+		unreachable := w.disturbed(c.start, c.end.Add(ttl))
 		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(w.end)
 		canceled := recorded.Outcome == jobrecord.Canceled && overlapsAny(w.cancels, c.start.Add(-ttl), c.end.Add(2*ttl))
 		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce && !canceled {
 			w.t.Errorf("the call %+v is recorded as %+v", *c, recorded)
 		}
-		if c.attempt > w.maxAttempts {
-			w.t.Errorf("the call %+v exceeds %d attempts", *c, w.maxAttempts)
-		}
 		for _, earlier := range w.calls[:i] {
 			if earlier.end.After(c.start) && !earlier.replica.dead.Load() {
 				w.t.Errorf("the calls %+v and %+v overlap", *earlier, *c)
 			}
-			same := earlier.scheduledAt.Equal(c.scheduledAt) && earlier.manual == c.manual
-			repeats := earlier.attempt >= c.attempt || h.runs[earlier.token].Outcome == jobrecord.Succeeded
-			if same && repeats && !(c.manual && w.rerunSince(earlier, c)) {
-				w.t.Errorf("the call %+v repeats %+v", *c, *earlier)
-			}
 		}
-		if !c.manual && c.attempt == 1 && !w.wrongClocks {
-			w.checkFirstAttempt(h, c)
+		if !c.manual && !w.wrongClocks {
+			w.checkStart(h, recorded)
 		}
 	}
 }
 
-// checkFirstAttempt checks that the first attempt c ran for the latest scheduled time of its replica's schedule. That
-// time must not fall in a pause, or before the schedule was deployed.
-func (w *world) checkFirstAttempt(h history, c *call) {
-	period, decided := periods[c.replica.expression], h.runs[c.token].Started
-	if !decided.Truncate(period).Equal(c.scheduledAt) {
-		w.t.Errorf("the call %+v was started at %v, when its time was not the latest", *c, decided)
+// checkStart checks that a scheduled run does not start during a pause. The first one of a time must also be neither early nor
+// late, and for a schedule that was deployed.
+func (w *world) checkStart(h history, r jobrecord.Result) {
+	paused := func(t time.Time) bool {
+		return slices.ContainsFunc(w.pauses, func(p interval) bool { return within(t, p.from, p.until) })
 	}
-	if slices.ContainsFunc(w.pauses, func(p interval) bool { return within(c.scheduledAt, p.from, p.until) }) {
-		w.t.Errorf("the call %+v is for a time in a pause", *c)
+	due, isFirst := r.ScheduledAt.Add(h.finalRecord.Offset()), h.runsFor(r.ScheduledAt)[0] == r
+	if paused(r.Started) || isFirst && paused(due) && !w.everyTime {
+		w.t.Errorf("%+v ignores a pause", r)
 	}
-	deployed := slices.ContainsFunc(h.epochs, func(e epoch) bool { return e.period == period && e.from.Before(c.scheduledAt) })
-	newlyDeployed := slices.ContainsFunc(h.epochs, func(e epoch) bool {
-		return e.period == period && e.from.After(c.scheduledAt) && c.replica.startedAt.After(c.scheduledAt) && e.from.Before(decided)
+	inTime := slices.ContainsFunc(h.epochs, func(e epoch) bool {
+		isLatest := w.everyTime || r.Started.Sub(due) < e.period || e.until.Before(r.Started)
+		return isLatest && e.from.Before(due) && r.ScheduledAt.Truncate(e.period).Equal(r.ScheduledAt)
 	})
-	if !deployed || newlyDeployed {
-		w.t.Errorf("the call %+v is for a time before its schedule was deployed", *c)
+	if late := r.Started.Sub(due); isFirst && (!inTime || late < 0 || w.options.CatchUp > 0 && late > w.options.CatchUp+reactionTime) {
+		w.t.Errorf("%+v starts at a wrong time", r)
 	}
+}
+
+// periodAt returns the period of the release that was rolled out last before t.
+func (w *world) periodAt(t time.Time) (period time.Duration) {
+	for _, e := range w.rollouts {
+		if e.from.Before(t) {
+			period = e.period
+		}
+	}
+	return period
 }
 
 // checkHook checks that OnResult receives each recorded outcome once, and nothing else. It may miss one only if a fault
@@ -230,7 +256,7 @@ func (w *world) checkHook(h history) {
 		}
 	}
 	for token, r := range h.runs {
-		mayMiss := w.wrongClocks || w.faultOverlaps(r.Ended, r.Ended.Add(ttl))
+		mayMiss := w.wrongClocks || w.disturbed(r.Ended, r.Ended.Add(ttl))
 		if n := received[token]; n > 1 || n == 0 && !mayMiss {
 			w.t.Errorf("the hook received %+v %d times", r, n)
 		}

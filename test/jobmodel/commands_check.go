@@ -1,8 +1,9 @@
 package jobmodel
 
 import (
-	"maps"
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -16,16 +17,17 @@ func overlapsAny(commands []command, from, until time.Time) bool {
 	return slices.ContainsFunc(commands, func(c command) bool { return !c.from.After(until) && !c.until.Before(from) })
 }
 
-// isRerun reports whether a manual run for scheduledAt is a rerun. Otherwise it is a triggered run.
-func (w *world) isRerun(scheduledAt time.Time) bool {
-	return slices.ContainsFunc(w.reruns, func(c command) bool { return c.accepted && c.scheduledAt.Equal(scheduledAt) })
+// covered reports whether one of the commands may have applied to the scheduled time t within the interval.
+func covered(commands []command, t, from, until time.Time) bool {
+	return slices.ContainsFunc(commands, func(c command) bool { return c.covers(t) && !c.from.After(until) && !c.until.Before(from) })
 }
 
-// rerunSince reports whether a rerun of the call's time was requested while or after earlier started, and before c.
-func (w *world) rerunSince(earlier, c *call) bool {
-	return slices.ContainsFunc(w.reruns, func(r command) bool {
-		return r.scheduledAt.Equal(c.scheduledAt) && r.until.After(earlier.start.Add(-ttl)) && r.from.Before(c.start)
-	})
+// longestTurn returns how long all replicas may let a task wait.
+func (w *world) longestTurn() time.Duration {
+	if w.options.Restartable || w.config.MaxRuns > 0 {
+		return 12 * time.Second
+	}
+	return reactionTime
 }
 
 // checkCancels checks that Cancel ends the run in progress, that such a run gets no further attempt, and that no other
@@ -33,7 +35,7 @@ func (w *world) rerunSince(earlier, c *call) bool {
 func (w *world) checkCancels(h history) {
 	for _, cancel := range w.cancels {
 		for _, c := range w.calls {
-			if !c.start.Before(cancel.from) || !c.end.After(cancel.until) || w.faultOverlaps(c.start, c.end) {
+			if !c.start.Before(cancel.from) || !c.end.After(cancel.until) || w.disturbed(c.start, c.end) {
 				continue
 			}
 			if !cancel.accepted && cancel.tries == 1 {
@@ -69,8 +71,8 @@ func (w *world) checkNotRetried(h history, canceled jobrecord.Result) {
 
 // nextOfSameTime returns the first run after r that is for the same time.
 func (h history) nextOfSameTime(r jobrecord.Result) (jobrecord.Result, bool) {
-	for _, token := range slices.Sorted(maps.Keys(h.runs)) {
-		if next := h.runs[token]; token > r.Token && next.ScheduledAt.Equal(r.ScheduledAt) && (next.Manual == r.Manual || next.Manual) {
+	for _, next := range h.runsFor(r.ScheduledAt) {
+		if next.Token > r.Token {
 			return next, true
 		}
 	}
@@ -80,36 +82,21 @@ func (h history) nextOfSameTime(r jobrecord.Result) (jobrecord.Result, bool) {
 // checkRequests checks that every acknowledged trigger and rerun is followed by its run, unless it was canceled while
 // it waited, and that there are no other manual runs.
 func (w *world) checkRequests(h history) {
-	results := slices.Collect(maps.Values(h.runs))
-	served := func(requested time.Time, match func(jobrecord.Result) bool) bool {
-		return w.droppedByCancel(h, requested) || slices.ContainsFunc(results, func(r jobrecord.Result) bool {
-			return r.Manual && match(r) && (w.wrongClocks || r.Ended.After(requested))
+	for _, c := range slices.Concat(w.triggers, w.reruns) {
+		isTrigger := strings.HasPrefix(c.what, "trigger")
+		served := slices.ContainsFunc(h.ordered, func(r jobrecord.Result) bool {
+			return r.Manual && c.covers(r.ScheduledAt) && (w.wrongClocks || r.Ended.After(c.from)) && (!isTrigger || r.ScheduledAt.Before(c.until.Add(atOnce)))
 		})
-	}
-	for _, requested := range w.triggers {
-		if !served(requested, func(r jobrecord.Result) bool { return !w.isRerun(r.ScheduledAt) }) {
-			w.t.Errorf("no run follows the trigger at %v", requested)
+		dropped := w.droppedByCancel(h, c.from) || !isTrigger && (c.scheduledAt.IsZero() || covered(w.dismissals, c.scheduledAt, c.from, w.end))
+		if (c.accepted || isTrigger) && !served && !dropped {
+			w.t.Errorf("no run follows the %s at %v", c.what, c.from)
 		}
 	}
-	allowed := w.triggerAttempts
-	for _, c := range w.reruns {
-		allowed += c.tries
-		if c.named.IsZero() {
-			w.checkDefaultRerun(results, c)
-		} else {
-			w.checkNamedRerun(results, c)
+	for _, r := range h.ordered {
+		at := r.ScheduledAt
+		if r.Manual && !overlapsAny(w.triggers, at.Add(-atOnce), at.Add(atOnce)) && !covered(w.reruns, at, time.Time{}, w.end) {
+			w.t.Errorf("no command asked for %+v", r)
 		}
-		if c.accepted && !served(c.from, func(r jobrecord.Result) bool { return r.ScheduledAt.Equal(c.scheduledAt) }) {
-			w.t.Errorf("no run follows the rerun of %v, requested at %v", c.scheduledAt, c.from)
-		}
-	}
-	for _, r := range results {
-		if r.Manual && r.Attempt == 1 {
-			allowed--
-		}
-	}
-	if allowed < 0 {
-		w.t.Errorf("there are %d more manual runs than triggers and reruns", -allowed)
 	}
 }
 
@@ -126,10 +113,10 @@ func (w *world) droppedByCancel(h history, waitingSince time.Time) bool {
 }
 
 // firstIdleTime returns the first time by which work that is due at t must have started: the job has been free of runs
-// and faults for reactionTime.
+// and faults for the longest turn.
 func (w *world) firstIdleTime(t time.Time) time.Time {
 	for ; ; t = t.Add(reactionTime / 4) {
-		until := t.Add(reactionTime)
+		until := t.Add(w.longestTurn())
 		busy := slices.ContainsFunc(w.calls, func(c *call) bool { return c.start.Before(until) && c.end.After(t) })
 		if !busy && !w.faultOverlaps(t, until) {
 			return until
@@ -137,54 +124,66 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 	}
 }
 
-// checkNamedRerun checks that a rerun of a given time was accepted, unless that time was running or the record may have
-// had another schedule.
-func (w *world) checkNamedRerun(results []jobrecord.Result, c command) {
-	running := slices.ContainsFunc(results, func(r jobrecord.Result) bool {
-		return r.ScheduledAt.Equal(c.named) && !r.Started.After(c.until) && r.Ended.Add(ttl).After(c.from)
-	})
-	if c.accepted && !c.scheduledAt.Equal(c.named) || !c.accepted && !running && w.expression == slowSchedule {
-		w.t.Errorf("at %v, %s", c.from, c.what)
-	}
+// restarts reports whether G11 promises that r starts again as the same attempt.
+func (w *world) restarts(r jobrecord.Result) bool {
+	return w.options.Restartable && r.Outcome == jobrecord.Interrupted && strings.HasPrefix(r.Error, errShutdown.Error())
 }
 
-// checkDefaultRerun checks that a rerun without a time chose one that had not succeeded.
-func (w *world) checkDefaultRerun(results []jobrecord.Result, c command) {
-	var last jobrecord.Result
-	for _, r := range results {
-		if r.ScheduledAt.Equal(c.scheduledAt) && r.Ended.Add(ttl).Before(c.from) && r.Token > last.Token {
-			last = r
-		}
-	}
-	repeated := slices.ContainsFunc(results, func(r jobrecord.Result) bool {
-		return r.ScheduledAt.Equal(c.scheduledAt) && r.Token > last.Token && r.Started.Before(c.from)
-	})
-	if c.accepted && !w.wrongClocks && last.Outcome == jobrecord.Succeeded && !repeated {
-		w.t.Errorf("the rerun at %v chose a time that had succeeded: %+v", c.from, last)
-	}
-}
-
-// checkAttempts checks that a run which did not succeed gets its next attempt. Only a cancel, a pause, a rerun of the
-// same time or, for a scheduled run, a later scheduled time ends the attempts. A trigger never does.
+// checkAttempts checks what follows each run: its restart or next attempt in time, a rerun that was asked for, or nothing.
 func (w *world) checkAttempts(h history) {
-	for _, r := range h.runs {
-		if r.Outcome == jobrecord.Succeeded || r.Outcome == jobrecord.Canceled || r.Attempt == w.maxAttempts || w.wrongClocks {
-			continue
+	for _, r := range h.ordered {
+		at, want, due := r.ScheduledAt, r.Attempt+1, r.Ended.Add(w.options.Backoff<<(r.Attempt-1))
+		if w.restarts(r) {
+			want, due = r.Attempt, r.Ended
 		}
-		if next, ok := h.nextOfSameTime(r); ok {
-			if next.Attempt != r.Attempt+1 && next.Attempt != 1 {
-				w.t.Errorf("%+v is followed by %+v", r, next)
-			}
-			continue
-		}
-		backoff := w.backoff << (r.Attempt - 1)
-		deadline := w.firstIdleTime(r.Ended.Add(backoff + ttl/3)) // the replica that failed waits for up to one poll more
-		superseded := slices.ContainsFunc(w.expressions, func(expression string) bool {
-			return !r.Manual && deadline.Truncate(periods[expression]).After(r.ScheduledAt)
+		owed := r.Outcome != jobrecord.Succeeded && r.Outcome != jobrecord.Canceled && want <= w.options.Attempts
+		next, followed := h.nextOfSameTime(r)
+		isRerun := next.Manual && next.Attempt == 1 && slices.ContainsFunc(w.reruns, func(c command) bool {
+			return c.covers(at) && (w.wrongClocks || c.until.After(r.Ended) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded))
 		})
-		paused := !r.Manual && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.until.After(r.Started) && p.from.Before(deadline) })
-		if !superseded && !paused && !overlapsAny(w.cancels, r.Started, deadline) && deadline.Before(w.end) {
+		skippedEarly := w.wrongClocks && r.Manual && !next.Manual
+		if followed && !isRerun && !skippedEarly && (!owed || next.Attempt != want || next.Manual != r.Manual) {
+			w.t.Errorf("%+v is followed by %+v", r, next)
+		}
+		if !owed || w.wrongClocks {
+			continue
+		}
+		deadline := w.firstIdleTime(due)
+		superseded := slices.ContainsFunc(slices.Concat(h.ordered, h.skips), func(o jobrecord.Result) bool {
+			return !o.Manual && cmp.Or(o.Through, o.ScheduledAt).After(at) && o.ScheduledAt.Before(deadline) && !strings.Contains(o.Error, "paused")
+		})
+		paused := !w.restarts(r) && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.overlaps(r.Started, deadline) })
+		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute)
+		excused := late || (superseded || paused) && !r.Manual && !w.everyTime || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
+		if followed && next.Started.After(deadline) && !isRerun || (!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end) {
 			w.t.Errorf("%+v got no further attempt by %v", r, deadline)
+		}
+	}
+}
+
+// checkCheckpoints checks that no checkpointed step is repeated where the manual promises that, and that none is lost to the
+// checkpoint of other work.
+func (w *world) checkCheckpoints(h history) {
+	for i, c := range w.calls {
+		if w.everyTime && c.found.work != 0 && c.found.work != uint64(c.scheduledAt.UnixMilli()) {
+			w.t.Errorf("the call %+v finds the checkpoint of other work", *c)
+		}
+		for _, earlier := range w.calls[:i] {
+			r := h.runs[earlier.token]
+			promised := !w.everyTime && !w.options.Restartable // the checkpoint carries over
+			if !promised && earlier.scheduledAt.Equal(c.scheduledAt) && earlier.saved.steps > 0 {
+				next, _ := h.nextOfSameTime(r)
+				finished := covered(w.dismissals, c.scheduledAt, earlier.start, c.start) || slices.ContainsFunc(h.runsFor(c.scheduledAt), func(o jobrecord.Result) bool {
+					return o.Outcome == jobrecord.Succeeded && o.Token >= r.Token && o.Token < c.token
+				})
+				isRestart := w.restarts(r) && next.Token == c.token && !(c.manual && covered(w.reruns, c.scheduledAt, earlier.end, c.start))
+				if (w.everyTime && !finished || isRestart) && (c.found.work != earlier.saved.work || c.found.steps < earlier.saved.steps) {
+					w.t.Errorf("the call %+v repeats steps of %+v", *c, *earlier)
+				}
+			}
+			if promised && c.found.token < earlier.saved.token {
+				w.t.Errorf("the call %+v lacks the checkpoint of %+v", *c, *earlier)
+			}
 		}
 	}
 }

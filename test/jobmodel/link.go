@@ -81,7 +81,7 @@ func (l *link) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 	return callWithFaults(l, func() (lease.Record, error) {
 		r, err := l.store.Get(ctx, name)
-		if err == nil && l.world != nil && name != jobName && r.DataToken != 0 {
+		if err == nil && l.world != nil && name == jobName+jobrecord.Suffix && r.DataToken != 0 {
 			l.world.withLock(func() { l.world.versions[r.DataToken].stored = true })
 		}
 		return r, err
@@ -90,7 +90,7 @@ func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 
 func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	_, err := callWithFaults(l, func() (any, error) {
-		if l.world != nil && g.Name != jobName {
+		if l.world != nil && g.Name == jobName+jobrecord.Suffix {
 			l.world.withLock(func() {
 				l.world.versions[g.Token] = &recordVersion{data: data, writtenAt: time.Now(), writerTime: l.now()}
 			})
@@ -137,6 +137,10 @@ func (l *link) Handle(_ context.Context, r slog.Record) error {
 	line := logLine{outcome: outcome}
 	for a := range r.Attrs {
 		switch a.Key {
+		case "job":
+			if a.Value.String() != jobName {
+				return nil
+			}
 		case "token":
 			line.token = a.Value.Uint64()
 		case "scheduled":

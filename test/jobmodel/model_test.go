@@ -51,37 +51,27 @@ func withoutWatchIf(hide bool, store jobs.Store) jobs.Store {
 	return store
 }
 
-func TestOutcomes_Memory(t *testing.T) {
-	onMemory(t, 8, func(t *testing.T, seed uint64, store jobs.Store) { Run(t, seed, 35, store, nil) })
+func TestModel_Memory(t *testing.T) {
+	const seeds = 12
+	met, ran := Meetings{}, 0
+	onMemory(t, seeds, func(t *testing.T, seed uint64, store jobs.Store) {
+		maps.Copy(met, Run(t, seed, 1, withoutWatchIf(seed%3 == 0, store), nil))
+		ran++
+	})
+	if ran >= seeds {
+		met.Check(t)
+	}
 }
 
-func TestOutcomes_Raft(t *testing.T) {
-	onRaft(t, 2, func(t *testing.T, seed uint64, store jobs.Store, c *nodetest.Cluster) {
-		Run(t, seed, 14, store, func() {
+func TestModel_Raft(t *testing.T) {
+	onRaft(t, 1, func(t *testing.T, seed uint64, store jobs.Store, c *nodetest.Cluster) {
+		Run(t, seed, 1, store, func() {
 			leader := c.Leader()
 			c.Crash(c.Network, leader)
 			time.Sleep(5 * time.Second)
 			c.Start(leader.ID())
 			c.Ready()
 		})
-	})
-}
-
-func TestCommands_Memory(t *testing.T) {
-	onMemory(t, 3, func(t *testing.T, seed uint64, store jobs.Store) {
-		RunCommands(t, seed, 10, withoutWatchIf(seed%3 == 0, store))
-	})
-}
-
-func TestDeployments_Memory(t *testing.T) {
-	onMemory(t, 3, func(t *testing.T, seed uint64, store jobs.Store) {
-		RunDeployments(t, seed, 8, withoutWatchIf(seed%3 == 0, store))
-	})
-}
-
-func TestDeployments_Raft(t *testing.T) {
-	onRaft(t, 1, func(t *testing.T, seed uint64, store jobs.Store, _ *nodetest.Cluster) {
-		RunDeployments(t, seed, 2, store)
 	})
 }
 

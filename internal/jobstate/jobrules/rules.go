@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -101,7 +102,10 @@ type Change struct {
 
 	Outcomes []jobrecord.Result // what the events have recorded
 	TooLate  []jobrecord.Task   // the attempts that they have dropped because of CatchUp
-	plan     Plan
+
+	plan      Plan
+	times     slotmark.Mark // timesText, parsed
+	timesText string
 }
 
 // Begin starts a change of r, which the events modify in place.

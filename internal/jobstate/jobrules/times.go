@@ -33,8 +33,11 @@ func (p *Replica) scheduled(at time.Time) jobrecord.Task {
 
 // closedTimes returns the scheduled times that must not become due again.
 func (c *Change) closedTimes() slotmark.Mark {
-	times, _ := slotmark.ParseMark([]byte(c.Record.Times))
-	return times
+	if c.timesText != c.Record.Times {
+		c.timesText = c.Record.Times
+		c.times, _ = slotmark.ParseMark([]byte(c.timesText))
+	}
+	return c.times
 }
 
 // CheckClock returns the job's first time. It also reports whether the replica's clock must be wrong, because it is more than

@@ -45,12 +45,8 @@ func onSQLite(t *testing.T, seeds int, f func(t *testing.T, seed uint64, store j
 	})
 }
 
-func TestOutcomes_SQLite(t *testing.T) {
-	onSQLite(t, 2, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.Run(t, seed, 23, store, nil) })
-}
-
-func TestDeployments_SQLite(t *testing.T) {
-	onSQLite(t, 1, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.RunDeployments(t, seed, 2, store) })
+func TestModel_SQLite(t *testing.T) {
+	onSQLite(t, 1, func(t *testing.T, seed uint64, store jobs.Store) { jobmodel.Run(t, seed, 1, store, nil) })
 }
 
 func TestTenants_SQLite(t *testing.T) {

@@ -1,0 +1,262 @@
+package jobrules
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"hash/maphash"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+var disturbances = flag.Int("search.disturbances", 0, "search all combinations of options with this many disturbances")
+
+// optionSets returns every combination of the options of a cron job and of a start-up task.
+func optionSets() (names []string, sets map[string]Replica) {
+	sets = map[string]Replica{}
+	for bits := range 64 {
+		p, name := Replica{Kind: jobrecord.KindCron}, ""
+		for i, option := range []string{"Restartable", "Attempts", "Jitter", "CatchUp", "EveryTime", "Startup"} {
+			if bits>>i&1 == 0 {
+				continue
+			}
+			name += "," + option
+			switch option {
+			case "Restartable":
+				p.Restartable = true
+			case "Attempts":
+				p.Attempts, p.Backoff = 2, tick
+			case "Jitter":
+				p.Offset = tick
+			case "CatchUp":
+				p.CatchUp, p.Backoff = 10*time.Minute, 0
+			case "EveryTime":
+				p.EveryTime, p.CatchUp, p.Backoff = true, 7*p.CatchUp, tick
+			case "Startup":
+				p.Kind = jobrecord.KindStartup
+			}
+		}
+		if (!p.EveryTime || p.CatchUp > 0) && (p.Kind == jobrecord.KindCron || p.Offset+p.CatchUp == 0) {
+			name = "with" + name
+			names, sets[name] = append(names, name), p
+		}
+	}
+	return names, sets
+}
+
+// The search visits every order of events on the real rules and the real stored form, and checks G10, G11 and G12 from the
+// user's side. "make model" runs it with four disturbances.
+func TestSearch(t *testing.T) {
+	previous := debug.SetGCPercent(400)
+	t.Cleanup(func() { debug.SetGCPercent(previous) })
+	names, sets := optionSets()
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bound := *disturbances
+			if bound == 0 {
+				bound = 1
+				if strings.HasPrefix(name, "with,Restartable,Attempts") && !strings.Contains(name, "Jitter") {
+					bound = 2
+				}
+			}
+			t.Logf("%d disturbances, %d states", bound, search(t, newWorld(sets[name]), bound))
+		})
+	}
+}
+
+// step is the last event of a sequence.
+type step struct {
+	before *step
+	event  *event
+	at     time.Time
+}
+
+func (s *step) String() string {
+	if s == nil {
+		return ""
+	}
+	return fmt.Sprintf("%v\n%s %s", s.before, s.at.Format("15:04"), s.event.name)
+}
+
+// search visits the states in the order of their disturbances, and then of their events. So the counterexample with which it
+// fails is a shortest one. It returns the number of states.
+func search(t *testing.T, start *world, bound int) int {
+	type node struct {
+		*world
+		path *step
+	}
+	seen, seed := map[uint64]bool{}, maphash.MakeSeed()
+	var key []byte
+	expand := func(nodes []node, disturbs bool) (reached []node) {
+		for _, from := range nodes {
+			for i, e := range events {
+				if e.disturbs != disturbs || disturbs && from.now.After(lastDisturbance) || e.when != nil && !e.when(from.world) {
+					continue
+				}
+				w := from.clone()
+				if !e.do(w) {
+					continue
+				}
+				w.checkList()
+				path := &step{from.path, &events[i], from.now}
+				if w.violation != "" {
+					t.Fatalf("%s:%v", w.violation, path)
+				}
+				key = w.appendKey(key[:0])
+				if hash := maphash.Bytes(seed, key); !seen[hash] {
+					seen[hash], reached = true, append(reached, node{w, path})
+				}
+			}
+		}
+		return reached
+	}
+	var calmer [][]node // the states with one disturbance less, by their number of events
+	level := []node{{world: start}}
+	for used := 0; used <= bound; used++ {
+		var levels [][]node
+		for n := 0; len(level) > 0 || n < len(calmer); n++ {
+			if used < bound { // encoding takes most of the time, so it is left out after the last disturbance
+				for _, state := range level {
+					state.reload(t)
+				}
+				levels = append(levels, level)
+			}
+			level = expand(level, false)
+			if n < len(calmer) {
+				level = append(level, expand(calmer[n], true)...)
+			}
+		}
+		calmer = levels
+	}
+	return len(seen)
+}
+
+// reload passes the record through its stored form.
+func (w *world) reload(t *testing.T) {
+	data, encodeErr := w.record.Encode(nil)
+	record, err := jobrecord.Decode(data)
+	if err := errors.Join(encodeErr, err); err != nil {
+		t.Fatal(err)
+	}
+	w.record = operator.Begin(record, w.now).Record
+}
+
+// appendKey appends what identifies a state. It omits the history, the counts, the values of tokens and finished work, and
+// lists the replicas in a fixed order.
+func (w *world) appendKey(key []byte) []byte {
+	add := func(values ...any) {
+		for _, value := range values {
+			switch v := value.(type) {
+			case bool:
+				key = append(key, 0)
+				if v {
+					key[len(key)-1] = 1
+				}
+			case int:
+				key = append(key, byte(v))
+			case string:
+				key = append(append(key, v...), 0)
+			case time.Time:
+				key = binary.AppendVarint(key, v.UnixMilli())
+			}
+		}
+	}
+	r := w.record
+	closed := (&Change{Record: r}).closedTimes().Latest
+	var replicas []string
+	for i, p := range w.replicas {
+		key = key[:0]
+		add(w.isChanged(i), w.holder == i, w.sawCancel[i], p.maxFailures, p.version(r).Canceled > p.knownToken)
+		if p.Next != nil {
+			add(p.Next(later(p.JoinedAt, closed)), !p.HasSchedule(r) && len(r.Recent) > 0 && r.Recent[0].Replica != p.Name && r.Recent[0].Ended.Equal(w.now))
+		}
+		replicas = append(replicas, string(key))
+	}
+	key = key[:0]
+	add(slices.Min(replicas), slices.Max(replicas), w.now, w.paused, w.canceled, w.resumed)
+	add(r.Schedule, r.Next, closed, r.Current == nil && len(r.Recent) > 0 && r.Recent[0].Manual, w.options.EveryTime && len(r.Checkpoint) > 0)
+	for _, k := range w.works {
+		if k.version == "" && !k.owed && !k.unfinished && !k.requested && k.attempt == 0 && !r.IsRunning(k.at) {
+			continue
+		}
+		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.saved && w.options.EveryTime, k.ownsCheckpoint, k.requested, k.marked)
+		add(!k.succeeded && string(r.Checkpoint) == string(k.checkpoint()))
+		if _, waits := r.TaskFor(k.at); k.attempt > 0 && (waits || !k.optional) {
+			add(k.attempt, k.dueAt, k.manual, k.restart, k.optional)
+		}
+	}
+	for _, t := range r.Tasks {
+		add(t.Reason, t.ScheduledAt, t.Manual, t.Attempt, t.At)
+	}
+	for _, g := range r.Unfinished {
+		add("range", g.From, g.Through, isRequested(g))
+	}
+	for _, k := range r.Parked {
+		add("parked", k.ScheduledAt, string(k.Data))
+	}
+	for _, v := range r.Versions {
+		add(v.Version, v.Failures, v.Succeeded)
+	}
+	if r.Pause != nil {
+		add("pause", r.Pause.Until)
+	}
+	if r.Failing != nil && w.options.EveryTime {
+		add("failing", r.Failing.ScheduledAt)
+	}
+	if run := r.Current; run != nil {
+		add("run", run.ScheduledAt, run.Version, run.Manual, run.Attempt, r.Control.Expires, r.Borrowed == run.Token)
+		if w.holder < 0 {
+			add(w.endedAt)
+		}
+	} else if f := r.LastFailure; r.LastRunFailed() {
+		if _, waits := r.TaskFor(f.ScheduledAt); waits || w.options.EveryTime {
+			add("failure", f.ScheduledAt, f.Version, waits && f.Outcome == jobrecord.Interrupted, r.Borrowed == f.Token)
+		}
+	}
+	return key
+}
+
+// Each case removes one rule from a copy of the source. The search must then find the violation.
+func TestRemovedRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: compiles the package once for each rule")
+	}
+	for _, c := range []struct{ rule, file, old, new, options, want string }{
+		{"a pause keeps a restart", "plan.go", " && t.Reason != jobrecord.Restart", "", "Restartable", "G11: a restart is lost"},
+		{"a restart goes first", "plan.go", "restart >= 0 && attemptsFirst", "false", "Restartable", "a request goes before a restart"},
+		{"a restart keeps its checkpoint", "checkpoint.go", "restarts || lasting", "restarts && lasting", "Restartable", "a checkpointed step is repeated"},
+		{"a new schedule keeps a delayed time", "times.go", "carry(next, r.Offset())", "", "Jitter", "G10: a time has no outcome"},
+		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
+		{"a cancellation outlasts a crash", "run.go", "v.Canceled = o.Token", "", "Startup", "a waiting replica runs a canceled task"},
+		{"each time keeps its checkpoint", "checkpoint.go", "restarts || lasting", "restarts", "CatchUp,EveryTime", "a checkpointed step is repeated"},
+	} {
+		t.Run(c.rule, func(t *testing.T) {
+			source, err := os.ReadFile(c.file)
+			if err != nil || strings.Count(string(source), c.old) != 1 {
+				t.Fatalf("%s does not have %q once: %v", c.file, c.old, err)
+			}
+			mutant, overlay := filepath.Join(t.TempDir(), c.file), filepath.Join(t.TempDir(), "overlay.json")
+			text, err := json.Marshal(map[string]any{"Replace": map[string]string{c.file: mutant}})
+			err = errors.Join(err, os.WriteFile(overlay, text, 0o600), os.WriteFile(mutant, []byte(strings.Replace(string(source), c.old, c.new, 1)), 0o600))
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, _ := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSearch/^with,"+c.options+"$", "-search.disturbances=3").CombinedOutput()
+			if !strings.Contains(string(out), c.want) {
+				t.Errorf("the search does not report %q", c.want)
+			}
+			t.Logf("%s", out)
+		})
+	}
+}

@@ -1,0 +1,232 @@
+package jobrules
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// user is what the manual lets a user expect, given the calls of the function, the outcomes and the commands so far. It does
+// not read the record's tasks or parked checkpoints.
+type user struct {
+	works     []work
+	paused    bool
+	canceled  bool      // the current run
+	resumed   bool      // the current run is past its first step
+	endedAt   time.Time // when the function last ended
+	sawCancel [2]bool   // the replica was waiting for a start-up task when that was canceled
+	violation string
+}
+
+// work is a scheduled time, a trigger or a version.
+type work struct {
+	at        time.Time
+	version   string
+	isTrigger bool
+
+	owed, closed          bool // it needs an outcome; it has had a run or an outcome
+	unfinished, succeeded bool
+	saved, ownsCheckpoint bool // its first step is done; its next restart must know that
+	requested, marked     bool // an operator wants a run of it; of all unfinished times
+
+	// The attempt that may follow, if not 0.
+	attempt                   int
+	dueAt                     time.Time
+	manual, restart, optional bool
+}
+
+func (k *work) checkpoint() []byte { return strconv.AppendInt([]byte(k.version), k.at.UnixMilli(), 10) }
+func (k *work) dismiss()           { *k = work{at: k.at, isTrigger: k.isTrigger, closed: true} }
+
+func (u *user) expect(ok bool, violation string) {
+	if !ok && u.violation == "" {
+		u.violation = violation
+	}
+}
+
+func (u *user) work(at time.Time, version string) *work {
+	i, found := slices.BinarySearchFunc(u.works, at, func(k work, at time.Time) int { return cmp.Or(k.at.Compare(at), cmp.Compare(k.version, version)) })
+	if !found {
+		u.works = slices.Insert(u.works, i, work{at: at, version: version})
+	}
+	return &u.works[i]
+}
+
+func (u *user) workOf(o jobrecord.Result) *work { return u.work(o.ScheduledAt, o.Version) }
+
+// excuse lets the rules drop the further attempts that match.
+func (u *user) excuse(match func(work) bool) {
+	for i, k := range u.works {
+		u.works[i].optional = k.optional || k.attempt > 0 && match(k)
+	}
+}
+
+func (w *world) isHeld(k work) bool { return w.paused && !k.manual }
+
+func (w *world) seeTime() {
+	if jobrecord.IsTimeOf(schedules[w.record.Schedule], w.now) {
+		w.work(w.now, "").owed = true
+	}
+	w.excuseLateOrPaused()
+}
+
+func (w *world) excuseLateOrPaused() {
+	w.excuse(func(k work) bool {
+		if w.isHeld(k) {
+			return !k.restart && !w.options.EveryTime
+		}
+		return w.options.CatchUp > 0 && w.now.Sub(k.dueAt) > w.options.CatchUp
+	})
+}
+
+func (w *world) seePause() bool {
+	w.paused = true
+	w.excuseLateOrPaused()
+	return true
+}
+
+func (w *world) seeResume() bool {
+	for i, k := range w.works {
+		if k.attempt > 0 && w.isHeld(k) {
+			w.works[i].dueAt = later(k.dueAt, w.now)
+		}
+	}
+	if w.record.Current != nil && !w.record.Current.Manual && w.options.EveryTime {
+		w.endedAt = later(w.endedAt, w.now.Add(-w.options.Backoff)) // the pause also delays the attempt after an unnoticed crash
+	}
+	w.paused = false
+	return true
+}
+
+func (w *world) seeCancel() bool {
+	run := w.record.Current
+	w.canceled = run != nil
+	for i, p := range w.replicas {
+		w.sawCancel[i] = w.sawCancel[i] || p.Version != "" && p.Version == run.Version
+	}
+	for i := range w.works {
+		k := &w.works[i]
+		k.marked = false
+		if run == nil {
+			k.unfinished = k.unfinished || k.attempt > 0 && w.options.EveryTime
+			k.attempt, k.requested, k.ownsCheckpoint = 0, false, false
+		}
+	}
+	return true
+}
+
+// seeChoice checks that a command without a time has chosen the latest unfinished one.
+func (w *world) seeChoice(at time.Time, err error) *work {
+	for i, k := range slices.Backward(w.works) {
+		if k.unfinished {
+			w.expect(at.Equal(k.at) && (err != nil) == w.record.IsRunning(at), "a command does not choose the latest unfinished time")
+			return &w.works[i]
+		}
+	}
+	w.expect(err != nil, "a command chooses a time that is not unfinished")
+	return new(work)
+}
+
+func (w *world) seeStart() {
+	run, o := *w.record.Current, w.options
+	k := w.workOf(run)
+	continues := k.attempt == run.Attempt && k.manual == run.Manual
+	w.resumed = bytes.Equal(w.record.Checkpoint, k.checkpoint())
+	w.expect(!k.succeeded, "work runs again after its success")
+	w.expect(run.Manual || !w.paused, "a run starts during a pause")
+	w.expect(!w.sawCancel[w.holder], "a waiting replica runs a canceled task")
+	w.expect(w.resumed || !(k.saved && o.EveryTime || k.ownsCheckpoint && continues && k.restart), "a checkpointed step is repeated")
+	w.expect(w.resumed && k.saved || len(w.record.Checkpoint) == 0 || !o.EveryTime && run.Version == "", "a run finds the checkpoint of other work")
+	switch {
+	case run.Version != "":
+		w.expect(continues || !k.restart, "a restart uses up an attempt")
+	case continues:
+		w.expect(o.CatchUp == 0 || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
+		w.expect(!w.now.Before(k.dueAt) || o.EveryTime && k.optional, "an attempt starts before its backoff has passed")
+	case run.Manual:
+		w.expect((k.requested || k.marked) && run.Attempt == 1, "a run starts unasked")
+		w.expect(!slices.ContainsFunc(w.works, func(k work) bool { return k.attempt > 0 && k.restart && !k.optional && !w.isHeld(k) }),
+			"a request goes before a restart")
+	default:
+		w.expect(!k.closed && run.Attempt == 1, "a time starts more often than Attempts allows")
+		w.expect(o.CatchUp == 0 || w.now.Sub(k.at) <= o.Offset+o.CatchUp, "a time starts later than CatchUp")
+		w.expect(!o.EveryTime || !slices.ContainsFunc(w.works, func(old work) bool { return old.owed && old.at.Add(o.Offset).Before(k.at) }),
+			"a time goes before an older one")
+		w.excuse(func(k work) bool { return !k.manual && !o.EveryTime })
+	}
+	*k = work{
+		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, saved: k.saved,
+		ownsCheckpoint: k.ownsCheckpoint && continues,
+	}
+}
+
+func (w *world) seeOutcome(result jobrecord.Result) {
+	if result.Outcome == jobrecord.Skipped {
+		w.seeSkip(result)
+		return
+	}
+	k, o := w.workOf(result), w.options
+	k.succeeded = result.Outcome == jobrecord.Succeeded
+	switch {
+	case k.succeeded || w.canceled:
+	case result.Outcome == jobrecord.Interrupted && o.Restartable:
+		k.attempt, k.dueAt, k.manual, k.restart = result.Attempt, w.now, result.Manual, true
+	case result.Attempt < o.Attempts:
+		k.attempt, k.dueAt, k.manual = result.Attempt+1, w.endedAt.Add(o.Backoff), result.Manual
+	}
+	k.ownsCheckpoint, k.saved = k.ownsCheckpoint && k.restart, k.saved && !k.succeeded
+	k.unfinished = !k.succeeded && k.version == "" && (k.unfinished || !k.isTrigger || o.EveryTime && k.attempt == 0)
+	w.canceled, w.resumed = false, false
+	w.excuseLateOrPaused()
+}
+
+func (w *world) seeSkip(result jobrecord.Result) {
+	step := max(result.Through.Sub(result.ScheduledAt)/time.Duration(max(result.Times-1, 1)), tick)
+	for at := result.ScheduledAt; !at.After(result.Through); at = at.Add(step) {
+		k := w.work(at, "")
+		w.expect(!k.closed, "a time has two outcomes")
+		w.expect(!w.options.EveryTime || w.now.Sub(at) > w.options.CatchUp, "an owed time is skipped within CatchUp")
+		k.owed, k.closed, k.unfinished = false, true, true
+	}
+	w.excuse(func(k work) bool { return !k.manual && !w.options.EveryTime && result.Error == w.options.LateReason() })
+}
+
+// checkList compares the record's unfinished times with the user's.
+func (w *world) checkList() {
+	want := 0
+	for i := range w.works {
+		k := &w.works[i]
+		listed := w.record.IsUnfinished(k.at)
+		k.unfinished = k.unfinished || listed && k.optional && w.options.EveryTime // a trigger whose attempt was too late
+		w.expect(listed == k.unfinished, "the list of unfinished times is wrong")
+		if listed {
+			want++
+		}
+	}
+	w.expect(jobrecord.CountTimes(w.record.Unfinished) == want && w.record.Dropped == 0, "the number of unfinished times is wrong")
+}
+
+// checkIdle checks a state in which no replica has anything to do.
+func (w *world) checkIdle() {
+	atEnd := !w.now.Before(endOfWorld)
+	for _, k := range w.works {
+		deployed := k.version == "" || slices.ContainsFunc([]int{0, 1}, func(i int) bool { return w.replicas[i].Version == k.version && !w.sawCancel[i] })
+		waits := k.attempt > 0 && !k.optional && !w.isHeld(k) && deployed
+		w.expect(!waits || !k.restart || k.version != "" && k.attempt > w.options.Attempts, "G11: a restart is lost")
+		w.expect(!waits || !atEnd || !k.dueAt.Before(w.now.Add(-tick)), "an attempt is lost")
+		w.expect(!k.requested && !k.marked, "a request is lost")
+		w.expect(!k.owed || !atEnd, "G10: a time has no outcome")
+	}
+	if atEnd && len(w.record.Tasks) == 0 && w.options.EveryTime {
+		data, _ := w.record.Encode(nil)
+		status := jobrecord.Statuses([]lease.Record{{Name: jobrecord.Suffix, Data: data}}, w.now)[0]
+		unfinished := slices.ContainsFunc(w.works, func(k work) bool { return k.unfinished })
+		w.expect(slices.Contains(status.Problems, jobrecord.ProblemUnfinished) == unfinished, "an unfinished time is no problem")
+		w.expect(unfinished || len(w.record.Parked) == 0 && status.State == jobrecord.StateIdle, "finished work leaves a checkpoint or an alert")
+	}
+}

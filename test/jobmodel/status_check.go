@@ -1,0 +1,63 @@
+package jobmodel
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// needsAttention reports whether a job's status raises an alert. It lists the harmless states, so that a new state
+// counts as an alert.
+func needsAttention(s jobs.Status) bool {
+	harmless := []string{jobrecord.StateIdle, jobrecord.StateRunning, jobrecord.StateDone}
+	return !slices.Contains(harmless, s.State) || len(s.Problems) > 0 || !s.Next.IsZero() && time.Since(s.Next) > time.Minute
+}
+
+// listJobs returns the jobs whose names start with prefix. It repeats a list in which a job needs attention once,
+// because a list is not a snapshot on every store, and an alert does not fire for a single sample either.
+func listJobs(t *testing.T, store jobs.Store, prefix string) []jobs.Status {
+	all, err := jobs.List(t.Context(), store, prefix)
+	if err != nil || slices.ContainsFunc(all, needsAttention) {
+		time.Sleep(atOnce)
+		all, err = jobs.List(t.Context(), store, prefix)
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	return all
+}
+
+// definition is the part of a job's status that comes from its registration.
+type definition struct {
+	kind, schedule string
+	shards         int
+}
+
+func definitionOf(s jobs.Status) definition { return definition{s.Kind, s.Schedule, s.Shards} }
+
+// checkSettled checks that every record describes the current release, and that no job needs attention.
+func (w *world) checkSettled() {
+	want := map[string]definition{
+		"migrate": {kind: jobrecord.KindStartup},
+		jobName:   {kind: jobrecord.KindCron, schedule: w.current.expression},
+		"mail":    {kind: jobrecord.KindShards, shards: w.current.shards},
+		"sync":    {kind: jobrecord.KindCron, schedule: "* * * * *"},
+	}
+	if w.current.syncIsLoop {
+		want["sync"] = definition{kind: jobrecord.KindLoop}
+	}
+	got := map[string]definition{}
+	for _, s := range listJobs(w.t, w.store, "") {
+		got[s.Name] = definitionOf(s)
+		if needsAttention(s) && !w.wrongClocks || s.Name == "migrate" && s.State != jobrecord.StateDone || s.ShardsHeld != s.Shards {
+			w.t.Errorf("at %v, %s is %s: %+v", time.Now(), s.Name, s.State, s)
+		}
+	}
+	if !maps.Equal(got, want) {
+		w.t.Errorf("the records have the definitions %+v, want %+v", got, want)
+	}
+}
