@@ -89,7 +89,7 @@ func operate(ctx context.Context, store Store, verb, name string, command func(*
 	record, err := existingRecord(ctx, store, name)
 	if err == nil {
 		err = jobstore.AwaitOtherWriters(ctx, func() error {
-			_, err := jobstore.Writer{Store: store, Name: name, TTL: record.TTL()}.Commit(ctx, func(r *jobrecord.Record) error {
+			_, err := jobstore.Writer{Store: store, Name: name, TTL: record.TTL(), Optimistic: true}.Commit(ctx, func(r *jobrecord.Record) error {
 				if r.Kind == "" {
 					return notFoundError{}
 				}

@@ -77,7 +77,7 @@ func (r *Record) note(o Result) {
 	case r.Failing != nil && g.Through.Before(r.Failing.ScheduledAt) && (o.Manual || r.EveryTime): // older work hides nothing
 	case o.Outcome == Skipped && strings.HasPrefix(o.Error, ReasonLate):
 		r.Failing = &Failing{g.Through, StateSkipped}
-	case o.Outcome == Succeeded || o.Outcome == Canceled || o.Outcome == Skipped && !r.LastRunFailed():
+	case o.Outcome == Succeeded || o.Outcome == Canceled || o.Outcome == Skipped && r.Failing != nil && r.Failing.State == StateSkipped:
 		r.Failing = nil
 	case o.Outcome != Skipped && !o.Manual:
 		r.Failing = &Failing{g.Through, StateFailed}
