@@ -40,8 +40,7 @@ func (w *world) readHistory(end time.Time) history {
 		w.t.Fatal(err)
 	}
 	h := history{runs: map[uint64]jobrecord.Result{}, finalRecord: new(jobrecord.Record)}
-	for _, token := range slices.Sorted(maps.Keys(w.versions)) {
-		v := w.versions[token]
+	for _, v := range w.versions {
 		if !v.stored {
 			continue
 		}

@@ -1,12 +1,15 @@
 package jobmodel
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -16,6 +19,7 @@ import (
 // records each version of the job record that passes through it. No stored version is missed, because every write is
 // preceded by a read.
 type link struct {
+	rowdata.Offer
 	store jobs.Store
 	world *world // nil if the link only injects faults
 
@@ -31,7 +35,6 @@ type link struct {
 type recordVersion struct {
 	data       []byte
 	stored     bool      // a read has returned this version, so the store accepted it
-	writtenAt  time.Time // the true time of the write
 	writerTime time.Time // the time of the write on the writer's clock
 }
 
@@ -81,31 +84,68 @@ func (l *link) List(ctx context.Context, prefix string) ([]lease.Record, error) 
 func (l *link) Get(ctx context.Context, name string) (lease.Record, error) {
 	return callWithFaults(l, func() (lease.Record, error) {
 		r, err := l.store.Get(ctx, name)
-		if err == nil && l.world != nil && name == jobName+jobrecord.Suffix && r.DataToken != 0 {
-			l.world.withLock(func() { l.world.versions[r.DataToken].stored = true })
-		}
+		l.noteRead(name, r.Data)
 		return r, err
 	})
 }
 
 func (l *link) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	_, err := callWithFaults(l, func() (any, error) {
-		if l.world != nil && g.Name == jobName+jobrecord.Suffix {
-			l.world.withLock(func() {
-				l.world.versions[g.Token] = &recordVersion{data: data, writtenAt: time.Now(), writerTime: l.now()}
-			})
-		}
+		l.noteWrite(g.Name, data)
 		return nil, l.store.Put(ctx, g, data)
 	})
 	return err
 }
 
-// asStore returns l with a Watch method if its store has one.
+func (l *link) noteWrite(name string, data []byte) {
+	if w := l.world; w != nil && name == jobName+jobrecord.Suffix {
+		w.withLock(func() { w.versions = append(w.versions, &recordVersion{data: data, writerTime: l.now()}) })
+	}
+}
+
+func (l *link) noteRead(name string, data []byte) {
+	if w := l.world; w != nil && name == jobName+jobrecord.Suffix {
+		w.withLock(func() {
+			for _, v := range slices.Backward(w.versions) {
+				if bytes.Equal(v.data, data) {
+					v.stored = true
+					return
+				}
+			}
+		})
+	}
+}
+
+// asStore returns l with the watch or the conditional writes of its store.
 func (l *link) asStore() jobs.Store {
 	if watcher, ok := l.store.(lease.Watcher); ok {
 		return watchingLink{l, watcher}
 	}
+	if table := rowdata.For(l.store); table != nil {
+		l.Offer = rowdata.NewOffer(l, tableLink{table, l})
+	}
 	return l
+}
+
+type tableLink struct {
+	rowdata.Table
+	link *link
+}
+
+func (t tableLink) TryUpdate(ctx context.Context, name string, ttl time.Duration, change func([]byte) ([]byte, error)) (bool, error) {
+	return callWithFaults(t.link, func() (bool, error) {
+		return t.Table.TryUpdate(ctx, name, ttl, func(previous []byte) ([]byte, error) {
+			t.link.noteRead(name, previous)
+			data, err := change(previous)
+			if t.link.dead.Load() {
+				return nil, lease.ErrUnavailable
+			}
+			if err == nil && !bytes.Equal(data, previous) {
+				t.link.noteWrite(name, data)
+			}
+			return data, err
+		})
+	})
 }
 
 type watchingLink struct {

@@ -72,8 +72,8 @@ type world struct {
 
 	// The fields below are guarded by mu.
 	calls                                 []*call
-	versions                              map[uint64]*recordVersion // the versions of the job record, by the token that wrote each
-	hookCalls                             []jobs.Result             // what OnResult has received
+	versions                              []*recordVersion // the versions of the job record, in the order of their writes
+	hookCalls                             []jobs.Result    // what OnResult has received
 	logLines                              []logLine
 	faults, pauses                        []interval // during a fault, a scheduled time need not run on time
 	triggers, cancels, reruns, dismissals []command
@@ -107,7 +107,7 @@ func (m Meetings) Check(t *testing.T) {
 func Run(t *testing.T, seed uint64, passes int, store jobs.Store, disturb func()) Meetings {
 	w := &world{
 		t: t, store: store, disturb: disturb, seed: seed, script: script{random: rand.New(rand.NewPCG(seed, 0))},
-		options: jobs.Options{Attempts: 1, Backoff: time.Second}, versions: map[uint64]*recordVersion{},
+		options: jobs.Options{Attempts: 1, Backoff: time.Second},
 	}
 	var drawn []string
 	for _, f := range options {
