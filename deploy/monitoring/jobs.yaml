@@ -1,5 +1,6 @@
 # Prometheus alerting rules for package jobs and "raftlease run --cron". docs/operations/jobs.md has their runbook.
 # Every node or replica reports every job, so the rules aggregate over the instances of one scrape job.
+# alertmanager.yaml groups the alerts of many jobs into one notification.
 groups:
 - name: raftlease-jobs
   rules:
@@ -16,7 +17,8 @@ groups:
     annotations:
       summary: "{{ $labels.name }} should be running, but has not started"
       description: >-
-        No replica runs the job, or its previous run has not ended. Check with "raftlease jobs show {{ $labels.name }}".
+        No replica runs the job, its previous run has not ended, or it is still catching up on missed times.
+        Check with "raftlease jobs show {{ $labels.name }}".
         If the job was removed from the service, use "raftlease jobs forget".
   - alert: RaftleaseJobHung
     expr: max by (job, name) (raftlease_job_state{state="hung"})
@@ -40,13 +42,13 @@ groups:
         A replica died or lost the lease during a run, whose work may be incomplete. "raftlease jobs show {{ $labels.name }}"
         names the replica, and shows whether a later run succeeded.
   # The first condition reports a failure that a success has followed. Its window is short, so that the alert ends
-  # within five minutes of a rollback. The others last as long as the job has not recovered.
+  # within five minutes of a rollback. The others last as long as the job has not recovered, even while it reruns an older time.
   - alert: RaftleaseJobRunFailed
     expr: >-
       max by (job, name) (raftlease_job_runs_total{outcome="failed"})
       > min by (job, name) (min_over_time(raftlease_job_runs_total{outcome="failed"}[4m]))
       or max by (job, name) (raftlease_job_state{state="failed"})
-      or max by (job, name) (raftlease_job_problem{problem="retrying"})
+      or max by (job, name) (raftlease_job_problem{problem=~"failed|retrying"})
     for: 1m
     labels: {severity: warning}
     annotations:
@@ -55,13 +57,23 @@ groups:
         Read the error with "raftlease jobs show {{ $labels.name }}". After fixing the cause, repeat a cron job's time
         with "raftlease jobs rerun {{ $labels.name }}".
   - alert: RaftleaseJobSkipped
-    expr: max by (job, name) (raftlease_job_state{state="skipped"})
+    expr: max by (job, name) (raftlease_job_state{state="skipped"} or raftlease_job_problem{problem="skipped"})
     for: 1m
     labels: {severity: warning}
     annotations:
       summary: "The latest scheduled time of {{ $labels.name }} did not run"
       description: >-
         No replica could start it within its catch-up window. To run it now, use "raftlease jobs rerun {{ $labels.name }}".
+  # Only a job with EveryTime has this problem. The success of another time does not end it.
+  - alert: RaftleaseJobUnfinished
+    expr: max by (job, name) (raftlease_job_problem{problem="unfinished"})
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.name }} has unfinished times"
+      description: >-
+        "raftlease jobs show {{ $labels.name }}" lists them. After fixing the cause, run them with
+        "raftlease jobs rerun --unfinished {{ $labels.name }}", or give them up with "raftlease jobs dismiss".
   # A job reports a conflict only after ten minutes of disagreement, so an ordinary rollout does not fire this alert.
   - alert: RaftleaseJobConflict
     expr: max by (job, name) (raftlease_job_problem{problem="conflict"})

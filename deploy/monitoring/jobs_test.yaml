@@ -121,6 +121,22 @@ tests:
     exp_samples: [{labels: '{name="c"}', value: 1}]
   - {expr: ALERTS, eval_time: 12m, exp_samples: []}
 
+- name: the latest time was skipped, and the reruns of the unfinished times take ten minutes
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_job_state{job="o",instance="a",name="x",state="running"}', values: 1x10 stale}
+  - {series: 'raftlease_job_problem{job="o",instance="a",name="x",problem="skipped"}', values: 1x10 stale}
+  - {series: 'raftlease_job_problem{job="o",instance="a",name="x",problem="unfinished"}', values: 1x10 stale}
+  - {series: 'raftlease_job_problem{job="o",instance="b",name="x",problem="unfinished"}', values: 1x10 stale}
+  promql_expr_test:
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobUnfinished",alertstate="firing"})'
+    eval_time: 10m
+    exp_samples: [{labels: '{name="x"}', value: 1}]
+  - expr: 'count by (name) (ALERTS{alertname="RaftleaseJobSkipped",alertstate="firing"})'
+    eval_time: 10m
+    exp_samples: [{labels: '{name="x"}', value: 1}]
+  - {expr: ALERTS, eval_time: 12m, exp_samples: []}
+
 - name: a pause of more than a day
   interval: 4m
   input_series:

@@ -15,24 +15,24 @@ import (
 
 const monitoringDir = "../../deploy/monitoring/"
 
-// findPromtool returns the path of promtool, or skips the test.
-func findPromtool(t *testing.T) string {
+// findProgram returns the path of a program, or skips the test.
+func findProgram(t *testing.T, name string) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("slow: runs promtool")
+		t.Skip("slow: runs " + name)
 	}
-	promtool, err := exec.LookPath("promtool")
+	path, err := exec.LookPath(name)
 	if err != nil {
 		if os.Getenv("CI") != "" {
-			t.Fatal("promtool is missing: it is in Debian's package prometheus")
+			t.Fatal(name + " is missing: .ci/setup installs it")
 		}
-		t.Skip("promtool is missing")
+		t.Skip(name + " is missing")
 	}
-	return promtool
+	return path
 }
 
 func TestAlerts_PassTheirRuleTests(t *testing.T) {
-	if out, err := exec.Command(findPromtool(t), "test", "rules", monitoringDir+"alerts_test.yaml", monitoringDir+"jobs_test.yaml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(findProgram(t, "promtool"), "test", "rules", monitoringDir+"alerts_test.yaml", monitoringDir+"jobs_test.yaml").CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }

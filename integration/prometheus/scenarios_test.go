@@ -54,6 +54,10 @@ var scenarios = []struct {
 	{"no replica runs a job", jobIsDropped, []string{"JobOverdue"}},
 	{"a run ignores its timeout", runHangs, []string{"JobHung"}},
 	{"the service is down at a scheduled time", timeIsMissed, []string{"JobSkipped"}},
+	{"a time fails, and the next succeeds", olderTimeStaysUnfinished, []string{"JobUnfinished"}},
+	{"unfinished times are rerun or dismissed", timesAreRepaired, nil},
+	{"an older time is rerun after the latest has failed", olderTimeIsRerun, []string{"JobRunFailed"}},
+	{"a paused job owes several times", pausedJobOwesTimes, nil},
 	{"replicas have different schedules", schedulesDiffer, []string{"JobConflict"}},
 	{"a pause is forgotten", pauseIsForgotten, []string{"JobPausedTooLong"}},
 }
@@ -61,7 +65,7 @@ var scenarios = []struct {
 // The shipped rules are evaluated over the series that real nodes and job runners export.
 // The race detector would make these hours of virtual time six times slower, so tools/test-all runs them without it.
 func TestAlerts_OnRecordedSeries(t *testing.T) {
-	promtool := findPromtool(t)
+	promtool := findProgram(t, "promtool")
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			var s *service
@@ -325,9 +329,7 @@ func migrationFails(s *service) {
 func migrationIsRolledBack(s *service) {
 	migrationFails(s)
 	s.remove(s.replicas[1])
-	time.Sleep(5 * time.Minute)
-	s.ignoreUntil = time.Since(s.began)
-	time.Sleep(time.Minute)
+	s.observeAfter(5 * time.Minute)
 }
 
 func replicaCrashesInARun(s *service) {
@@ -377,6 +379,81 @@ func timeIsMissed(s *service) {
 	s.deploy(1)
 	s.restartAfter(4 * time.Hour)
 	time.Sleep(2 * time.Minute)
+}
+
+// failOnSchedule fails, except in a rerun, which takes d.
+func failOnSchedule(d time.Duration) func(context.Context, *jobs.Run) error {
+	return func(ctx context.Context, run *jobs.Run) error {
+		if !run.Manual {
+			return errors.New("the payment provider is down")
+		}
+		return workFor(d)(ctx, run)
+	}
+}
+
+// observeAfter lets d pass, and disregards the alerts of that time.
+func (s *service) observeAfter(d time.Duration) {
+	time.Sleep(d)
+	s.ignoreUntil = time.Since(s.began)
+	time.Sleep(time.Minute)
+}
+
+var everyTime = jobs.Options{EveryTime: true, CatchUp: time.Hour}
+
+func olderTimeStaysUnfinished(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "1,2 0 * * *", func(_ context.Context, run *jobs.Run) error {
+			if run.ScheduledAt.Minute() == 1 {
+				return errors.New("the payment provider is down")
+			}
+			return nil
+		}, everyTime)
+	}
+	s.deploy(1)
+	s.observeAfter(5 * time.Minute)
+}
+
+// Each job has two failed times. The service then misses a third time of two of the jobs.
+func timesAreRepaired(s *service) {
+	schedules := map[string]string{"failed": "1,2 0 * * *", "skipped": "1,2,30 0 * * *"}
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		for name, schedule := range schedules {
+			runner.Cron("rerun/"+name, schedule, failOnSchedule(time.Second), everyTime)
+			runner.Cron("dismiss/"+name, schedule, failOnSchedule(time.Second), everyTime)
+		}
+	}
+	s.deploy(1)
+	time.Sleep(2 * time.Minute)
+	s.restartAfter(2 * time.Hour)
+	time.Sleep(2 * time.Minute)
+	r := s.replicas[0]
+	for name := range schedules {
+		_, err := jobs.RerunUnfinished(r.ctx, r, "rerun/"+name, time.Time{}, time.Time{})
+		s.must(err)
+		_, err = jobs.DismissUnfinished(r.ctx, r, "dismiss/"+name, time.Time{}, time.Time{})
+		s.must(err)
+	}
+	s.observeAfter(time.Minute)
+}
+
+func olderTimeIsRerun(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "1,2 0 * * *", failOnSchedule(time.Hour))
+	}
+	r := s.deploy(1)
+	time.Sleep(2 * time.Minute)
+	_, err := jobs.Rerun(r.ctx, r, "invoices", s.began.Add(time.Minute))
+	s.must(err)
+	s.observeAfter(5 * time.Minute)
+}
+
+func pausedJobOwesTimes(s *service) {
+	s.addJobs = func(_ *replica, runner *jobs.Runner) {
+		runner.Cron("invoices", "* * * * *", workFor(time.Second), everyTime)
+	}
+	r := s.deploy(1)
+	s.must(jobs.Pause(r.ctx, r, "invoices", 8*time.Minute))
+	time.Sleep(10 * time.Minute)
 }
 
 func schedulesDiffer(s *service) {
