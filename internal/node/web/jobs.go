@@ -74,13 +74,15 @@ type jobList struct {
 	Jobs     []jobrecord.Status `json:"jobs"`           // the first maxJobsPerResponse that match
 	Open     *jobrecord.Status  `json:"open,omitempty"` // the job whose details are open in the page's side panel
 
+	MatchingTroubled int `json:"matchingTroubled"` // matching jobs that need attention
+
 	// Names lists all jobs, so that the page does not show their leases a second time. It is sent only if the
 	// request's parameter names differs from NamesID, because it is long and rarely changes.
 	Names   []string `json:"names,omitempty"`
 	NamesID string   `json:"namesId"`
 }
 
-// serveJobs serves the jobs whose name or holder contains the query parameter q. It also serves the details of the job
+// serveJobs serves the jobs that match the query parameter q. It also serves the details of the job
 // that the parameter open names.
 func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
@@ -99,12 +101,16 @@ func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 		if job.Name == open {
 			list.Open = &all[i]
 		}
-		if !strings.Contains(strings.ToLower(job.Name+"\n"+job.Holder), query) {
+		if !matchesQuery(job, query) {
 			continue
 		}
 		list.Matching++
+		list.MatchingTroubled += min(len(job.Problems), 1)
 		if len(list.Jobs) < maxJobsPerResponse {
 			job.Recent = withoutErrors(job.Recent)
+			if len(job.Problems) == 0 && !job.Triggered { // its row does not show them, and there can be many
+				job.Unfinished = nil
+			}
 			list.Jobs = append(list.Jobs, job)
 		}
 	}
@@ -112,6 +118,13 @@ func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	_ = json.NewEncoder(w).Encode(list) // fails only if the browser has disconnected
+}
+
+// matchesQuery reports whether the name, the holder or a recorded error of job contains query, which is in lower case.
+func matchesQuery(job jobrecord.Status, query string) bool {
+	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
+	return contains(job.Name) || contains(job.Holder) || job.LastFailure != nil && contains(job.LastFailure.Error) ||
+		slices.ContainsFunc(job.Recent, func(r jobrecord.Result) bool { return contains(r.Error) })
 }
 
 // withoutErrors returns a copy of runs for the timeline. Error texts are most of their size, so only skips keep their

@@ -57,6 +57,18 @@ func TestJobs_ListsProblemsFirstAndSearchesAll(t *testing.T) {
 	}
 }
 
+func TestJobs_SearchCoversErrors(t *testing.T) {
+	n := newFakeNode()
+	n.jobs = []jobrecord.Status{
+		{Name: "a", LastFailure: &jobrecord.Result{Error: "502 Bad Gateway"}},
+		{Name: "b", LastFailure: &jobrecord.Result{Error: "timeout"}},
+		{Name: "c", Recent: []jobrecord.Result{{}, {Error: "502 Bad Gateway"}}},
+	}
+	if list := getJobs(t, Handler(n), "?q=bad+GATEWAY"); list.Matching != 2 || list.Jobs[0].Name != "a" || list.Jobs[1].Name != "c" {
+		t.Errorf("got %+v, want a and c", list.Jobs)
+	}
+}
+
 func TestJobs_RequestsShareOneRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()

@@ -207,6 +207,15 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 	}
 }
 
+func putCronRecord(t *testing.T, store jobs.Store, name string, record jobrecord.Record) {
+	record.Kind = jobrecord.KindCron
+	data, _ := record.Encode(nil) // a failure shows as a missing job
+	g, err := store.Acquire(t.Context(), name+jobrecord.Suffix, "test", time.Hour)
+	if err = cmp.Or(err, store.Put(t.Context(), g, data)); err != nil {
+		t.Error(err)
+	}
+}
+
 // The records are written directly, because a runner takes minutes to reach these states.
 func TestPage_JobProblems(t *testing.T) {
 	if testing.Short() {
@@ -224,15 +233,13 @@ func TestPage_JobProblems(t *testing.T) {
 			Current: &jobs.Result{ScheduledAt: ago(time.Hour), Started: ago(time.Hour), Token: run.Token},
 			Control: &jobrecord.Control{Token: run.Token, Deadline: ago(30 * time.Minute)},
 		},
-		"late":  {Recent: []jobs.Result{{Outcome: jobrecord.Skipped, Error: jobrecord.ReasonLate + "1h late", ScheduledAt: ago(7 * time.Hour), Ended: now}}},
+		"late": {
+			Counts: jobrecord.Counts{Skipped: 1},
+			Recent: []jobs.Result{{Outcome: jobrecord.Skipped, Error: jobrecord.ReasonLate + "1h late", ScheduledAt: ago(7 * time.Hour), Ended: now}},
+		},
 		"split": {Conflict: &jobrecord.Conflict{Since: ago(time.Hour), Last: now.Add(2 * time.Minute), Other: "cron @daily Asia/Tokyo"}},
 	} {
-		record.Kind = jobrecord.KindCron
-		data, _ := record.Encode(nil) // a failure shows as a missing job
-		g, err := n.Acquire(ctx, name+jobrecord.Suffix, "test", time.Hour)
-		if err = cmp.Or(err, n.Put(ctx, g, data)); err != nil {
-			t.Fatal(err)
-		}
+		putCronRecord(t, n, name, record)
 	}
 	b := openTab(t, url, 1280, 600)
 	b.awaitText("h1", "3 jobs need attention")

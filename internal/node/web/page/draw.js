@@ -19,7 +19,7 @@ function draw() {
   const t = performance.now(), lanes = $('#ticks').clientWidth
   // Read first, then write: one layout a frame.
   const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top, barHeight = $('.bar').offsetHeight
-  attribute($('#axis'), 'style', `top:${barHeight}px`) // the bar has up to three lines on a phone
+  attribute($('#axis'), 'style', `top:${barHeight}px`) // the bar has several lines on a phone
   if (lanes !== width) {
     width = lanes
     $('#over').style.width = width + 'px'

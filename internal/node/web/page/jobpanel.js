@@ -9,14 +9,25 @@ function runItem(r) {
     `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
 }
 
+function rangeItem(g) {
+  const facts = [g.times > 1 && count(g.times) + ' times', g.rerun && 'rerun requested'].filter(Boolean).join(', ')
+  return `<li class=run><p>${dateTime(g.from)}${g.times > 1 ? ' to<br>' + dateTime(g.through) : ''}</p><p class=m>${facts}</p>`
+}
+
+function unfinishedTimes(j) {
+  const dropped = j.unfinishedDropped ? `<li class=warn>${count(j.unfinishedDropped)} dropped from this list for lack of room` : ''
+  const items = dropped + (j.unfinished || []).map(rangeItem).join('')
+  return items && `<h3>Unfinished times (${count(countUnfinished(j))})</h3><ol>${items}</ol>`
+}
+
 // jobCommands returns the commands that apply to a job in its present state.
 function jobCommands(j) {
   if (j.state === 'unreadable') return ['show', 'forget']
-  const cron = j.kind === 'cron', recent = j.recent || []
-  const succeeded = time => recent.some(r => r.scheduledAt === time && r.outcome === 'succeeded')
+  const cron = j.kind === 'cron', all = countUnfinished(j) > 1 || j.unfinishedDropped ? ' --unfinished' : ''
   return [
     (cron ? j.current || j.retryAt || j.triggered : j.kind === 'startup' && j.current) && 'cancel',
-    cron && recent.some(r => !r.manual && !succeeded(r.scheduledAt)) && 'rerun',
+    j.unfinished && 'rerun' + (j.everyTime ? all : ''), // other jobs seldom need their older times
+    countUnfinished(j) && 'dismiss' + all,
     cron && 'trigger',
     j.pausedSince ? 'resume' : 'pause',
   ].filter(Boolean)
@@ -26,8 +37,10 @@ function oneJob(close) {
   const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${close}</div>`
   if (j?.name !== openJob) return top
   const facts = [
-    ['Kind', plain(j.kind)], ['Holder', spreadByJob.has(j.name) ? shardHolders(spreadByJob.get(j.name)) : jobHolder(j)],
+    ['Kind', plain(j.kind) + (j.everyTime ? ', runs every time' : '')],
+    ['Holder', spreadByJob.has(j.name) ? shardHolders(spreadByJob.get(j.name)) : jobHolder(j)],
     ['Schedule', plain(j.schedule)], ['Zone', plain(j.zone)], ['Conflict', j.conflict && 'Other replicas have ' + plain(j.conflict)],
+    ['Jitter', j.offsetMillis && `starts ${j.offsetMillis / 1e3} s after each time`], ['Waiting', j.triggered && 'a trigger or a rerun'],
     ['Next time', j.next && dateTime(j.next)], ['Success', j.lastSuccess && dateTime(j.lastSuccess.ended)],
     ['Paused', j.pausedSince && `${dateTime(j.pausedSince)} until ${j.pausedUntil ? dateTime(j.pausedUntil) : 'it is resumed'}`],
     ['Lease', S.leases.has(j.name) && `<button class=link data-lease="${esc(j.name)}">Token, waiters and holders</button>`],
@@ -36,6 +49,6 @@ function oneJob(close) {
   const word = /^\w[\w./:@-]*$/.test(j.name) ? j.name : `-- '${j.name.replaceAll("'", "'\\''")}'` // safe to paste into a shell
   return `${top}<p class=big>${jobState(j)}</p><dl>${facts}</dl>` +
     (j.lastFailure ? `<h3>Last error</h3><p class=error>${plain(j.lastFailure.error || j.lastFailure.outcome)}</p>` : '') +
-    '<h3>Commands (this page is read-only)</h3>' + jobCommands(j).map(verb => `<p><code>raftlease jobs ${verb} ${plain(word)}</code></p>`).join('') +
-    `<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
+    '<h3>Commands (this page is read-only)</h3>' + jobCommands(j).map(verb => `<code class=command>raftlease jobs ${verb} ${plain(word)}</code>`).join('') +
+    `${unfinishedTimes(j)}<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
 }

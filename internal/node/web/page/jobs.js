@@ -1,14 +1,15 @@
 // ---- the jobs of package jobs, which the page polls: their records are data, and not events ----
 const FIRST_JOBS = 12 // rows that are shown until the reader asks for more
 const COLOUR = {
-  unreadable: 'bad', hung: 'bad', crashed: 'bad', failed: 'bad', overdue: 'bad', unheld: 'bad', conflict: 'bad',
+  unreadable: 'bad', hung: 'bad', crashed: 'bad', failed: 'bad', overdue: 'bad', unheld: 'bad', conflict: 'bad', unfinished: 'bad',
   retrying: 'warn', paused: 'warn', interrupted: 'warn', canceled: 'warn', skipped: 'warn', succeeded: 'ok',
 }
 const TROUBLE = {
   unreadable: 'has an unreadable record', hung: 'is hung', crashed: 'has crashed', overdue: 'is overdue', unheld: 'has no holder',
   failed: 'has failed', skipped: 'has skipped a run', retrying: 'is retrying', conflict: 'has conflicting definitions',
+  unfinished: 'has unfinished times',
 }
-let jobList = { total: 0, troubled: 0, matching: 0, jobs: [], namesId: '' }
+let jobList = { total: 0, troubled: 0, matching: 0, matchingTroubled: 0, jobs: [], namesId: '' }
 let allJobs = false, openJob = '', jobRequests = 0, jobsAnswered = 0
 
 function loadJobs() {
@@ -37,22 +38,29 @@ const relative = text => {
 }
 
 const replicaName = owner => owner.replace(/(\/[A-Z2-7]{8})+$/, '') // without the random suffixes of its grants
-const jobState = j => coloured(j.state) + (j.conflict ? ', ' + coloured('conflict') : '')
+const jobState = j => [...new Set([j.state, ...j.problems || []])].map(coloured).join(', ')
 const jobHolder = j => j.kind === 'shards' ? `${j.shardsHeld || 0} of ${j.shards} shards` : plain(replicaName(j.holder || ''))
 
 // nextRun says when a job starts next, which need not be its next scheduled time.
 function nextRun(j) {
-  if (j.triggered) return 'triggered'
+  if (j.triggered) return j.unfinished?.some(g => g.rerun) ? 'rerun requested' : 'triggered'
   if (j.pausedSince) return j.pausedUntil ? 'resumes ' + relative(j.pausedUntil).replace(/ /g, '&nbsp;') : ''
   const d = min(...[j.next, j.retryAt].filter(Boolean).map(Date.parse)) - now()
   return d === Infinity ? '' : d > 0 ? 'in ' + longSpan(d) : d > -5e3 ? 'now' : `<span class=warn>${longSpan(-d)} late</span>`
 }
 
-// jobNote is the text below a job's row: its conflict, the reason for its skip, or its last error unless a run has
-// succeeded since.
+const countUnfinished = j => (j.unfinished || []).reduce((n, g) => n + g.times, j.unfinishedDropped || 0)
+
+// jobNote is the text below a job's row.
 function jobNote(j) {
+  const n = j.problems ? countUnfinished(j) : 0
+  return (n ? `${count(n)} unfinished ${n > 1 ? 'times' : 'time'}. ` : '') + jobCause(j)
+}
+
+// jobCause returns a job's conflict, the reason for its skip, or its last error unless the job has recovered.
+function jobCause(j) {
   if (j.conflict) return 'Other replicas have ' + plain(j.conflict)
-  const r = j.state === 'skipped' && j.recent?.find(r => r.outcome === 'skipped') || j.lastFailure
+  const r = j.problems?.includes('skipped') && j.recent?.find(r => r.outcome === 'skipped') || j.lastFailure
   if (!r || !j.problems && Date.parse(j.lastSuccess?.ended) > Date.parse(r.ended)) return ''
   return (r.ended ? relative(r.ended) + ': ' : '') + plain(r.error || r.outcome)
 }
@@ -86,6 +94,7 @@ function jobLane(runs) {
 const runStory = r => `${bold(plain(r.outcome || 'running'))} ${plain(replicaName(r.replica))}<br>${clock(r.a)} to ${clock(r.b)}`
 
 const matchingJobs = () => !only ? jobList.jobs : only === 'failed' ? jobList.jobs.filter(j => j.problems) : []
+const countMatchingJobs = () => !only ? jobList.matching : only === 'failed' ? jobList.matchingTroubled : 0
 
 function jobs() {
   const loaded = matchingJobs(), rows = allJobs ? loaded : loaded.slice(0, FIRST_JOBS), all = $('#jobrows')
@@ -104,7 +113,7 @@ function jobs() {
     const cells = [plain(j.name), jobState(j), jobHolder(j), j.lastSuccess ? relative(j.lastSuccess.ended) : '', nextRun(j), jobNote(j), jobLane(e.runs)]
     cells.forEach((html, n) => put(e.children[n], html))
   })
-  const matching = !only ? jobList.matching : query ? loaded.length : jobList.troubled
+  const matching = countMatchingJobs()
   const rest = matching > rows.length ? `${count(rows.length)} of ${count(matching)} jobs${allJobs ? '; search to see others' : ''}. ` : ''
   put($('#jobmore'), loaded.length > FIRST_JOBS ? `${rest}<button id=more>${allJobs ? 'Show fewer' : 'Show more'}</button>`
     : jobList.total && !rows.length ? 'No job matches.' : '')

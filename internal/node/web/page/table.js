@@ -122,7 +122,7 @@ function filters() {
     const internal = S.internal.size + S.jobLeases.size
     const n = { '': S.order.length - internal + jobList.total, failed: needAttention(), internal }[set] ?? namesIn(set).length
     if (!S.order.length && !jobList.total || set && !n && only !== set) return ''
-    const part = query && only === set ? count(shown.length + (set ? matchingJobs().length : jobList.matching)) + ' of ' : ''
+    const part = query && only === set ? count(shown.length + countMatchingJobs()) + ' of ' : ''
     return `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>`
   }).join(''))
   put($('#zoom'), (V.end ? '<button data-s=0><b>Back to now</b></button>' : '') +

@@ -1,0 +1,72 @@
+package browser
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+func TestPage_UnfinishedTimesOfAThousandTenants(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	night := func(day int) time.Time { return time.Date(2025, 3, day, 11, 0, 0, 0, time.UTC) }
+	putCronRecord(t, n, "audit", jobrecord.Record{EveryTime: true, Dropped: 1})
+	b := openTab(t, url, 1280, 800)
+	b.awaitText("h1", "audit has unfinished times")
+
+	var writers sync.WaitGroup
+	for writer := range 50 {
+		writers.Go(func() {
+			for i := range 20 {
+				tenant := 1000 + 20*writer + i
+				failure := jobs.Result{
+					Outcome: jobrecord.Failed, Error: fmt.Sprintf("charge account %d: 502 Bad Gateway", tenant),
+					ScheduledAt: night(9), Attempt: 1, Token: 1, Ended: time.Now(),
+				}
+				putCronRecord(t, n, fmt.Sprint("invoices/tenant-", tenant), jobrecord.Record{
+					Schedule: "0 11 * * *", EveryTime: true, OffsetMillis: 83_500, LastFailure: &failure, Dropped: 2,
+					Unfinished: []jobrecord.Range{
+						{From: night(3), Through: night(5), Times: 3, Rerun: time.Now().Add(time.Hour)}, // not overdue during the test
+						{From: night(9), Through: night(9), Times: 1},
+					},
+				})
+			}
+		})
+	}
+	writers.Wait()
+	b.pressKeys("/gateway")
+	b.awaitText("#sets", "All 1 000 of 1 001", "Need attention 1 001")
+	b.eval(`document.querySelector('[data-k=failed]').click()`)
+	b.awaitText("#sets", "Need attention 1 000 of 1 001")
+	b.awaitText("#jobs .row:first-child", "invoices/tenant-1000 failed, unfinished", "rerun requested", "6 unfinished times")
+	capture := func(name string) {
+		if *screenshotDir != "" {
+			b.screenshot(filepath.Join(*screenshotDir, name+".png"))
+		}
+	}
+	for _, width := range []int64{1440, 1280, 390} {
+		b.resize(width, 800)
+		broken := b.eval(`[...document.querySelectorAll('#jobs .row:first-child :is(.jn, .js), .seg button')].filter(e => {
+			const text = new Range
+			text.selectNodeContents(e)
+			const box = text.getBoundingClientRect()
+			return box.height > 28 || box.right > e.parentNode.getBoundingClientRect().right
+		}).map(e => e.innerText)`)
+		if broken != "" {
+			t.Errorf("at %d px this wraps or is cut off: %s", width, broken)
+		}
+		capture(fmt.Sprint("tenants-", width))
+	}
+	b.eval(`document.querySelector('#jobs .row').click()`)
+	b.awaitText("#side", "runs every time", "starts 83.5 s after each time", "Unfinished times (6)", "2 dropped",
+		"2025-03-03", "to 2025-03-05", "3 times, rerun requested", "2025-03-09",
+		"raftlease jobs rerun --unfinished invoices/tenant-1000", "raftlease jobs dismiss --unfinished invoices/tenant-1000")
+	capture("tenants-panel")
+}
