@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // G11: a restart continues from its own checkpoint, although a trigger waits or a pause lets one go first.
@@ -87,11 +88,20 @@ func TestMaxRuns_ReplicasThatAllFailRetryPromptly(t *testing.T) {
 	}
 }
 
+type slowRelease struct{ jobs.Store }
+
+func (s slowRelease) Release(ctx context.Context, g lease.Grant) error {
+	time.Sleep(20 * time.Millisecond)
+	return s.Store.Release(ctx, g)
+}
+
+// The others see the failure before the lease is free.
 func TestTimeout_AHangingReplicaLeavesTimesToTheOthers(t *testing.T) {
 	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		release := func(f func(context.Context, *jobs.Run) error) func(*jobs.Runner, string) {
 			return func(r *jobs.Runner, _ string) { r.Cron("sync", "@every 2s", f, jobs.Options{Timeout: 5 * time.Second}) }
 		}
+		s.wrap = func(store jobs.Store) jobs.Store { return slowRelease{store} }
 		s.startReplicas(1, release(runUntilCanceled))
 		time.Sleep(2 * time.Second)
 		s.startReplicas(2, release(workFor(0)))

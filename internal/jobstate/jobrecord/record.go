@@ -263,7 +263,8 @@ func (r *Record) Add(result Result) {
 		}
 	case Skipped:
 		r.Counts.Skipped += uint64(result.Times)
-		if len(r.Recent) > 0 && r.Current == nil { // do not merge skips from before and after a run that is still in progress
+		waits := slices.ContainsFunc(r.Tasks, func(t Task) bool { return t.Reason == Scheduled })
+		if len(r.Recent) > 0 && r.Current == nil && !waits { // do not merge skips from before and after a time without an outcome
 			last := r.Recent[0]
 			if last.Outcome == Skipped && last.Error == result.Error && last.Through.Before(result.ScheduledAt) {
 				last.Through, last.Times, last.Ended = result.Through, last.Times+result.Times, result.Ended

@@ -126,3 +126,13 @@ func BenchmarkStatuses_5000Jobs(b *testing.B) {
 		}
 	}
 }
+
+func TestAdd_MergesNoSkipsAroundATimeThatWaits(t *testing.T) {
+	r := Record{Tasks: []Task{{Reason: Scheduled, ScheduledAt: timeAtHour(2)}}}
+	for _, hour := range []int{1, 3} {
+		r.Add(Result{Outcome: Skipped, ScheduledAt: timeAtHour(hour), Through: timeAtHour(hour), Times: 1})
+	}
+	if len(r.Recent) != 2 {
+		t.Errorf("%+v", r.Recent)
+	}
+}
