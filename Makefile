@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move stops
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight stops
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -44,6 +44,9 @@ kubernetes-jobs: ## deployments of examples/orders during a run, on a real contr
 
 move: ## three replicas move from PostgreSQL to Raft and back; about 90 seconds
 	go test ./test/external/move -v -count=1 -move
+
+badnight: ## one command repairs 1,000 failed cron jobs, on Raft and on PostgreSQL; about 5 minutes
+	go test ./test/external/badnight -v -count=1 -timeout 14m -badnight
 
 stops: ## 200 orderly stops of real processes without disks, in ten services at once; needs PostgreSQL
 	go test ./test/external/stop -v -count=1 -timeout 1h -parallel 10 -stop.services=10 -stop.rounds=20
