@@ -18,8 +18,14 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// bulkConcurrency is how many jobs a command changes at once.
-const bulkConcurrency = 64
+// bulkConcurrency returns how many jobs a command changes at once. A cluster commits concurrent writes together, whereas on a
+// SQL store they only wait for a connection.
+func (c *cli) bulkConcurrency() int {
+	if c.store != "" {
+		return 2 * maxConnections
+	}
+	return 256
+}
 
 // bulkChange is the form of a command that changes many jobs. Repeating it must not repeat work that has succeeded.
 type bulkChange struct {
@@ -130,8 +136,8 @@ func (c *cli) applyToEach(ctx context.Context, backend store, b bulkChange, sele
 		}
 	}
 	defer showProgress("")
-	for started, unanswered := 0, 0; ; {
-		for ; started < min(len(selected), len(results)+bulkConcurrency) && ctx.Err() == nil && unanswered < bulkConcurrency; started++ {
+	for started, unanswered, limit := 0, 0, c.bulkConcurrency(); ; {
+		for ; started < min(len(selected), len(results)+limit) && ctx.Err() == nil && unanswered < limit; started++ {
 			go apply(selected[started])
 		}
 		if len(results) == started {

@@ -136,7 +136,8 @@ func TestJobs_DryRunWritesNothing(t *testing.T) {
 }
 
 func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
-	const total = 10 * bulkConcurrency
+	limit := new(cli).bulkConcurrency()
+	total := 4 * limit
 	for _, test := range []struct {
 		err         error
 		signalAfter time.Duration
@@ -144,8 +145,8 @@ func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
 	}{
 		{nil, time.Hour, total}, // takes longer than --timeout
 		{lease.ErrDenied, time.Hour, total},
-		{lease.ErrUnavailable, time.Hour, 2*bulkConcurrency - 1},
-		{nil, time.Millisecond, bulkConcurrency},
+		{lease.ErrUnavailable, time.Hour, 2*limit - 1},
+		{nil, time.Millisecond, limit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), test.signalAfter)

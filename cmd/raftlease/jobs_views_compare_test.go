@@ -51,10 +51,14 @@ func compareViews(t *testing.T, h http.Handler, step int, want map[string]jobSte
 		show, why := cli("jobs", "show", name), cli("why", name)
 		own := strings.Join(regexp.MustCompile(`(?m)^raftlease_job_.*name="`+name+`".*$`).FindAllString(metrics, -1), "\n")
 		check("the page", job.State+"/"+strings.Join(job.Problems, ","), "^"+w.state+"/"+w.problem+"$", true)
-		check("jobs", list.out, "^"+name+" +"+w.state+" ", true)
-		check("jobs show", show, "^State: +"+w.state+"$", true)
+		label := w.state
+		if w.problem == "unfinished" {
+			label += ", unfinished"
+		}
+		check("jobs", list.out, "^"+name+" +"+label+" ", true)
+		check("jobs show", show, "^State: +"+label+"$", true)
 		check("why", why, "in the state "+w.state+":", true)
-		check("top", top, "^"+name+" +"+w.state+`\b`, true)
+		check("top", top, "^"+name+" +"+label+`\b`, true)
 		check("the metrics", own, `^raftlease_job_state.*state="`+w.state+`"} 1`, true)
 		check("the metrics", own, `^raftlease_job_problem.*problem="`+cmp.Or(w.problem, ".*")+`"} 1`, w.problem != "")
 		if w.problem != "" {
@@ -140,7 +144,7 @@ func (m *metricRecording) record(t *testing.T, h http.Handler, start time.Time) 
 // alertByProblem names the alert that must fire for each problem.
 var alertByProblem = map[string]string{
 	"unreadable": "Overdue", "overdue": "Overdue", "unheld": "Overdue", "hung": "Hung", "crashed": "Crashed",
-	"failed": "RunFailed", "retrying": "RunFailed", "skipped": "Skipped", "conflict": "Conflict",
+	"failed": "RunFailed", "retrying": "RunFailed", "skipped": "Skipped", "conflict": "Conflict", "unfinished": "Unfinished",
 }
 
 // expect adds the results that the alerts and the dashboard must have at the given time, for jobs that are as in all.

@@ -59,6 +59,11 @@ var jobScripts = map[string][]jobStep{
 		{nil, "idle", "conflict", "succeeded"},
 		{func(j *scriptedJob) { j.stop(); j.start("work"); j.command("trigger"); j.crash() }, "crashed", "crashed", "crashed"},
 	},
+	"billing": { // a cron job with EveryTime
+		{func(j *scriptedJob) { j.start("fail") }, "idle", "", ""},
+		{func(j *scriptedJob) { j.command("trigger"); j.set("succeed"); j.command("trigger") }, "idle", "unfinished", "succeeded"},
+		{func(j *scriptedJob) { j.command("dismiss") }, "idle", "", "succeeded"},
+	},
 	"startup": {
 		{func(j *scriptedJob) { j.start("hang") }, "running", "", ""},
 		{nil, "hung", "hung", ""},
@@ -256,6 +261,8 @@ func (j *scriptedJob) start(behavior string) {
 	switch j.name {
 	case "cron":
 		runner.Cron(j.name, j.expression, j.run, jobs.Options{Attempts: 2, Backoff: quarter, Timeout: quarter, CatchUp: quarter, Restartable: true})
+	case "billing":
+		runner.Cron(j.name, j.expression, j.run, jobs.Options{EveryTime: true, CatchUp: quarter})
 	case "startup":
 		runner.Startup(j.name, j.version, j.run, jobs.Options{Attempts: 2, Backoff: quarter, Timeout: quarter})
 	case "loop":
