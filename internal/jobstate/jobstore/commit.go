@@ -114,11 +114,16 @@ func (w Writer) apply(previous []byte, change func(*jobrecord.Record) error, put
 
 // AwaitOtherWriters calls commit until it returns something other than [ErrOtherWriter], or ctx ends.
 func AwaitOtherWriters(ctx context.Context, commit func() error) error {
+	var refusedAt time.Time
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		err := commit()
+		if err != nil && ctx.Err() != nil && time.Since(refusedAt) < time.Second && !errors.Is(err, lease.ErrUnknownOutcome) {
+			err = ErrOtherWriter // the store has just responded, so it is not to blame for the call that was cut short
+		}
 		if !errors.Is(err, ErrOtherWriter) {
 			return err
 		}
+		refusedAt = time.Now()
 		if !wait.Sleep(ctx, pause+rand.N(pause)) {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
