@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight stops
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight stops job-search
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -86,6 +86,9 @@ replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
 
 model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
 	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
+
+job-search: ## every order of events on the rules of jobs, with four disturbances; about 20 minutes of CPU, and 4 GB per core
+	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=4
 
 release: ## the command for all systems, with checksums and SBOM, in dist/
 	tools/release
