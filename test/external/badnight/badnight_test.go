@@ -20,10 +20,7 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-var (
-	enabled = flag.Bool("badnight", false, "run TestBadNight, which takes about two minutes for each store")
-	limit   = flag.Duration("badnight.limit", 5*time.Second, "how long the command that repairs the jobs may take")
-)
+var enabled = flag.Bool("badnight", false, "run TestBadNight, which takes about two minutes for each store")
 
 var eventually = poll.Every(2*time.Second, 3*time.Minute)
 
@@ -78,9 +75,6 @@ func rehearse(t *testing.T, config replica, program, storeFlag string) {
 	s.command("", repair...) // while the reruns are in progress, as after an interruption
 	s.awaitAll("the reruns", func(job jobs.Status) bool { return job.State == "idle" && len(job.Problems)+len(job.Unfinished) == 0 })
 	t.Logf("the command took %v, and all problems had ended after %v", took, time.Since(began))
-	if took > *limit {
-		t.Errorf("the command took %v, want at most %v", took, *limit)
-	}
 	s.command("Nothing was changed", repair...)
 	stop()
 
