@@ -19,7 +19,7 @@ import (
 const (
 	dueJobCount = 5000
 	dueRounds   = 3                // the consecutive scheduled times that are measured
-	duePeriod   = 12 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
+	duePeriod   = 15 * time.Second // long enough to register all jobs, and to finish the runs of one scheduled time
 )
 
 // BenchmarkDueTogether reports how late the last of 5,000 empty jobs starts when all are due in the same second. Each

@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/netresearch/go-cron"
@@ -53,6 +54,28 @@ func parseSchedule(expression string, zone *time.Location, faults *lease.Faults)
 		return schedule{}
 	}
 	return s
+}
+
+// memoize makes s remember its last two results. Around a due time, the rules ask many times for that time and the next.
+func memoize(s lease.Schedule) lease.Schedule {
+	var mu sync.Mutex
+	var known [2]struct{ after, next time.Time }
+	return func(after time.Time) time.Time {
+		after = after.Round(0) // schedules follow the wall clock
+		mu.Lock()
+		defer mu.Unlock()
+		for _, k := range known {
+			if !after.Before(k.after) && after.Before(k.next) {
+				return k.next
+			}
+		}
+		next := s(after)
+		if !next.Equal(known[0].next) {
+			known[1] = known[0]
+		}
+		known[0].after, known[0].next = after, next
+		return next
+	}
 }
 
 // parseRange is the jobrecord.Parser of this package.

@@ -94,7 +94,7 @@ func (r *Runner) newShards(name string, n int, f func(context.Context, *Run) err
 func (r *Runner) newCron(name, expression string, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
 	j, faults := r.newJob(name, jobrecord.KindCron, f, options)
 	j.schedule = parseSchedule(expression, j.options.Zone, faults)
-	j.rules.Schedule, j.rules.Zone, j.rules.Next = j.schedule.expression, j.schedule.zone, j.schedule.next
+	j.rules.Schedule, j.rules.Zone, j.rules.Next = j.schedule.expression, j.schedule.zone, memoize(j.schedule.next)
 	return j, faults
 }
 

@@ -51,7 +51,7 @@ func (r Record) Encode(previous []byte) ([]byte, error) {
 	return r.EncodeWithin(previous, lease.MaxDataLen)
 }
 
-func (r Record) encode(previous []byte) ([]byte, error) {
+func (r *Record) encode(previous []byte) ([]byte, error) {
 	if r.Kind == "" {
 		return nil, nil
 	}

@@ -33,8 +33,14 @@ type position struct {
 	Skipped uint64 `json:"skipped,omitempty"` // the value of Counts.Skipped
 }
 
-func (r Record) toStored() stored {
-	s, f := stored{Record: r}, r.LastFailure
+// isHealthy reports whether the record has only successes. Noting those again changes nothing, so it stores no position.
+func (r *Record) isHealthy() bool {
+	return len(r.Unfinished)+r.Dropped == 0 && r.Failing == nil && !r.LastRunFailed() &&
+		!slices.ContainsFunc(r.Recent, func(o Result) bool { return o.Outcome != Succeeded })
+}
+
+func (r *Record) toStored() *stored {
+	s, f := &stored{Record: *r}, r.LastFailure
 	for _, t := range r.Tasks {
 		follows := r.Current == nil && r.LastRunFailed() && t.ScheduledAt.Equal(f.ScheduledAt) && t.Manual == f.Manual
 		switch {
@@ -58,8 +64,7 @@ func (r Record) toStored() stored {
 		}
 		s.Parked = append(s.Parked, storedParked{p, same})
 	}
-	// A healthy record omits the position, because noting its successes again changes nothing.
-	if len(r.Unfinished)+r.Dropped > 0 || r.LastRunFailed() || slices.ContainsFunc(r.Recent, func(o Result) bool { return o.Outcome != Succeeded }) {
+	if !r.isHealthy() {
 		s.Noted = r.noted
 	}
 	return s
@@ -111,6 +116,10 @@ func (r *Record) isObsolete(t Task) bool {
 // replicas keep the unfinished times, but do not update them. Call it before you use or change those times.
 func (r *Record) Reconcile(parse Parser) {
 	r.parse = parse
+	if r.isHealthy() && r.LastSuccess != nil && KindOf(*r.LastSuccess) == KindCron && len(r.Parked) == 0 {
+		r.noted = position{r.LastSuccess.Token, r.Counts.Skipped}
+		return
+	}
 	var missed []Result // the newest first
 	skips := int(r.Counts.Skipped - min(r.noted.Skipped, r.Counts.Skipped))
 	for _, o := range r.Recent {
