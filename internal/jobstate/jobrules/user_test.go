@@ -19,7 +19,7 @@ type user struct {
 	canceled  bool      // the current run
 	resumed   bool      // the current run is past its first step
 	endedAt   time.Time // when the function last ended
-	sawCancel [2]bool   // the replica was waiting for a start-up task when that was canceled
+	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
 }
 
@@ -106,9 +106,6 @@ func (w *world) seeResume() bool {
 func (w *world) seeCancel() bool {
 	run := w.record.Current
 	w.canceled = run != nil
-	for i, p := range w.replicas {
-		w.sawCancel[i] = w.sawCancel[i] || p.Version != "" && p.Version == run.Version
-	}
 	for i := range w.works {
 		k := &w.works[i]
 		k.marked = false
@@ -181,6 +178,9 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	}
 	k.ownsCheckpoint, k.saved = k.ownsCheckpoint && k.restart, k.saved && !k.succeeded
 	k.unfinished = !k.succeeded && k.version == "" && (k.unfinished || !k.isTrigger || o.EveryTime && k.attempt == 0)
+	for i, p := range w.replicas {
+		w.sawCancel[i] = w.sawCancel[i] || w.canceled && p.Version != "" && p.Version == k.version
+	}
 	w.canceled, w.resumed = false, false
 	w.excuseLateOrPaused()
 }
