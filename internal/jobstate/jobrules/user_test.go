@@ -216,8 +216,9 @@ func (w *world) checkIdle() {
 	atEnd := !w.now.Before(endOfWorld)
 	for _, k := range w.works {
 		deployed := k.version == "" || slices.ContainsFunc([]int{0, 1}, func(i int) bool { return w.replicas[i].Version == k.version && !w.sawCancel[i] })
-		waits := k.attempt > 0 && !k.optional && !w.isHeld(k) && deployed
-		w.expect(!waits || !k.restart || k.version != "" && k.attempt > w.options.Attempts, "G11: a restart is lost")
+		usedUp := k.version != "" && w.options.Attempts > 0 && k.attempt > w.options.Attempts // only a later replica tries again
+		waits := k.attempt > 0 && !k.optional && !w.isHeld(k) && deployed && !usedUp
+		w.expect(!waits || !k.restart, "G11: a restart is lost")
 		w.expect(!waits || !atEnd || !k.dueAt.Before(w.now.Add(-tick)), "an attempt is lost")
 		w.expect(!k.requested && !k.marked, "a request is lost")
 		w.expect(!k.owed || !atEnd, "G10: a time has no outcome")
