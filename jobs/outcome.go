@@ -119,10 +119,10 @@ func (j *job) finishRun(ctx context.Context, o outcome) {
 	defer stop()
 	err := j.retryEvery(ctx, j.config.pollInterval()/4, func() error {
 		return j.update(ctx, time.Now(), &o, func(c *jobrules.Change) error {
-			if o.Shard != "" {
-				c.EndShard(o.Result)
-			} else {
+			if o.Shard == "" {
 				c.End(o.Result, o.byShutdown)
+			} else if !c.Record.Has(o.Result) { // an earlier attempt at this update may have been stored
+				c.EndShard(o.Result)
 			}
 			return nil
 		})

@@ -23,7 +23,7 @@ const (
 	// the shard count of another host. Package jobs waits as long, so the two take turns and the record notes the conflict.
 	recordPatience = jobrules.RivalPatience
 
-	// shardRecordSize holds a full list of recent exits. The record reserves this size, so that it still fits when the
+	// shardRecordSize holds a full list of recent exits. The record always has this size, so that it still fits when the
 	// data quota is full.
 	shardRecordSize = 3 << 10
 )
@@ -176,7 +176,7 @@ func (s *shardRecord) write(ctx context.Context) error {
 	var exits []jobrecord.Result
 	defines := false
 	rules := jobrules.Replica{Kind: jobrecord.KindShards, Shards: s.count, TTL: s.ttl}
-	writer := jobstore.Writer{Store: s.store, Name: s.name, TTL: s.ttl, MinSize: shardRecordSize}
+	writer := jobstore.Writer{Store: s.store, Name: s.name, TTL: s.ttl, MinSize: shardRecordSize, Shorten: true}
 	_, err := writer.Commit(ctx, func(record *jobrecord.Record) error {
 		if err := s.checkKind(record); err != nil {
 			return err

@@ -130,12 +130,8 @@ func (c *Change) end(o jobrecord.Result, ended time.Time, restarts bool) {
 	c.add(o)
 }
 
-// EndShard records the outcome of a shard's run, unless the record has it.
-func (c *Change) EndShard(result jobrecord.Result) {
-	if !c.Record.Has(result) {
-		c.add(result)
-	}
-}
+// EndShard records the outcome of a shard's run.
+func (c *Change) EndShard(result jobrecord.Result) { c.add(result) }
 
 // Advertise adds the replica's URL to the record of a sharded job, and removes those of the replicas that are not present.
 func (c *Change) Advertise(key string, present map[string]bool) {

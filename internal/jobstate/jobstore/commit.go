@@ -29,7 +29,7 @@ type Writer struct {
 	// ReleaseLater, if not nil, receives the grant of the companion lease, and the caller must release it.
 	ReleaseLater func(lease.Grant)
 
-	// MinSize raises the size that the record reserves.
+	// MinSize is the least size of the record, even if the quota is full.
 	MinSize int
 
 	// Shorten makes Commit give up the history that exceeds the reserved size, as it does when the quota is full.
@@ -103,7 +103,7 @@ func (w Writer) apply(previous []byte, change func(*jobrecord.Record) error, put
 			return data, err
 		}
 	}
-	size := min(reserved, len(previous))
+	size := max(min(reserved, len(previous)), w.MinSize)
 	data, err := record.EncodeWithin(previous, size)
 	if err != nil {
 		return nil, err
