@@ -85,6 +85,10 @@ func (c *cli) addBulkForm(cmd *cobra.Command, b bulkChange) *cobra.Command {
 
 // changeJobs selects jobs, changes them and prints the result.
 func (c *cli) changeJobs(ctx context.Context, cmd *cobra.Command, backend store, b bulkChange, args []string) (err error) {
+	if table, ok := backend.(tableStore); ok {
+		table.db.SetMaxIdleConns(maxConnections) // the command keeps no lease that a dead idle connection could cost
+		backend = table.Store                    // package jobs needs three times as many writes through a wrapper
+	}
 	reading, cancel := c.withTimeout(ctx, c.timeout)
 	defer cancel()
 	selected, withPrefix, note := make([]jobs.Status, 1), 1, ""

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -165,5 +166,28 @@ func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
 				t.Errorf("%+v: got %d results and the error %v", test, len(results), err)
 			}
 		})
+	}
+}
+
+func TestJobs_BulkChangeWritesEachRowOnce(t *testing.T) {
+	storeFlags := sqliteFlags(t)
+	table := openStore(t, storeFlags).(tableStore)
+	_, err := jobstore.Writer{Store: table, Name: "billing/report", TTL: time.Hour}.Commit(t.Context(), func(r *jobrecord.Record) error {
+		r.Kind, r.TTLMillis = jobrecord.KindLoop, time.Hour.Milliseconds()
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = table.db.Exec(`CREATE TABLE writes (name TEXT);
+		CREATE TRIGGER counted AFTER UPDATE ON raftlease BEGIN INSERT INTO writes VALUES (NEW.name); END`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	runJobsCommand(t, storeFlags, "pause", "--prefix", "billing/r").want(t, exitOK)
+	awaitJobs(t, storeFlags, "billing/report paused")
+	var writes int
+	if err := table.db.QueryRow("SELECT count(*) FROM writes").Scan(&writes); err != nil || writes != 1 {
+		t.Errorf("got %d writes and the error %v, want one write", writes, err)
 	}
 }
