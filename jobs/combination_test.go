@@ -131,6 +131,28 @@ func TestOutage_ALivingHolderStoresItsOutcome(t *testing.T) {
 	})
 }
 
+// The holder reaches the store later than the others, as when its call hangs on a connection from before the outage.
+func TestOutage_TheOthersWaitForAHolderThatReturnsLast(t *testing.T) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(3, func(r *jobs.Runner, _ string) {
+			r.Cron("report", "0 1 * * *", workFor(10*time.Second), jobs.Options{Attempts: 3})
+		})
+		sleepUntil(time.Hour + 7*time.Second)
+		holder := s.holder("report")
+		for _, r := range s.replicas {
+			r.disconnected.Store(true)
+		}
+		time.Sleep(time.Minute)
+		for _, r := range s.replicas {
+			r.disconnected.Store(r == holder)
+		}
+		time.Sleep(8 * time.Second)
+		holder.disconnected.Store(false)
+		time.Sleep(time.Minute)
+		s.wantStatus("report", "idle {1 0 0 0 0}")
+	})
+}
+
 // G10: a time that waits for its jitter runs, although the schedule changes.
 func TestJitter_ATimeOutlastsItsSchedule(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
