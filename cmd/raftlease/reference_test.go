@@ -164,7 +164,7 @@ var exitMeanings = map[int]string{
 	exitUsage:           "The command line or a value is invalid.",
 	exitRemoved:         "`node`: the node was removed from its cluster. It joins as a new server when restarted.",
 	exitUnavailable:     "The store is unavailable or full. Nothing was executed.",
-	exitOutcomeUnknown:  "The outcome is unknown. Repeating the command is safe, with these exceptions: `jobs trigger` and `jobs rerun` can cause a second run, and `jobs cancel` and `cluster break` without `--token` can end a later run or grant.",
+	exitOutcomeUnknown:  "The outcome is unknown. Repeating the command is safe, with these exceptions: `jobs trigger` and `jobs rerun` can cause a second run, `jobs dismiss` without a time can dismiss another, and `jobs cancel` and `cluster break` without `--token` can end a later run or grant.",
 	exitLost:            "The lease was lost, or the token is stale.",
 	exitHeld:            "Another owner holds the lease.",
 	exitDenied:          "The credentials or the access rules do not permit the call.",
@@ -218,15 +218,23 @@ func cliReference(t *testing.T, page *markdownPage) {
 		writeFlagTable(page, cmd.LocalFlags())
 	}
 	page.paragraph("## Flags of other commands")
-	page.table("command", "flag", "description")
+	var rows [][2]string
+	commandsByRow := map[[2]string][]string{}
 	for _, cmd := range commands {
 		name := strings.TrimPrefix(cmd.CommandPath(), "raftlease ")
 		if slices.Contains(commandsWithOwnSection, name) {
 			continue
 		}
 		for _, row := range flagRows(cmd.LocalFlags()) {
-			page.row(codeSpan(name), row[0], row[1])
+			if commandsByRow[row] == nil {
+				rows = append(rows, row)
+			}
+			commandsByRow[row] = append(commandsByRow[row], codeSpan(name))
 		}
+	}
+	page.table("commands", "flag", "description")
+	for _, row := range rows {
+		page.row(strings.Join(commandsByRow[row], ", "), row[0], row[1])
 	}
 }
 

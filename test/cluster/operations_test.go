@@ -178,7 +178,7 @@ func (s *service) scale() {
 }
 
 // shrink scales down to one node and back to three. A database cannot report that a voter is permanently gone, so the
-// test acts as the operator: it stops and removes the second and third voter, as docs/SQL.md describes.
+// test acts as the operator: it stops and removes the second and third voter, as docs/operations/membership.md describes.
 func (s *service) shrink() {
 	s.stopNodes(len(s.ids) - 3)
 	s.awaitThreeVoters()
