@@ -64,7 +64,7 @@ vuln: ## known vulnerabilities in the dependencies; needs access to vuln.go.dev
 drills: ## RUNS clusters lost under load and restored from a backup, and as many recovered from one disk
 	go test ./test/cluster -run TestDrill -timeout 4h -v -drill.runs=$(RUNS)
 
-mutants: ## each rule of docs/DESIGN.md left out in turn; simulated clusters or a test have to notice
+mutants: ## each rule of docs/design/overview.md left out in turn; simulated clusters or a test have to notice
 	go -C tools run ./mutants
 
 sim: ## RUNS simulated clusters under faults, from a random seed

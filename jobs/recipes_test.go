@@ -22,7 +22,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// This file has the code of README.md and docs/RECIPES.md.
+// This file has the code of README.md and docs/guides/recipes.md.
 
 type jobFunc = func(context.Context, *jobs.Run) error
 

@@ -9,7 +9,7 @@
 // The package calls the API server over HTTPS as the pod's service account. In this example, the
 // replicas are the pods with the label raftlease=orders in the same namespace. The cluster record,
 // which names the current cluster and its voters (the members that count toward a Raft majority), is
-// the ConfigMap raftlease-orders. docs/KUBERNETES.md explains what a pod needs; deploy/kubernetes has
+// the ConfigMap raftlease-orders. docs/operations/kubernetes.md explains what a pod needs; deploy/kubernetes has
 // the manifests.
 //
 // # When a volume counts as lost

@@ -53,5 +53,5 @@
 // batch, so a paused process leaves no row locked. The exceptions are [Store.AcquireAll], which is
 // a transaction, and MySQL sessions without autocommit.
 //
-// docs/SQL.md covers the table, triggers, failover, poolers and each database's requirements.
+// docs/reference/sql.md covers the table, triggers, failover, poolers and each database's requirements.
 package sqlstore

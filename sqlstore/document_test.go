@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-const documentPath = "../docs/SQL.md"
+const documentPath = "../docs/reference/sql.md"
 
 // schemaSection matches the part of the document that has the schema of one dialect.
 var schemaSection = regexp.MustCompile("(?s)### [^\n]*: `(\\w+)`\n\n```sql\n(.*?)```\n")

@@ -9,7 +9,7 @@ import (
 )
 
 func TestManifests_FitTheService(t *testing.T) {
-	const afterJobs = 40 * time.Second // as docs/KUBERNETES.md advises
+	const afterJobs = 40 * time.Second // as docs/operations/kubernetes.md advises
 	for _, kind := range []string{"deployment", "statefulset"} {
 		manifest, err := os.ReadFile(fmt.Sprintf("../../deploy/kubernetes/%[1]s/%[1]s.yaml", kind))
 		if err != nil {

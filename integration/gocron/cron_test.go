@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// cronSchedule is the recipe for cron expressions in docs/RECIPES.md.
+// cronSchedule is the recipe for cron expressions in docs/guides/recipes.md.
 func cronSchedule(expression string, zone *time.Location) (lease.Schedule, error) {
 	parsed, err := cron.ParseStandard(expression) // such as "30 2 * * *", without CRON_TZ
 	if err != nil {

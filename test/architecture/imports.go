@@ -65,7 +65,7 @@ var ignoredImports = map[[2]string]string{
 	{raft, "testing"}: "raft keeps its test cluster in a file that is not a test file",
 }
 
-// ImportRules lists what each package may import. It is the precise version of the package map in docs/DESIGN.md.
+// ImportRules lists what each package may import. It is the precise version of the package map in docs/design/overview.md.
 var ImportRules = []ImportRule{
 	{Path: "cmd/raftlease", Recursive: true, NotImportable: true, Allowed: []string{anyPackage, anyModule}},
 	{Path: "test/cluster", Recursive: true, NotImportable: true, Allowed: []string{anyPackage, anyModule}},

@@ -29,7 +29,7 @@ func TestCheckLayers_FindsViolations(t *testing.T) {
 }
 
 func TestLayers_MatchTheDesignPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/DESIGN.md")
+	page, err := os.ReadFile("../../docs/design/overview.md")
 	if err != nil {
 		t.Fatal(err)
 	}

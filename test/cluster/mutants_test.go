@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Each patch of tools/mutants removes one rule of docs/DESIGN.md, section 8. This test checks that the patches still
+// Each patch of tools/mutants removes one rule of docs/design/overview.md, section 8. This test checks that the patches still
 // apply to the source. `make mutants` then checks that some test detects each removal.
 func TestMutants_Match(t *testing.T) {
 	if testing.Short() {

@@ -20,7 +20,7 @@ var (
 )
 
 // TestRandom runs operations in random order. After each, the service must become healthy without help,
-// except in the states that docs/KUBERNETES.md lists under "When a person must act".
+// except in the states that docs/operations/kubernetes.md lists under "When a person must act".
 func TestRandom(t *testing.T) {
 	if *operationCount == 0 {
 		t.Skip("slow: runs only with -lab and -lab.operations; see make kubernetes-random")

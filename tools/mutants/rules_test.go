@@ -20,7 +20,7 @@ func TestMutants_PatchesApply(t *testing.T) {
 }
 
 func TestMutants_CoverEveryRule(t *testing.T) {
-	text, err := os.ReadFile("../../docs/DESIGN.md")
+	text, err := os.ReadFile("../../docs/design/overview.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ class LeaseError(Exception):
 
     detail is what a member says: code (held, lost, invalid, not_found, unavailable, closed,
     denied or unknown_outcome), name, owner, token, remaining, reason, newOwner, newToken and faults, as far as
-    they are known. docs/API.md has what they mean.
+    they are known. docs/reference/api.md has what they mean.
     """
 
     def __init__(self, message: str, detail: dict[str, Any]) -> None:

@@ -147,7 +147,7 @@ func (n *narrator) printChecks(checks []checkResult) {
 		width = max(width, len(c.Description))
 	}
 	var all strings.Builder
-	all.WriteString(n.colorize("\nChecks", bold) + n.colorize(" (docs/DESIGN.md defines the numbered guarantees)", dim) + "\n")
+	all.WriteString(n.colorize("\nChecks", bold) + n.colorize(" (docs/design/overview.md defines the numbered guarantees)", dim) + "\n")
 	for _, c := range checks {
 		mark := n.colorize("PASS", "1;"+green)
 		if !c.Passed {

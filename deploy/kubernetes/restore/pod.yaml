@@ -1,5 +1,5 @@
 # A temporary member that starts a new cluster from a backup, which it reads from standard input. It works for
-# the Deployment and the StatefulSet. "Backup and restore" in docs/KUBERNETES.md has the steps.
+# the Deployment and the StatefulSet. "Backup and restore" in docs/operations/kubernetes.md has the steps.
 apiVersion: v1
 kind: Pod
 metadata:

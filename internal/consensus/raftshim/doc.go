@@ -15,7 +15,7 @@
 //
 // raft must never count an entry as stored on a follower that has not stored it, and must never commit an entry that
 // its leader has not committed. Therefore a synthetic response acknowledges only an append without entries (rule 20 of
-// docs/DESIGN.md), and a synthetic request carries no entries and no commit index (rule 21).
+// docs/design/overview.md), and a synthetic request carries no entries and no commit index (rule 21).
 //
 // # Files
 //

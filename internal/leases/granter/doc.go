@@ -6,7 +6,7 @@
 //
 // # Guarantees
 //
-// docs/DESIGN.md has the proofs.
+// docs/design/overview.md has the proofs.
 //
 //   - A grant lasts at least its TTL from each acquire or renewal (G3). After a leader change, every
 //     grant gets its full TTL again.

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// These constants are the longest outages that the availability guarantee allows (G9 in docs/DESIGN.md).
+// These constants are the longest outages that the availability guarantee allows (G9 in docs/design/overview.md).
 const (
 	// lanBound applies on a LAN, if the leader works or has failed entirely.
 	lanBound = 2500 * time.Millisecond

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/COMPARISON.md")
+var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/guides/choosing-a-store.md")
 
-// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/COMPARISON.md states, and prints
+// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/guides/choosing-a-store.md states, and prints
 // the measurements as that document's table. Holders must overlap on the SQL store exactly where the document says so,
 // and never on the Raft store (G1, G3, G4).
 func TestCompare(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const documentPath = "../../../docs/COMPARISON.md"
+const documentPath = "../../../docs/guides/choosing-a-store.md"
 
 func readDocument(t testing.TB) string {
 	t.Helper()
@@ -53,7 +53,7 @@ func findTable(t testing.TB, doc string) string {
 	return doc[from : from+length+2]
 }
 
-// The table in docs/COMPARISON.md lists the scenarios of the code, with the outcome that the tests require of each.
+// The table in docs/guides/choosing-a-store.md lists the scenarios of the code, with the outcome that the tests require of each.
 func TestDocument_TableMatchesScenarios(t *testing.T) {
 	doc := readDocument(t)
 	if text := fmt.Sprintf("TTL of %g s", ttl.Seconds()); !strings.Contains(strings.Join(strings.Fields(doc), " "), text) {

@@ -25,7 +25,7 @@ var (
 func readUnits(t *testing.T) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
-	for _, pattern := range []string{"deploy/systemd/*.service", "README.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"deploy/systemd/*.service", "README.md", "docs/*/*.md"} {
 		paths, _ := filepath.Glob("../../../" + pattern) // the patterns are valid
 		for _, path := range paths {
 			text, err := os.ReadFile(path)

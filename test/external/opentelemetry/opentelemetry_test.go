@@ -1,4 +1,4 @@
-// Package opentelemetry tests the OpenTelemetry code that docs/operations/monitoring.md and docs/RECIPES.md show.
+// Package opentelemetry tests the OpenTelemetry code that docs/operations/monitoring.md and docs/guides/recipes.md show.
 package opentelemetry
 
 import (

@@ -20,7 +20,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// addSpans is the recipe in docs/RECIPES.md.
+// addSpans is the recipe in docs/guides/recipes.md.
 func addSpans(r *jobs.Runner, tracer trace.Tracer) {
 	r.Use(func(ctx context.Context, run *jobs.Run, next func(context.Context, *jobs.Run) error) error {
 		ctx, span := tracer.Start(ctx, run.Name, trace.WithNewRoot(), trace.WithAttributes(

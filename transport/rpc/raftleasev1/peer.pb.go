@@ -746,7 +746,7 @@ func (*PeerCall_Picture) isPeerCall_Call() {}
 func (*PeerCall_Record) isPeerCall_Call() {}
 
 // Confirm is the request of a quorum check. It asks for the highest term that the server has ever
-// adopted or voted in (see docs/DESIGN.md).
+// adopted or voted in (see docs/design/overview.md).
 type Confirm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
