@@ -97,7 +97,7 @@ pin: ## for maintainers, on main: make the installable modules require this comm
 	tools/pin $(VERSION)
 
 compat: ## the API, and upgrades of running clusters, against the released commits
-	tools/check-compat
+	tools/check-compat all
 
 install-check: ## install HEAD from a git URL, a tag and a release archive, and run a job with each
 	tools/check-install

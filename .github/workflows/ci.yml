@@ -118,16 +118,20 @@ jobs:
       fail-fast: false
       matrix:
         stage: ${{ fromJSON(needs.stages.outputs.scheduled) }}
+    container:
+      image: golang:1.26-bookworm # has the latest patch release, on whose standard library vuln also reports
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # regressions builds the released commits
-      - uses: actions/setup-go@v6
+          fetch-depth: 0 # for the released commits
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          go-version: "1.26"
-          check-latest: true # vuln also reports on the standard library
-          cache-dependency-path: "**/go.sum"
-      - run: .ci/run ${{ matrix.stage }}
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+      - run: git config --system --add safe.directory '*'
+      - run: .ci/run setup ${{ matrix.stage }}
       - uses: actions/upload-artifact@v4
         if: failure() && matrix.stage == 'fuzz'
         with:
