@@ -21,10 +21,13 @@ import (
 //     still held.
 //
 // f must return promptly once its context is canceled. Run keeps renewing until f returns, so no other
-// replica starts while f runs unless the lease is lost. If the process was paused, the cancellation
-// can be late. [Grant.Check] is never late, so call it immediately before each action that requires
-// the lease. When f returns or panics, Run cancels its context and releases the lease; a panic then
-// continues.
+// replica starts while f runs unless the lease is lost. When f returns or panics, Run cancels its
+// context and releases the lease; a panic then continues.
+//
+// The context's Err method compares the deadline with the clock, as [Grant.Check] does, so neither
+// is late after the process was paused. Call one of them immediately before each action that requires
+// the lease. Until then, the context's Done channel and the contexts derived from it wait for a
+// timer, and can be late. Only the fencing token covers a pause after the check.
 //
 // Run returns the error that prevented it from acquiring the lease, or else the error of f. If the
 // lease was lost while f ran, the error matches [ErrLost], even if f returned nil. A failed release

@@ -147,7 +147,7 @@ func (r *runner) runJob(ctx context.Context, g Grant, drain context.Context) ten
 		r.endGrant(ctx, drain, t, began.Add(r.job.AtLeast), returned)
 	}()
 
-	err := r.f(jobCtx, t.jobGrant())
+	err := r.f(t.jobContext(jobCtx, ctx), t.jobGrant())
 	returned = true
 	t.remaining() // ends t if the deadline has passed
 	lost, handover, closeErr := t.lossCause(), t.handoverCause(), drainError(r.job.Name, drain)

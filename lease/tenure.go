@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // tenure is the state of one cycle of acquiring a lease, running the job and releasing the lease. It holds the latest
@@ -32,6 +34,16 @@ func (t *tenure) jobGrant() Grant {
 	g := t.latestGrant()
 	g.tenure, g.deadline = t, nil
 	return g
+}
+
+// jobContext returns the context that the job's function receives. Its Err checks the deadline, so that it does not
+// depend on the renewer's timer (G4). ctx is the context that t.cancel cancels, and parent is its parent.
+func (t *tenure) jobContext(ctx, parent context.Context) context.Context {
+	return wait.WithCheck(ctx, func() error {
+		// The parent may belong to another tenure, as in RunAll. Its Err then checks that deadline and cancels ctx.
+		_ = parent.Err()
+		return t.check()
+	})
 }
 
 // checkDeadline ends t if its deadline has passed. It returns the remaining time and, if t has ended, the cause.

@@ -1,4 +1,5 @@
-// Package wait lets a goroutine sleep until its context ends or another goroutine wakes it.
+// Package wait lets a goroutine sleep until its context ends or another goroutine wakes it, and lets a context
+// end without waiting for its timer.
 package wait
 
 import (
