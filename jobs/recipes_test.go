@@ -51,14 +51,6 @@ func TestReadme(t *testing.T) {
 	})
 }
 
-func nightly(ctx context.Context, store jobs.Store, report func(context.Context, time.Time) error) error {
-	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
-	r.Cron("nightly-report", "CRON_TZ=Europe/Berlin 30 2 * * *", func(ctx context.Context, run *jobs.Run) error {
-		return report(ctx, run.ScheduledAt)
-	}, jobs.Options{Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Restartable: true})
-	return r.Run(ctx)
-}
-
 func TestNightly_ReportsOnceANight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
@@ -80,32 +72,6 @@ func TestNightly_ReportsOnceANight(t *testing.T) {
 		if got := reports.Load(); got != 7 {
 			t.Errorf("%d reports in a week, want 7", got)
 		}
-	})
-}
-
-// A replica is replaced every two minutes, so a report that takes three minutes is interrupted again and again. That is
-// more often than the recipe's Attempts allow. Each replica exits within Kubernetes' default grace period.
-func TestNightly_SurvivesDeployments(t *testing.T) {
-	withService(t, func(t *testing.T, s *service) {
-		report := func(ctx context.Context, _ time.Time) error {
-			select {
-			case <-time.After(3 * time.Minute):
-				s.recordEvent("reported")
-			case <-ctx.Done():
-				s.recordEvent("interrupted")
-			}
-			return ctx.Err()
-		}
-		time.Sleep(89 * time.Minute) // until 02:29 in Berlin
-		for _, minutes := range []time.Duration{2, 2, 2, 2, 60} {
-			ctx, stop := context.WithTimeout(t.Context(), minutes*time.Minute)
-			s.must(nightly(ctx, s.store, report))
-			if deadline, _ := ctx.Deadline(); time.Since(deadline) > 30*time.Second {
-				t.Errorf("the replica took %v to stop", time.Since(deadline))
-			}
-			stop()
-		}
-		s.wantEvents("interrupted", "interrupted", "interrupted", "interrupted", "reported")
 	})
 }
 

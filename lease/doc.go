@@ -61,7 +61,7 @@
 //   - [Job.Slots] lets several replicas run a job at once, like a semaphore.
 //   - [HoldEvent] and [Outcome] report what happens to a job.
 //
-// The following functions are the lower level of the loops, cron jobs and shards of package jobs:
+// Prefer package jobs for background work. The following functions recover no panics, and keep no job record:
 //
 //   - [RunLoop] runs a function whenever this replica holds the lease (leader election).
 //   - [RunSchedule] runs a function for each slot of a [Schedule]; see [Every], [Daily] and

@@ -208,6 +208,9 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	for path, text := range readRepoFiles(t, ".md") {
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
+			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {
+				continue // TestGettingStarted_ProgramSurvivesAKill runs it
+			}
 			code := "\n" + leadingIndent.ReplaceAllString(m[1], "")
 			if !slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) }) {
 				t.Errorf("%s has Go code that is in no test, line for line:\n%s", path, m[1])

@@ -51,7 +51,7 @@ func TestService_DependenciesMatchGoldenFile(t *testing.T) {
 	}
 	t.Parallel()
 	invalidateCacheOnChange(t, "../..")
-	s := newService(t)
+	s := newServiceFrom(t, serviceSource)
 	modules := s.modules()
 	if *updateGolden {
 		if err := os.WriteFile("testdata/service.txt", []byte(formatModules(modules)), 0o600); err != nil {
@@ -97,7 +97,7 @@ type service struct {
 	moduleOfPackage map[string]string // maps each package outside the standard library to its module
 }
 
-func newService(t testing.TB) *service {
+func newServiceFrom(t testing.TB, source string) *service {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -105,7 +105,7 @@ func newService(t testing.TB) *service {
 	}
 	s := &service{t: t, dir: t.TempDir(), imports: Graph{}, moduleOfPackage: map[string]string{}}
 	for name, text := range map[string]string{
-		"main.go": serviceSource,
+		"main.go": source,
 		"go.mod":  fmt.Sprintf("module service\n\ngo 1.26.0\n\nrequire %s v0.0.0\n\nreplace %[1]s => %s\n", module, root),
 	} {
 		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {

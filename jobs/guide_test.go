@@ -1,0 +1,108 @@
+package jobs_test
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// This file has the code of docs/guides/jobs.md.
+
+func firstJob(ctx context.Context, store jobs.Store, report func(context.Context, time.Time) error) error {
+	r := jobs.New(store, jobs.Config{})
+	r.Cron("nightly-report", "CRON_TZ=Europe/Berlin 30 2 * * *", func(ctx context.Context, run *jobs.Run) error {
+		return report(ctx, run.ScheduledAt)
+	})
+	return r.Run(ctx)
+}
+
+func TestFirstJob_RunsTheLatestMissedTime(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		for range 2 {
+			ctx, stop := context.WithTimeout(t.Context(), day)
+			s.must(firstJob(ctx, s.store, func(_ context.Context, at time.Time) error {
+				s.recordEvent("%s", at.Format("Jan 2 15:04 MST"))
+				return nil
+			}))
+			stop()
+			time.Sleep(2 * day)
+		}
+		s.wantEvents("Jan 1 02:30 CET", "Jan 3 02:30 CET", "Jan 4 02:30 CET")
+	})
+}
+
+func nightly(ctx context.Context, store jobs.Store, report func(context.Context, time.Time) error) error {
+	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
+	r.Cron("nightly-report", "CRON_TZ=Europe/Berlin 30 2 * * *", func(ctx context.Context, run *jobs.Run) error {
+		return report(ctx, run.ScheduledAt)
+	}, jobs.Options{
+		Attempts: 8, Backoff: time.Minute, Timeout: time.Hour,
+		Restartable: true,
+	})
+	return r.Run(ctx)
+}
+
+// A replica is replaced every two minutes, so a report that takes three minutes is interrupted more often than Attempts
+// allows. Each replica exits within Kubernetes' default grace period.
+func TestNightly_SurvivesDeployments(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		report := func(ctx context.Context, _ time.Time) error {
+			select {
+			case <-time.After(3 * time.Minute):
+				s.recordEvent("reported")
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		}
+		time.Sleep(89 * time.Minute) // until 02:29 in Berlin
+		for _, minutes := range []time.Duration{2, 2, 2, 2, 2, 2, 2, 2, 2, 60} {
+			ctx, stop := context.WithTimeout(t.Context(), minutes*time.Minute)
+			s.must(nightly(ctx, s.store, report))
+			if deadline, _ := ctx.Deadline(); time.Since(deadline) > 30*time.Second {
+				t.Errorf("the replica took %v to stop", time.Since(deadline))
+			}
+			stop()
+		}
+		s.wantEvents("reported")
+		s.wantStatus("nightly-report", "idle {1 0 9 0 0}")
+	})
+}
+
+func exporter(exportBatch func(ctx context.Context, cursor []byte) ([]byte, error)) jobFunc {
+	export := func(ctx context.Context, run *jobs.Run) error {
+		for ctx.Err() == nil {
+			cursor, err := exportBatch(ctx, run.LastCheckpoint()) // nil after the last batch
+			if err != nil || cursor == nil {
+				return err
+			}
+			if err := run.Checkpoint(context.WithoutCancel(ctx), cursor); err != nil {
+				return err
+			}
+		}
+		return ctx.Err()
+	}
+	return export
+}
+
+func TestExport_RepeatsNoBatchAfterADeployment(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		export := exporter(func(_ context.Context, cursor []byte) ([]byte, error) {
+			done, _ := strconv.Atoi(string(cursor))
+			if done == 4 {
+				return nil, nil
+			}
+			time.Sleep(time.Second)
+			s.recordEvent("batch %d", done+1)
+			return []byte(strconv.Itoa(done + 1)), nil
+		})
+		s.startReplicas(2, func(r *jobs.Runner, _ string) { r.Cron("export", "@hourly", export, jobs.Options{Restartable: true}) })
+		sleepUntil(time.Hour + 1500*time.Millisecond)
+		s.holder("export").stop()
+		sleepUntil(150 * time.Minute)
+		s.wantEvents("batch 1", "batch 2", "batch 3", "batch 4")
+		s.wantStatus("export", "idle {2 0 1 0 0}")
+	})
+}
