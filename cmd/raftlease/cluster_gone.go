@@ -28,8 +28,13 @@ waiting for missing voters logs the PLACE of each, in the form NODE/DISK.
 If a majority of the voters is lost, the remaining nodes exit with code 67, and form a
 new cluster when they are restarted. It grants nothing until all earlier leases have
 expired ("raftlease cluster status" shows how long), and then issues larger tokens. Data
-stored with leases is lost. Be certain: if a declared disk returns, its contents are
-discarded.
+stored with leases is lost.
+
+Stop the node at each PLACE first. If a declared disk returns after its cluster was
+replaced, its node discards the contents as soon as it reads the cluster record. With
+--ephemeral, it grants nothing until then. Without --ephemeral, it starts even if it
+cannot reach the database, and a majority of such voters grants the same leases as the
+new cluster. So erase a declared persistent disk before its node starts again.
 
 The command connects to the database and needs no node. It rejects a voter that was seen
 in the last ten seconds. If the database's clock was set back, that check takes ten

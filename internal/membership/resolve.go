@@ -30,6 +30,8 @@ type clusterResolver struct {
 	pendingClusterID string     // the ID of the cluster that the founders would have formed in an earlier attempt
 	silenceWaitStart time.Time  // when silent replicas became the only reason not to form a cluster; zero if they are not
 	savedData        *SavedData // the data with which this attempt founds a cluster; nil if there is none
+
+	confirmation directoryConfirmation
 }
 
 // resolveCluster implements Membership.ResolveCluster.
@@ -99,13 +101,18 @@ func (rs *clusterResolver) checkRejoin(ctx context.Context) (bool, error) {
 	}
 	absent := unresponsiveMembers(voters, id.ServerID, responses)
 	if hasMember(voters, id.ServerID) && 2*len(absent) >= len(voters) {
+		rs.confirmation.leaderAlone.observe(nil)
 		rs.waitStatus.setNoMajority(ctx, absent)
 		return false, rs.checkClusterLost(ctx, responses)
 	}
 	if !rs.cfg.hasRegistry() {
 		return true, nil
 	}
-	if err := rs.checkRecordBeforeRejoin(ctx); err != nil {
+	if rs.cfg.Ephemeral && !rs.hasLiveLeader(responses) {
+		if confirmed, err := rs.confirmDirectory(ctx); !confirmed {
+			return false, err
+		}
+	} else if err := rs.checkRecordBeforeRejoin(ctx); err != nil {
 		return false, err
 	}
 	if id.RetiredTTL == 0 {
@@ -129,7 +136,8 @@ func latestVoters(stored []Member, responses map[string]ProbeResponse) []Member 
 }
 
 // checkRecordBeforeRejoin checks the cluster record for a server that is about to start Raft. It passes if the registry
-// is unavailable, because leases must not depend on the registry.
+// is unavailable, because leases must not depend on the registry. A persistent disk that was wrongly declared lost can
+// therefore start beside its replacement; an ephemeral one needs more (see confirmDirectory).
 func (rs *clusterResolver) checkRecordBeforeRejoin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

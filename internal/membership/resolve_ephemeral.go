@@ -1,0 +1,113 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/raftlease/raftlease/cluster"
+)
+
+// An ephemeral data directory is routinely declared lost while its node is down, and may return all the same. If it then
+// helped to elect a leader, its cluster could grant beside the replacement (G1). So it starts Raft only in two cases,
+// which spec/membership checks:
+//
+//   - A majority of the voters runs without it. A cluster is replaced only if a majority was declared lost, and only a
+//     stopped server may be declared lost, so that cluster has no replacement.
+//   - The record still names its cluster, the registry no longer reports the directory as lost, and the server has then
+//     rewritten the record. A founder that loaded the record before that write fails its compare-and-swap. One that loads
+//     it afterwards does not find the directory lost.
+
+var errStillDeclaredLost = errors.New("the registry reports it as lost, until this node can register its address")
+
+// directoryConfirmation is the progress of an ephemeral directory toward starting Raft.
+type directoryConfirmation struct {
+	throttle     throttle
+	leaderAlone  condition // set while a leader responds, but too few of its voters do
+	writeFailure condition // set while the registry only fails to write the record
+}
+
+// hasLiveLeader reports whether a majority of the voters runs without this server.
+//
+// The leader's response alone does not show that, because a leader takes a while to notice that it has lost its
+// majority. If this node cannot reach the other voters, it therefore waits until the leader has outlasted that time.
+func (rs *clusterResolver) hasLiveLeader(responses map[string]ProbeResponse) bool {
+	var running []ProbeResponse
+	for _, resp := range responses {
+		if resp.From.Incarnation > 0 { // other returning directories respond too, but do not run Raft
+			running = append(running, resp)
+		}
+	}
+	var alone error
+	for _, resp := range running {
+		if !resp.IsLeader {
+			continue
+		}
+		if majorityResponded(resp, running) {
+			return true
+		}
+		alone = errors.New("too few voters respond")
+	}
+	rs.confirmation.leaderAlone.observe(alone)
+	return rs.confirmation.leaderAlone.duration() >= rs.cfg.extendTimeout(silenceLimit)
+}
+
+// confirmDirectory reports whether the registry allows this ephemeral directory to start Raft. An error is fatal.
+func (rs *clusterResolver) confirmDirectory(ctx context.Context) (bool, error) {
+	if !rs.confirmation.throttle.allow() {
+		return false, nil
+	}
+	err := rs.reassertRecord(ctx)
+	for errors.Is(err, cluster.ErrChanged) && ctx.Err() == nil { // voters that return together all write
+		err = rs.reassertRecord(ctx)
+	}
+	if err == nil || isFatal(err) {
+		return err == nil, err
+	}
+	rs.waitStatus.set(fmt.Sprintf(`this ephemeral data directory may have been declared lost with "%s", `+
+		"so it waits for the cluster record or a leader: %v", goneCommand, err))
+	return false, nil
+}
+
+// reassertRecord checks the record, and rewrites it if it names this server as a voter.
+//
+// A registry that accepts no writes must not stop the cluster for good. A founder gives up its attempt after
+// registryTimeout, so a load that follows the first failed write by that time also shows any claim that was under way.
+func (rs *clusterResolver) reassertRecord(ctx context.Context) error {
+	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
+	writeFailure := rs.confirmation.writeFailure
+	rs.confirmation.writeFailure = condition{} // any other outcome restarts that time
+	claimsHaveEnded := writeFailure.duration() >= registryTimeout
+
+	loadCtx, cancel := context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	record, err := registry.Load(loadCtx)
+	if err != nil {
+		return fmt.Errorf("read the record: %w", err)
+	}
+	voters := slices.Concat(record.Voters...)
+	i := slices.IndexFunc(voters, func(v cluster.Voter) bool { return v.Server == id.ServerID })
+	if record.Cluster != id.Cluster || i < 0 {
+		return rs.recordKeeper.checkRecord(record)
+	}
+	ctx, cancel = context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	switch gone, err := registry.Gone(ctx, voters[i].Place); {
+	case err != nil:
+		return fmt.Errorf("look for a declaration: %w", err)
+	case gone:
+		return errStillDeclaredLost
+	case claimsHaveEnded:
+		return nil
+	}
+	next := record
+	next.Change++
+	err = registry.Swap(ctx, record, next)
+	if err == nil || errors.Is(err, cluster.ErrChanged) {
+		return err
+	}
+	writeFailure.observe(err)
+	rs.confirmation.writeFailure = writeFailure
+	return fmt.Errorf("write the record: %w", err)
+}
