@@ -45,17 +45,17 @@ func (n *Node) shutdown(cause error) error {
 	n.cancel(cause)
 	n.backgroundTasks.Wait()
 	var errs []error
-	raftStopped, retired := true, false
+	raftStopped, saved := true, false
 	if n.replica != nil {
 		err := n.replica.Close(n.cfg.DiskTimeout + serverCloseTimeout)
 		errs, raftStopped = append(errs, err), err == nil
 		if raftStopped {
-			retired = n.members.Retire(n.replica)
+			saved = n.members.Retire(n.replica)
 		}
 	}
 	// A directory that Open or a later check has refused may be a copy, whose original still runs.
 	if raftStopped && n.opened && !errors.Is(n.Err(), ErrDirectory) {
-		n.members.Resign(retired)
+		n.members.Resign(saved)
 	}
 	if n.peers != nil {
 		errs = append(errs, n.peers.Close())

@@ -87,8 +87,8 @@ func (m *Membership) Leave(ctx context.Context, r *replica.Replica, drainTimeout
 // Retire records the end of the cluster if this server was its only voter and leaves permanently. The next cluster
 // then starts with the same lease data. It waits only for the leases that are still live, and not at all if there are
 // none. r must be closed, so that it grants nothing more. Retire retries for as long as Leave might have waited, and
-// reports whether it has written the record.
-func (m *Membership) Retire(r *replica.Replica) (retired bool) { return m.recordKeeper.retire(r) }
+// reports whether it has saved the data.
+func (m *Membership) Retire(r *replica.Replica) (saved bool) { return m.recordKeeper.retire(r) }
 
 // Remove removes the member with this node ID or server ID from the cluster, after which that node stops. Removing a
 // node that is not a member succeeds.

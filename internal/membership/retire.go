@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -19,8 +18,6 @@ const (
 	retireTimeout = 3 * time.Second
 	// retireRetryPause is the time between two attempts at such a write.
 	retireRetryPause = 500 * time.Millisecond
-	// lateSaveTimeout is the part of the time to resign that a further attempt to save the data may take.
-	lateSaveTimeout = retireTimeout / 3
 )
 
 // retire implements Membership.Retire.
@@ -31,7 +28,7 @@ const (
 // Registry.Leaving may be wrong, and the directory may indeed return. So the server first notes on disk that it is
 // writing a final record. A process that later starts with this directory revokes that record before it starts Raft
 // (see undoRetirement).
-func (k *recordKeeper) retire(r *replica.Replica) (retired bool) {
+func (k *recordKeeper) retire(r *replica.Replica) (saved bool) {
 	voters := k.roster.voters()
 	if !k.local.isLeavingForGood() || len(voters) != 1 || voters[0].ID != k.ids.serverID() {
 		return false
@@ -39,8 +36,8 @@ func (k *recordKeeper) retire(r *replica.Replica) (retired bool) {
 	var final finalState
 	final.longestTTL, final.nextToken, final.served = r.FinalState()
 	final.served = final.served && k.roster.allSupportLevel(raftstore.LevelRecord)
-	saved, nextToken, saveErr := k.cfg.Data.Save(originOf(k.ids.identity()), k.cfg.Date())
-	final.savedData, final.nextToken = saved, max(final.nextToken, nextToken)
+	data, nextToken, saveErr := k.cfg.Data.Save(originOf(k.ids.identity()), k.cfg.Date())
+	final.savedData, final.nextToken = data, max(final.nextToken, nextToken)
 	deadline := k.local.graceDeadline()
 	if saveErr != nil {
 		deadline = time.Time{} // without a copy, the write only shortens the next cluster's wait
@@ -49,12 +46,12 @@ func (k *recordKeeper) retire(r *replica.Replica) (retired bool) {
 	if problem := errors.Join(saveErr, err); problem != nil {
 		k.cfg.Logger.Warn("the last voter stops without saving the lease data, which is lost with this data directory", "err", problem)
 	} else {
-		k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(saved))
+		k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(data))
 	}
 	if err != nil && saveErr == nil {
 		k.unsaved = &final
 	}
-	return err == nil
+	return err == nil && saveErr == nil
 }
 
 // finalState is what the only voter knows about its cluster once Raft has stopped.
@@ -156,62 +153,4 @@ func (k *recordKeeper) undoRetirement(ctx context.Context) (bool, error) {
 		id.RetiredTTL = 0
 		return true
 	})
-}
-
-// Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
-// have stopped, and Retire must have returned, because the next cluster may form at once.
-//
-// The directory is first marked for reset. The statement is then true even if the directory does return (G1). A voter
-// that has not retired may have the only copy of the data, so it takes that step only once the registry works. If the
-// registry stays unavailable, the voter stops as if it had crashed, and continues if its directory returns.
-func (m *Membership) Resign(retired bool) {
-	id, self := m.ids.identity(), m.local.describeForRegistry()
-	resigner, ok := m.cfg.Cluster.Registry().(cluster.Resigner)
-	if !ok || !m.cfg.Ephemeral || id.Restored { // a restored state that has not started keeps waiting
-		return
-	}
-	voter := hasMember(m.roster.voters(), id.ServerID)
-	var deadline time.Time // only a voter that has run Raft waits for the registry
-	if voter && m.local.currentReplica() != nil {
-		deadline = m.local.graceDeadline()
-	}
-	keep := voter && !retired && !id.ResetOnStart
-	markForReset := sync.OnceValue(func() error { return m.ids.markForReset(errors.New("its data directory is ephemeral")) })
-	err := retryUntil(deadline, func(ctx context.Context) error {
-		if keep {
-			if err := m.recordKeeper.prepareToDiscard(ctx, self); err != nil {
-				return err
-			}
-			keep = false
-		}
-		if err := markForReset(); !errors.Is(err, ErrRemoved) {
-			return permanentError{err}
-		}
-		return resigner.Resign(ctx, self)
-	})
-	const advice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log`
-	switch {
-	case keep:
-		m.cfg.Logger.Warn("keeping this data directory, because it has a vote and the registry is unavailable; "+
-			"start the node with it again, or, "+advice, "err", err)
-	case err != nil:
-		m.cfg.Logger.Warn("cannot record that this data directory is lost; "+advice, "err", err)
-	}
-}
-
-// prepareToDiscard returns an error if the registry would probably reject the resignation of self. Otherwise the
-// registry may just have recovered, so prepareToDiscard tries once more to save the data that retire could not.
-func (k *recordKeeper) prepareToDiscard(ctx context.Context, self cluster.Replica) error {
-	// In a database, Find writes the same row as Resign. A Load would also succeed on a server that is read-only.
-	self.Following = false // otherwise Find may return without a request
-	if _, err := k.cfg.Cluster.Registry().Find(ctx, self); err != nil || k.unsaved == nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, lateSaveTimeout)
-	defer cancel()
-	err := k.recordRetirement(ctx, *k.unsaved)
-	if err == nil { // retire has already logged the failure
-		k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(k.unsaved.savedData))
-	}
-	return nil
 }

@@ -1,0 +1,105 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
+)
+
+// lateSaveTimeout is the part of the time to resign that a further attempt to save the data may take.
+const lateSaveTimeout = retireTimeout / 3
+
+// Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
+// have stopped, and Retire must have returned, because the next cluster may form at once. saved is the result of Retire.
+//
+// A voter that has not saved may have the only copy of the data, so it resigns only once the registry works. If the
+// registry stays unavailable, the voter stops as if it had crashed, and continues if its directory returns.
+func (m *Membership) Resign(saved bool) {
+	id, self := m.ids.identity(), m.local.describeForRegistry()
+	resigner, ok := m.cfg.Cluster.Registry().(cluster.Resigner)
+	if !ok || !m.cfg.Ephemeral || id.Restored { // a restored state that has not started keeps waiting
+		return
+	}
+	voter := hasMember(m.roster.voters(), id.ServerID)
+	var deadline time.Time // only a voter that has run Raft waits for the registry
+	if voter && m.local.currentReplica() != nil {
+		deadline = m.local.graceDeadline()
+	}
+	keep := voter && !saved && !id.ResetOnStart
+	disable := sync.OnceValue(func() error { return m.disableDirectory(saved) })
+	err := retryUntil(deadline, func(ctx context.Context) (err error) {
+		if keep {
+			saved, err = m.recordKeeper.prepareToResign(ctx, self)
+			if err != nil {
+				return err
+			}
+			keep = false
+		}
+		if err := disable(); err != nil {
+			return permanentError{err}
+		}
+		return resigner.Resign(ctx, self)
+	})
+	const advice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log`
+	switch {
+	case keep:
+		m.cfg.Logger.Warn("keeping this data directory, because it has a vote and the registry is unavailable; "+
+			"start the node with it again, or, "+advice, "err", err)
+	case err != nil:
+		m.cfg.Logger.Warn("cannot record that this data directory is lost; "+advice, "err", err)
+	}
+}
+
+// disableDirectory ensures that the data directory, which is about to be declared lost, cannot run beside a replacement
+// of its cluster (G1). Usually it marks the directory for reset.
+//
+// The only voter keeps data that it has not saved, and marks the directory as retired instead. If that returns, it must
+// rewrite the record before it starts Raft, which fails once a replacement has formed. One of several voters cannot do
+// the same: its return would withdraw the declaration without restoring a majority, and the cluster, which could have been
+// replaced, would wait for an operator. Nor does a node that has failed, because its data may be the cause.
+func (m *Membership) disableDirectory(saved bool) error {
+	id, voters := m.ids.identity(), m.roster.voters()
+	if id.ResetOnStart {
+		return nil
+	}
+	voter := hasMember(voters, id.ServerID)
+	if voter && len(voters) == 1 && !saved && m.local.isLeavingForGood() {
+		m.cfg.Logger.Error("keeping this data directory, because it may have the only copy of the lease data; "+
+			"to keep the data, start the node with it before any other replica", "dir", m.cfg.Dir)
+		m.ids.enableWrites() // Raft may not have started
+		return m.ids.update(func(id *raftstore.Identity) bool {
+			id.RetiredTTL = max(id.RetiredTTL, minRecordedTTL)
+			return true
+		})
+	}
+	leaderless := m.local.currentReplica() == nil || m.local.timeWithoutLeader() >= voteHandoverTimeout
+	if !saved && (voter || id.Member && leaderless) {
+		m.cfg.Logger.Error("discarding this data directory, which may have the last copy of the lease data, "+
+			"so that the next cluster can form without an operator", "dir", m.cfg.Dir)
+	}
+	if err := m.ids.markForReset(errors.New("its data directory is ephemeral")); !errors.Is(err, ErrRemoved) {
+		return err
+	}
+	return nil
+}
+
+// prepareToResign returns an error if the registry would probably reject the resignation of self. Otherwise the
+// registry may just have recovered, so prepareToResign tries once more to save the data that retire could not.
+func (k *recordKeeper) prepareToResign(ctx context.Context, self cluster.Replica) (saved bool, err error) {
+	// In a database, Find writes the same row as Resign. A Load would also succeed on a server that is read-only.
+	self.Following = false // otherwise Find may return without a request
+	if _, err := k.cfg.Cluster.Registry().Find(ctx, self); err != nil || k.unsaved == nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lateSaveTimeout)
+	defer cancel()
+	if err := k.recordRetirement(ctx, *k.unsaved); err != nil {
+		return false, nil // retire has already logged the failure
+	}
+	k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(k.unsaved.savedData))
+	return true, nil
+}
