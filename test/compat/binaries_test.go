@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,7 +20,34 @@ import (
 	"github.com/raftlease/raftlease/test/process"
 )
 
-var binariesDir = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"; NAME-replica is testdata/replica")
+var (
+	binariesDir     = flag.String("binaries", "", "directory with the command of each release, named by its commit, and this build as \"current\"; NAME-replica is testdata/replica")
+	upgradeReleases = flag.String("upgrades", "", "the releases whose nodes are upgraded, separated by spaces")
+	replicaReleases = flag.String("replicas", "", "the releases whose replicas share jobs with this build, the oldest first, separated by spaces")
+)
+
+func skipWithoutBinaries(t *testing.T) {
+	if *binariesDir == "" {
+		t.Skip("needs the released binaries: run tools/check-compat")
+	}
+}
+
+// upgradeCases returns "RELEASE/VARIANT" for each variant and each release of -upgrades that is not too old for the test.
+func upgradeCases(t *testing.T, tooOld []string, variants ...string) (names []string) {
+	skipWithoutBinaries(t)
+	for _, release := range strings.Fields(*upgradeReleases) {
+		if slices.Contains(tooOld, release) {
+			continue
+		}
+		for _, variant := range variants {
+			names = append(names, release+"/"+variant)
+		}
+	}
+	if len(names) == 0 {
+		t.Fatalf("-upgrades is %q, want a release after %v", *upgradeReleases, tooOld)
+	}
+	return names
+}
 
 // threeNodes holds the IDs of a cluster of three nodes.
 var threeNodes = []string{"a", "b", "c"}
@@ -34,9 +62,7 @@ type processCluster struct {
 
 // newProcessCluster returns a cluster with these node IDs. It starts no node.
 func newProcessCluster(t *testing.T, ids ...string) *processCluster {
-	if *binariesDir == "" {
-		t.Skip("needs the released binaries: run tools/check-compat")
-	}
+	skipWithoutBinaries(t)
 	p := &processCluster{Cluster: process.NewCluster(t, "", ids...), t: t}
 	p.addrs = strings.Join(p.AddrList(), ",")
 	var err error
@@ -123,7 +149,7 @@ func (h *holders) awaitRenewals() {
 // A cluster that runs a release is upgraded to this build member by member, and then rolled back. Meanwhile, holders of
 // both versions keep their leases. Each replaced member becomes the leader once.
 func TestBinaries_RollingUpgradeAndBack(t *testing.T) {
-	for _, name := range []string{"4d25bd2/founders", "4d25bd2/record", "16d2c6d/founders", "16d2c6d/record", "fafea46/founders", "fafea46/record", "b5e3cb4/founders", "b5e3cb4/record"} {
+	for _, name := range upgradeCases(t, []string{"91b0821"}, "founders", "record") {
 		release, kind, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

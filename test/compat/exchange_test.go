@@ -12,7 +12,7 @@ import (
 // A release and this build take turns running on one directory, and each turn ends with a crash. Each version
 // must read the other's journal, schedule marks and backups.
 func TestBinaries_TakeTurnsOnOneDirectory(t *testing.T) {
-	for _, name := range []string{"16d2c6d/journal", "16d2c6d/boltdb", "fafea46/journal", "fafea46/boltdb", "b5e3cb4/journal", "b5e3cb4/boltdb"} {
+	for _, name := range upgradeCases(t, []string{"91b0821", "4d25bd2"}, "journal", "boltdb") {
 		release, logStore, _ := strings.Cut(name, "/")
 		versions := []string{release, "current"}
 		t.Run(name, func(t *testing.T) {

@@ -23,13 +23,15 @@ type jobCase struct {
 	state   string // the state at 03:10
 	options jobs.Options
 	// behavior is what the function does after it has saved a checkpoint: "succeed", "fail" or "block". A cron job
-	// succeeds before 03:00.
+	// succeeds before 03:00, unless the behavior is "fail-always". With "block-scheduled", a trigger succeeds.
 	behavior string
 	// events lists what happens to the job or its replica, as "TIME ACTION" with a time since midnight.
 	events []string
 	// next lists the calls from 03:10 to 04:10 if every call succeeds, as describeRun formats them.
 	next string
 }
+
+var everyTime = jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour}
 
 var jobCases = []jobCase{
 	{name: "cron/idle", state: "idle", behavior: "succeed", next: "04:00#1=03:00"},
@@ -52,6 +54,20 @@ var jobCases = []jobCase{
 	{name: "cron/overtaken", state: "retrying", behavior: "fail", options: jobs.Options{Attempts: 2, Backoff: 20 * time.Minute}, events: []string{"3h5m trigger"}, next: "03:00#2=03:05 03:05#2=03:05 04:00#1=03:05"},
 	{name: "cron/canceled", state: "canceled", behavior: "block", options: jobs.Options{Attempts: 2}, events: []string{"3h5m cancel"}, next: "04:00#1=03:00"},
 	{name: "cron/jitter", state: "idle", behavior: "succeed", options: jobs.Options{Jitter: time.Minute}, next: "04:00#1=03:00"},
+
+	// Releases before be943853 have none of the following cron jobs. All but the last two have unfinished times.
+	{name: "cron/unfinished", state: "failed", behavior: "fail-always", next: "04:00#1=03:00"},
+	{name: "cron/unfinished-rerun", state: "overdue", behavior: "fail-always", events: []string{"3h5m stop", "3h6m rerun-unfinished"}, next: "01:00#1=03:00 02:00#1=03:00 03:00#1=03:00 04:00#1=03:00"},
+	// The checkpoint of 03:00 is parked, because a trigger ran between that run and its restart.
+	{name: "cron/parked", state: "overdue", behavior: "block-scheduled", options: jobs.Options{Restartable: true}, events: []string{"3h4m pause", "3h5m stop", "3h6m trigger", "3h7m start", "3h8m stop", "3h9m resume"}, next: "03:00#1=03:00 04:00#1=03:00"},
+	// With EveryTime, the checkpoint of each time that fails is parked.
+	{name: "cron/every-time-failed", state: "failed", behavior: "fail-always", options: everyTime, next: "04:00#1="},
+	{name: "cron/every-time-rerun", state: "overdue", behavior: "fail-always", options: everyTime, events: []string{"3h5m stop", "3h6m rerun-unfinished"}, next: "01:00#1=01:00 02:00#1=02:00 03:00#1=03:00 04:00#1="},
+	{name: "cron/every-time-dismissed", state: "overdue", behavior: "fail-always", options: everyTime, events: []string{"3h4m stop", "3h5m dismiss", "3h6m rerun-unfinished"}, next: "01:00#1=01:00 02:00#1=02:00 04:00#1="},
+	{name: "cron/every-time-retrying", state: "retrying", behavior: "fail-always", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Attempts: 2, Backoff: 140 * time.Minute}, next: "01:00#2=01:00 04:00#1="},
+	{name: "cron/every-time-restarting", state: "overdue", behavior: "block", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Restartable: true}, events: []string{"3h5m stop"}, next: "03:00#1=03:00 04:00#1="},
+	{name: "cron/every-time-overdue", state: "overdue", behavior: "succeed", options: everyTime, events: []string{"1h30m stop"}, next: "02:00#1= 03:00#1= 04:00#1="},
+	{name: "cron/every-time-paused", state: "paused", behavior: "succeed", options: everyTime, events: []string{"1h30m pause-2h"}, next: "02:00#1= 03:00#1= 04:00#1="},
 
 	{name: "loop/running", state: "running", behavior: "block", next: "#1=saved"},
 	{name: "loop/crashed", state: "crashed", behavior: "block", events: []string{"3h5m kill"}, next: "#1=saved"},
@@ -137,10 +153,12 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 			checkpoint = run.ScheduledAt.Format("15:04")
 		}
 		err := run.Checkpoint(ctx, []byte(checkpoint))
+		early := c.kind() == "cron" && run.ScheduledAt.Hour() < 3 && c.behavior != "fail-always"
+		triggered := run.ScheduledAt.Minute() != 0
 		switch {
-		case err != nil || c.behavior == "succeed" || c.kind() == "cron" && run.ScheduledAt.Hour() < 3:
+		case err != nil || early || c.behavior == "succeed" || c.behavior == "block-scheduled" && triggered:
 			return err
-		case c.behavior == "block":
+		case c.behavior == "block" || c.behavior == "block-scheduled":
 			<-ctx.Done()
 		}
 		return errors.New("the database is down")
@@ -163,6 +181,10 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 			err = jobs.Resume(t.Context(), store, c.name)
 		case "rerun":
 			_, err = jobs.Rerun(t.Context(), store, c.name, time.Time{})
+		case "rerun-unfinished":
+			_, err = jobs.RerunUnfinished(t.Context(), store, c.name, time.Time{}, time.Time{})
+		case "dismiss":
+			_, err = jobs.Dismiss(t.Context(), store, c.name, time.Time{})
 		case "cancel":
 			err = jobs.Cancel(t.Context(), store, c.name)
 		case "trigger":

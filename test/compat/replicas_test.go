@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -16,8 +17,22 @@ import (
 	"github.com/raftlease/raftlease/test/process"
 )
 
-// replicaBuilds maps the start of a replica's name to its build.
-var replicaBuilds = map[string]string{"old": "fafea46", "second": "b5e3cb4", "new": "current"}
+// buildOf returns the build of a replica, whose name starts with "old" for the first release that has package jobs, with
+// "new" for this build, or with the commit of another release.
+func buildOf(replica string) string {
+	prefix, _, _ := strings.Cut(replica, "-")
+	return cmp.Or(map[string]string{"old": "fafea46", "new": "current"}[prefix], prefix)
+}
+
+// laterReleases returns the releases of -replicas after the first, the latest last.
+func laterReleases(t *testing.T) []string {
+	skipWithoutBinaries(t)
+	releases := strings.Fields(*replicaReleases)
+	if len(releases) < 2 || releases[0] != buildOf("old") {
+		t.Fatalf("-replicas is %q, want %s and a later release", *replicaReleases, buildOf("old"))
+	}
+	return releases[1:]
+}
 
 // replicaSet runs builds of testdata/replica against one node.
 type replicaSet struct {
@@ -54,8 +69,7 @@ func newReplicaSet(t *testing.T) *replicaSet {
 // add starts a replica, and waits until it competes for shards, which shows that it runs its jobs.
 func (s *replicaSet) add(name string, shutdownTimeout time.Duration) *replica {
 	s.t.Helper()
-	prefix, _, _ := strings.Cut(name, "-")
-	build := replicaBuilds[prefix]
+	build := buildOf(name)
 	cmd := exec.Command(programOf(build+"-replica"), "-addr", s.addrs, "-name", name, "-version", build, "-shutdown-timeout", shutdownTimeout.String())
 	cmd.Stdout = s.events
 	r := &replica{process.Start(s.t, cmd), name}

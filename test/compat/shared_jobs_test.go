@@ -25,7 +25,11 @@ func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
 	const shutdownTimeout = 200 * time.Millisecond // too short for the job "slow"
 	running := []*replica{s.add("old-a", shutdownTimeout), s.add("old-b", shutdownTimeout)}
 	awaitAllJobs("old")
-	for _, generation := range []string{"new-1", "second-", "new-2", "old-again-"} {
+	generations := []string{"new-first-"}
+	for _, release := range laterReleases(t) {
+		generations = append(generations, release+"-", "new-after-"+release+"-")
+	}
+	for _, generation := range append(generations, "old-again-") {
 		for i, suffix := range []string{"a", "b"} {
 			next := s.add(generation+suffix, shutdownTimeout)
 			started := len(s.starts("slow"))
@@ -45,7 +49,7 @@ func TestBinaries_ShareJobsThroughRolloutAndBack(t *testing.T) {
 	checkAttempts(t, s.starts("once"), 1)
 	checkAttempts(t, s.starts("failing"), 3)
 	checkAttempts(t, s.starts("slow"), 3)
-	if got := s.starts("migrate"); len(got) != 3 || !strings.HasPrefix(got[1].Replica, "new") {
+	if got := s.starts("migrate"); len(got) != 2+len(laterReleases(t)) || !strings.HasPrefix(got[1].Replica, "new") {
 		t.Errorf("the start-up task ran as %+v, want once for each version", got)
 	}
 }
@@ -171,20 +175,22 @@ func TestBinaries_ShareOneRun(t *testing.T) {
 		t.Errorf("the last run has the time %v, want %v", got, at)
 	}
 
-	t.Log("a run restarts on the second release and back, and that release obeys a cancellation")
 	s.remove(old)
-	trigger()
-	awaitStart(last, 1)
-	for _, name := range []string{"second-a", "new-e", "second-b"} {
-		next := s.add(name, 0)
-		s.remove(last)
-		awaitStart(next, 1)
-		last = next
+	for _, release := range laterReleases(t) {
+		t.Logf("a run restarts on %s and back, and that release obeys a cancellation", release)
+		trigger()
+		awaitStart(last, 1)
+		for _, name := range []string{release + "-a", "new-after-" + release, release + "-b"} {
+			next := s.add(name, 0)
+			s.remove(last)
+			awaitStart(next, 1)
+			last = next
+		}
+		must(t, jobs.Cancel(testContext(t), s.client, job))
+		awaitOutcome("canceled", "canceled")
 	}
-	must(t, jobs.Cancel(testContext(t), s.client, job))
-	awaitOutcome("canceled", "canceled")
 
-	t.Log("a time becomes unfinished on that release, and its rerun there finishes it")
+	t.Log("a time becomes unfinished on the latest release, and its rerun there finishes it")
 	for _, unfinished := range []int{1, 0} {
 		_, err = jobs.Rerun(testContext(t), s.client, job, time.Date(2024, 2, 29, 0, 0, 0, 0, time.UTC))
 		must(t, err)
@@ -200,4 +206,28 @@ func TestBinaries_ShareOneRun(t *testing.T) {
 		}
 	}
 	checkExclusiveAndContinuous(t, s.calls(job))
+}
+
+// The latest release and this build take turns with a job that has EveryTime. Each catches up on the times that passed
+// while neither was running, so every time runs once, in order.
+func TestBinaries_ShareEveryTime(t *testing.T) {
+	t.Parallel()
+	releases := laterReleases(t)
+	latest := releases[len(releases)-1]
+	s := newReplicaSet(t)
+	const job = "every"
+	for _, name := range []string{latest + "-a", "new-a", latest + "-b"} {
+		r, joined := s.add(name, testTimeout), time.Now()
+		eventually(t, name+" catches up", func() bool {
+			return slices.ContainsFunc(s.starts(job), func(c call) bool { return c.Time.After(joined) })
+		})
+		s.remove(r)
+		eventually(t, "two times pass without a replica", func() bool { return time.Since(s.status(job).Next) > time.Second })
+	}
+	starts := s.starts(job)
+	for i, c := range starts[1:] {
+		if c.Time.Sub(starts[i].Time) != time.Second {
+			t.Errorf("%+v follows %+v", c, starts[i])
+		}
+	}
 }

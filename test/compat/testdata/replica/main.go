@@ -45,8 +45,10 @@ func run() error {
 
 	// Decoding sets the fields that this build has, and ignores the others.
 	config, retried := jobs.Config{Replica: *name}, jobs.Options{Attempts: 3, Backoff: 100 * time.Millisecond}
+	var everyTime jobs.Options
 	err = errors.Join(json.Unmarshal(fmt.Appendf(nil, `{"ShutdownTimeout": %d}`, *shutdownTimeout), &config),
-		json.Unmarshal([]byte(`{"Restartable": true}`), &retried))
+		json.Unmarshal([]byte(`{"Restartable": true}`), &retried),
+		json.Unmarshal(fmt.Appendf(nil, `{"EveryTime": true, "CatchUp": %d}`, time.Hour), &everyTime))
 	if err != nil {
 		return err
 	}
@@ -62,6 +64,7 @@ func run() error {
 	runner := jobs.New(store, config)
 	runner.Startup("migrate", *version, report("migrate", succeed))
 	runner.Cron("once", "@every 1s", report("once", succeed))
+	runner.Cron("every", "@every 1s", report("every", succeed), everyTime)
 	runner.Cron("failing", "@every 2s", report("failing", func(context.Context) error { return errors.New("the database is down") }), retried)
 	runner.Cron("slow", "@every 3s", report("slow", func(ctx context.Context) error { return await(ctx, time.After(2*time.Second)) }), retried)
 	runner.Cron("manual", "0 0 29 2 *", report("manual", func(ctx context.Context) error { return await(ctx, input) }), retried)
