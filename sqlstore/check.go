@@ -11,7 +11,7 @@ import (
 // row until the transaction ends. No other owner can acquire the lease before then, even if g
 // expires in the meantime. The transaction's writes are therefore strictly exclusive, however long
 // the process pauses. tx must belong to the database that contains the store's table, and must not
-// be nil.
+// be nil. For a pgx.Tx, use the module github.com/raftlease/raftlease/integration/pgx.
 //
 // Call Check before the transaction reads any data that it relies on. After any error, roll back.
 // [lease.ErrLost] means that the grant has ended. After [lease.ErrUnavailable], the whole
@@ -47,7 +47,7 @@ func (s *Store) Check(ctx context.Context, tx *sql.Tx, g lease.Grant) error {
 	})
 	switch {
 	case err != nil:
-		return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, err))
+		return wrapOperation("check", g.Name, wrapWithCause(ctx, lease.ErrUnavailable, markSealed(err)))
 	case r == nil || !r.hasLiveGrant(g):
 		return r.lostError(g)
 	}

@@ -20,7 +20,7 @@ import (
 // long, and then writes all data in one transaction. Nothing may use the table until Import has returned nil. A wait
 // shorter than a TTL in from is [lease.ErrInvalid].
 //
-// Import refuses a table that has data or is in use, and a database whose clock would still issue tokens below
+// Import refuses a table that is sealed, has data or is in use, and a database whose clock would still issue tokens below
 // from.NextToken after the wait. After any error but [lease.ErrUnknownOutcome], it has written no row.
 func (s *Store) Import(ctx context.Context, from Contents, wait time.Duration) error {
 	if err := s.importContents(ctx, from, wait); err != nil {
@@ -34,6 +34,10 @@ func (s *Store) importContents(ctx context.Context, from Contents, wait time.Dur
 		return err
 	}
 	if err := s.Migrate(ctx); err != nil {
+		return err
+	}
+	// A backup without data writes no row, so a sealed table would seem ready. The real writes report other errors.
+	if err := s.tryInsert(ctx); errors.Is(err, ErrSealed) {
 		return err
 	}
 	before, err := s.readTable(ctx)

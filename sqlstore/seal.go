@@ -1,0 +1,155 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ErrSealed means that the table refuses all writes, because [Store.Seal] was called on it. It
+// comes together with [lease.ErrUnavailable], or with [lease.ErrUnknownOutcome] if an earlier
+// attempt of the same call may have been executed.
+var ErrSealed = errors.New("the table was sealed and grants nothing")
+
+// sealMarker appears in the database's error for a write to a sealed table, in any language of the server. It is all that
+// an earlier release shows of the reason, so it reads as a sentence.
+const sealMarker = "raftlease_table_is_sealed"
+
+// Seal makes the database refuse every insert into the table and every update of it, until
+// [Store.Unseal]. Call it before the service moves to another store: a replica that is started on
+// the table by mistake then cannot run a job, or obtain a token that is ahead of the new store's.
+//
+// The seal applies to all processes, including those of earlier releases. Their calls to acquire,
+// renew or release a lease, or to write its data, fail; in this release, with [ErrSealed]. A lease
+// that is held therefore expires within its TTL. Reads and [Store.Export] keep working, and the
+// table of [Config.Cluster] is not affected.
+//
+// The seal is a check constraint on PostgreSQL and SQL Server, so the user must be allowed to alter
+// the table. Elsewhere it is two triggers. Seal waits for open transactions on the table, for up to
+// Config.Timeout. It is idempotent. After an error the table may be sealed in part, so call it again.
+func (s *Store) Seal(ctx context.Context) error {
+	if err := s.setSeal(ctx, true); err != nil {
+		return fmt.Errorf("seal table %s: %w", s.table.quoted, err)
+	}
+	return nil
+}
+
+// Unseal undoes [Store.Seal], and needs the same privileges. Processes that are still running on
+// the table resume their work at once. It is idempotent.
+func (s *Store) Unseal(ctx context.Context) error {
+	if err := s.setSeal(ctx, false); err != nil {
+		return fmt.Errorf("unseal table %s: %w", s.table.quoted, err)
+	}
+	return nil
+}
+
+// setSeal adds or removes the seal, and then confirms the effect with a write.
+func (s *Store) setSeal(ctx context.Context, want bool) error {
+	if err := s.probeTable(ctx); err != nil { // a mistyped name must not freeze one of the application's tables
+		return fmt.Errorf("check that it is a lease table%s: %w", s.describeMissingColumns(ctx, err), err)
+	}
+	add, remove, err := s.sealStatements(ctx)
+	if err != nil {
+		return err
+	}
+	texts := remove
+	if want {
+		texts = add
+	}
+	c := &call{Store: s}
+	for _, text := range texts {
+		if err := c.retry(ctx, effectWrite, func(ctx context.Context) error { return s.exec(ctx, text) }); err != nil {
+			return err
+		}
+	}
+	err = s.tryInsert(ctx)
+	sealed := errors.Is(err, ErrSealed)
+	switch {
+	case err != nil && !sealed:
+		c.mayHaveWritten = len(texts) > 0
+		return c.finalError(ctx, fmt.Errorf("confirm it with a write: %v", err))
+	case want && !sealed:
+		return errors.New("the seal was added, but the database does not enforce it; check that its triggers and constraints are enabled")
+	case sealed && !want:
+		return errors.New("the table is still sealed, and this user cannot see its triggers; use one with the TRIGGER privilege")
+	}
+	return nil
+}
+
+// sealStatements returns the statements that add what is missing of the seal, and those that remove it.
+//
+// A constraint needs fewer privileges than a trigger, but only PostgreSQL and SQL Server can exempt the existing rows from
+// one. Every write of every release sets the column updated to a time, which the constraint rejects.
+func (s *Store) sealStatements(ctx context.Context) (add, remove []string, err error) {
+	alter, constraint := "ALTER TABLE "+s.table.quoted, sealMarker
+	switch s.dialect.name {
+	case Postgres.name:
+		drop := alter + " DROP CONSTRAINT IF EXISTS " + constraint
+		return []string{drop + ", ADD CONSTRAINT " + constraint + " CHECK (updated < 0) NOT VALID"}, []string{drop}, nil
+	case SQLServer.name:
+		constraint += "_" + s.table.name // must be unique in the schema
+		missing := "IF NOT EXISTS (SELECT 1 FROM sys.check_constraints WHERE parent_object_id = OBJECT_ID(N'" + s.table.quoted + "') AND name = N'" + constraint + "')\n"
+		return []string{missing + alter + " WITH NOCHECK ADD CONSTRAINT " + constraint + " CHECK (updated < 0)"},
+			[]string{alter + " DROP CONSTRAINT IF EXISTS " + constraint}, nil
+	}
+	triggers, err := s.Triggers(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	inSchema := func(name string) string {
+		return s.dialect.quoteTable(strings.TrimPrefix(s.table.schema+"."+name, "."))
+	}
+	for _, event := range []string{"update", "insert"} {
+		// Match only the suffix, because triggers keep their names when their table is renamed.
+		suffix := "_sealed_" + event
+		if i := slices.IndexFunc(triggers, func(name string) bool { return isSealTrigger(name, suffix) }); i >= 0 {
+			remove = append(remove, "DROP TRIGGER IF EXISTS "+inSchema(triggers[i]))
+		} else {
+			add = append(add, "CREATE TRIGGER "+inSchema(s.table.name+suffix)+" BEFORE "+strings.ToUpper(event)+s.refusingTriggerBody())
+		}
+	}
+	return add, remove, nil
+}
+
+// isSealTrigger reports whether name is the name of a table followed by suffix.
+func isSealTrigger(name, suffix string) bool {
+	table, ok := strings.CutSuffix(name, suffix)
+	return ok && isIdentifier(table)
+}
+
+// refusingTriggerBody returns the part of CREATE TRIGGER that follows the event. Every release classifies the trigger's
+// error as "not executed": on MySQL by its SQLSTATE, and with go-sqlite3 by the words "constraint failed".
+func (s *Store) refusingTriggerBody() string {
+	if s.dialect.embedded {
+		return " ON " + s.dialect.quote(s.table.name) + " BEGIN SELECT RAISE(ABORT, 'trigger constraint failed: " + sealMarker + "'); END"
+	}
+	return " ON " + s.table.quoted + " FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" + sealMarker + "'"
+}
+
+// tryInsert inserts a row and rolls it back. It returns ErrSealed for a sealed table. Unlike a query of the catalog, it
+// needs no privilege beyond those of the store.
+func (s *Store) tryInsert(ctx context.Context) error {
+	text := "INSERT INTO " + s.table.quoted + " (name, owner, token, ttl, expires, data_token, updated) VALUES ('raftlease seal probe', '-', 0, 0, 0, 0, 0)"
+	return (&call{Store: s}).retry(ctx, effectNone, func(ctx context.Context) error {
+		err := s.withSession(ctx, transactionAccess, func(tx session) error {
+			if _, err := tx.ExecContext(ctx, text); err != nil {
+				return err
+			}
+			return errPreconditionFailed
+		})
+		if errors.Is(err, errPreconditionFailed) {
+			return nil
+		}
+		return err
+	})
+}
+
+// markSealed wraps err in ErrSealed if the seal has caused it.
+func markSealed(err error) error {
+	if errors.Is(err, ErrSealed) || !strings.Contains(err.Error(), sealMarker) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrSealed, err)
+}
