@@ -106,6 +106,7 @@ const maxNewConnections = 5
 // finalError wraps err for the caller: in ErrUnknownOutcome if a write may have been executed, and otherwise in
 // ErrUnavailable. ErrClosed without a possible write is returned unchanged.
 func (c *call) finalError(ctx context.Context, err error) error {
+	err = markSealed(err)
 	switch {
 	case c.mayHaveWritten:
 		return wrapWithCause(ctx, lease.ErrUnknownOutcome, err)
