@@ -1,4 +1,4 @@
-package jobs
+package cronexpr
 
 import (
 	"cmp"
@@ -21,14 +21,14 @@ var (
 	rangeToSunday  = regexp.MustCompile(`^(?:(\w+)-)?7(?:/(\d+))?$`)
 )
 
-// releasedSchedule parses an expression as commit fafea46 does. Its next is nil if that release rejects the expression.
-func releasedSchedule(expression string, zone *time.Location) schedule {
+// releasedSchedule parses an expression as commit fafea46 does. Its Next is nil if that release rejects the expression.
+func releasedSchedule(expression string, zone *time.Location) Schedule {
 	fields := strings.Fields(strings.ToLower(expression))
-	s := schedule{expression: strings.Join(fields, " ")}
+	s := Schedule{Expression: strings.Join(fields, " ")}
 	if fields[0] == "@every" {
 		interval, err := time.ParseDuration(strings.Join(fields[1:], ""))
 		if err == nil && interval >= time.Second && interval%time.Millisecond == 0 {
-			s.next = lease.Every(interval)
+			s.Next = lease.Every(interval)
 		}
 		return s
 	}
@@ -40,7 +40,7 @@ func releasedSchedule(expression string, zone *time.Location) schedule {
 		return s
 	}
 	if next, err := lease.InZone(zone, parsed.Next); err == nil && !next(time.Now()).IsZero() {
-		s.zone, s.next = zone.String(), next
+		s.Zone, s.Next = zone.String(), next
 	}
 	return s
 }
@@ -110,8 +110,8 @@ func drawExpression(t *rapid.T) string {
 }
 
 // An expression that the last release accepts keeps its stored spelling and its times, also where the clocks change. The
-// exceptions are those of TestNewSchedule_RejectsWhatItWouldMisread, which the generator does not produce.
-func TestNewSchedule_KeepsReleasedTimes(t *testing.T) {
+// exceptions are those of TestParse_RejectsWhatItWouldMisread, which the generator does not produce.
+func TestParse_KeepsReleasedTimes(t *testing.T) {
 	// Australia/Lord_Howe is absent: after its jump of half an hour, robfig/cron returns a time that does not match.
 	zones := []string{"UTC", "Europe/Berlin", "America/New_York", "America/Santiago", "America/Havana", "Asia/Kathmandu"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -122,21 +122,21 @@ func TestNewSchedule_KeepsReleasedTimes(t *testing.T) {
 		for range 10 {
 			expression := drawExpression(t)
 			want := releasedSchedule(expression, zone)
-			if want.next == nil {
+			if want.Next == nil {
 				continue
 			}
-			got, err := newSchedule(expression, zone, time.LoadLocation)
-			if err != nil || got.expression != want.expression || got.zone != want.zone {
-				t.Fatalf("%q is stored as %q in %q, want %q in %q; error: %v", expression, got.expression, got.zone, want.expression, want.zone, err)
+			got, err := parse(expression, zone, time.LoadLocation)
+			if err != nil || got.Expression != want.Expression || got.Zone != want.Zone {
+				t.Fatalf("%q is stored as %q in %q, want %q in %q; error: %v", expression, got.Expression, got.Zone, want.Expression, want.Zone, err)
 			}
 			at := time.Date(2026, 1, 1, 0, 0, rapid.IntRange(0, 8*365*24*3600).Draw(t, "start"), 0, zone)
 			if _, change := at.ZoneBounds(); !change.IsZero() && rapid.Bool().Draw(t, "near a change of the clocks") {
 				at = change.Add(time.Duration(rapid.IntRange(-150, 90).Draw(t, "minutes")) * time.Minute)
 			}
 			for range 4 {
-				next := want.next(at)
-				if !got.next(at).Equal(next) {
-					t.Fatalf("%q in %v after %v: %v, want %v", expression, zone, at.In(zone), got.next(at).In(zone), next.In(zone))
+				next := want.Next(at)
+				if !got.Next(at).Equal(next) {
+					t.Fatalf("%q in %v after %v: %v, want %v", expression, zone, at.In(zone), got.Next(at).In(zone), next.In(zone))
 				}
 				at = next
 			}

@@ -1,4 +1,4 @@
-package jobs
+package cronexpr
 
 import (
 	"strings"
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestNewSchedule_RejectsWhatItWouldMisread(t *testing.T) {
+func TestParse_RejectsWhatItWouldMisread(t *testing.T) {
 	for expression, want := range map[string]string{
 		"0 9, 17 * * *":       `"0 9,17 * * *"`,
 		"0 9 ,17 * * *":       `"0 9,17 * * *"`,
@@ -25,16 +25,23 @@ func TestNewSchedule_RejectsWhatItWouldMisread(t *testing.T) {
 		"0 0 1,28-3 * *":      "not 28-3",
 		"0 15 10 ? * 6#3":     "such as FRI#3",
 	} {
-		if _, err := newSchedule(expression, nil, time.LoadLocation); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parse(expression, nil, time.LoadLocation); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", expression, err, want)
 		}
 	}
 }
 
-func TestNewSchedule_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
+func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 	for expression, want := range map[string]string{
 		"0 4 1-7 * */7":    "crontab requires both",
 		"0 4 */2 * MON":    "crontab requires both",
+		"0 0 8 1-7 * SAT":  "SAT#1",
+		"0 0 8 8-14 * 2":   "TUE#2",
+		"0 0 0 13 * FRI":   "Spring requires both",
+		"0 8 1-7 * 6":      "SAT#1",
+		"0 8 25-31 * fri":  "FRI#L",
+		"0 0 8 1-7 * *":    "",
+		"0 0 8 * * SAT#1":  "",
 		"0 0 12 ? * 2-6":   "Sunday in Quartz",
 		"*/90 * * * *":     "use @every",
 		"0 0/48 * * *":     "use @every",
@@ -51,9 +58,9 @@ func TestNewSchedule_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 		"@EVERY 1M":        "",
 		"@daily":           "",
 	} {
-		s, err := newSchedule(expression, nil, time.LoadLocation)
-		if err != nil || !strings.Contains(s.warning, want) || want == "" && s.warning != "" {
-			t.Errorf("%q: warning %q and error %v, want the warning %q", expression, s.warning, err, want)
+		s, err := parse(expression, nil, time.LoadLocation)
+		if err != nil || !strings.Contains(s.Warning, want) || want == "" && s.Warning != "" {
+			t.Errorf("%q: warning %q and error %v, want the warning %q", expression, s.Warning, err, want)
 		}
 	}
 }

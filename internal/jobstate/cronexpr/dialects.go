@@ -1,6 +1,7 @@
-package jobs
+package cronexpr
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -100,9 +101,8 @@ func fieldAmbiguity(fields []string) string {
 		return ""
 	}
 	day, weekday := all[dayField], all[weekdayField]
-	if (day[0] == '*' || weekday[0] == '*') && !everyValue.MatchString(day) && !everyValue.MatchString(weekday) {
-		return "it runs when the day or the weekday matches, as in Kubernetes, but crontab requires both if one starts with *; " +
-			"write the first Sunday of a month as SUN#1"
+	if warning := dayAmbiguity(day, weekday, len(fields) == fieldCount); warning != "" {
+		return warning
 	}
 	if day == "?" && numericWeekday.MatchString(weekday) {
 		return "weekday 1 is Monday here, but Sunday in Quartz and EventBridge; write weekdays as names"
@@ -115,6 +115,42 @@ func fieldAmbiguity(fields []string) string {
 		}
 	}
 	return ""
+}
+
+// dayAmbiguity returns a warning if an expression restricts both the day and the weekday, and its author may expect that
+// both must match. Otherwise it returns "".
+func dayAmbiguity(day, weekday string, hasSeconds bool) string {
+	const either = "it runs when the day or the weekday matches"
+	week, isWeek := weekOfMonth[day]
+	example := fmt.Sprintf("; write the %s %s of a month as %[2]s#%s",
+		cmp.Or(week.ordinal, "first"), weekdayName(weekday), cmp.Or(week.suffix, "1"))
+	switch {
+	case everyValue.MatchString(day) || everyValue.MatchString(weekday):
+		return ""
+	case day[0] == '*' || weekday[0] == '*':
+		return either + ", as in Kubernetes, but crontab requires both if one starts with *" + example
+	case hasSeconds:
+		return either + ", but Spring requires both" + example
+	case isWeek:
+		return either + ", so on each of those days" + example
+	}
+	return ""
+}
+
+// weekOfMonth has the ranges of days that people combine with a weekday to get one day of each month.
+var weekOfMonth = map[string]struct{ ordinal, suffix string }{
+	"1-7": {"first", "1"}, "1,2,3,4,5,6,7": {"first", "1"}, "8-14": {"second", "2"}, "15-21": {"third", "3"}, "22-28": {"fourth", "4"},
+	"29-31": {"fifth", "5"}, "24-30": {"last", "L"}, "25-31": {"last", "L"},
+}
+
+// weekdayName returns the name of the first weekday that a field lists, or SUN if the field starts with a wildcard.
+func weekdayName(field string) string {
+	for i, name := range []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"} {
+		if strings.HasPrefix(field, name) || strings.HasPrefix(field, strconv.Itoa(i)) {
+			return strings.ToUpper(name)
+		}
+	}
+	return "SUN"
 }
 
 // intervalAmbiguity is like fieldAmbiguity for an @every expression as its author typed it.

@@ -1,0 +1,135 @@
+// Package cronexpr parses the schedules of cron jobs, for the runner and for programs that present job records.
+package cronexpr
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/netresearch/go-cron"
+
+	"github.com/raftlease/raftlease/internal/base/input"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Schedule is a parsed cron expression. Two schedules are the same if Expression and Zone are.
+type Schedule struct {
+	// Expression is in lower case, with single spaces. Records store it and replicas of all releases compare it, so any
+	// further normalization would look like a changed schedule.
+	Expression string
+	Zone       string // empty for @every
+	Location   *time.Location
+	Next       lease.Schedule
+	Warning    string // why the expression may not mean what its author intended
+}
+
+// searchYears is the longest gap between two times of an expression: that of the fifth Monday of February.
+const searchYears = 40
+
+const (
+	expressionSyntax = `[second] minute hour day month weekday, such as "30 2 * * *", or a descriptor such as "@daily"`
+	zoneDatabaseHint = `this system has no time zone database: import _ "time/tzdata" in package main, or install tzdata`
+)
+
+var (
+	// RobfigCompat gives an expression the times that it has in Kubernetes, and in the records of running clusters.
+	cronParser = cron.MustNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow |
+		cron.Descriptor | cron.Extended | cron.RobfigCompat).WithMaxSearchYears(searchYears)
+
+	zonePrefix = regexp.MustCompile(`^(?:CRON_)?TZ=(\S*)\s*`)
+
+	errNoDate = errors.New("a date that exists")
+)
+
+// Parse parses expression in zone, which may be nil. The text of an error says what is allowed instead.
+func Parse(expression string, zone *time.Location) (Schedule, error) {
+	return parse(expression, zone, time.LoadLocation)
+}
+
+// OfRange returns the schedule that g names, or nil if this process cannot evaluate it. It is a [jobrecord.Parser].
+func OfRange(g jobrecord.Range) lease.Schedule {
+	zone, err := time.LoadLocation(g.Zone)
+	if err != nil {
+		return nil
+	}
+	s, err := Parse(g.Schedule, zone)
+	if err != nil {
+		return nil
+	}
+	return s.Next
+}
+
+func parse(expression string, zone *time.Location, loadZone func(string) (*time.Location, error)) (Schedule, error) {
+	text := strings.TrimSpace(expression)
+	if match := zonePrefix.FindStringSubmatch(text); match != nil {
+		named, err := loadZone(match[1])
+		if err != nil {
+			return Schedule{}, fmt.Errorf("a time zone such as Europe/Berlin (%w)", explainZoneError(err, loadZone))
+		}
+		if zone != nil && zone.String() != named.String() {
+			return Schedule{}, fmt.Errorf("no time zone, because Zone is %v", zone)
+		}
+		text, zone = text[len(match[0]):], named
+	}
+	fields := strings.Fields(strings.ToLower(text))
+	s := Schedule{Expression: strings.Join(fields, " "), Location: cmp.Or(zone, time.UTC)}
+	if len(fields) > 0 && fields[0] == "@every" {
+		interval, err := input.Duration(strings.Join(fields[1:], ""))
+		if err != nil || interval < time.Second || interval%time.Millisecond != 0 {
+			return s, errors.New(`an interval of at least 1s in whole milliseconds, such as "@every 90s" or "@every 1d"`)
+		}
+		s.Next, s.Warning = lease.Every(interval), intervalAmbiguity(text)
+		return s, nil
+	}
+	if err := checkMisreading(fields); err != nil {
+		return s, err
+	}
+	parsed, err := cronParser.Parse(s.Expression)
+	if err != nil {
+		return s, fmt.Errorf("%s (%w)", expressionSyntax, err)
+	}
+	spec, ok := parsed.(*cron.SpecSchedule)
+	if !ok { // a descriptor that needs the parser's own scheduler, such as @manual
+		return s, errors.New(expressionSyntax)
+	}
+	if min(spec.Second, spec.Minute, spec.Hour) == 0 {
+		return s, errNoDate // a field is a bare comma, and the search would visit every second of searchYears
+	}
+	s.Zone = s.Location.String()
+	s.Next, err = lease.InZone(s.Location, spec.Next)
+	if err != nil {
+		return s, fmt.Errorf("%s (%w)", expressionSyntax, err)
+	}
+	if s.Next(time.Now()).IsZero() {
+		return s, errNoDate
+	}
+	s.Warning = cmp.Or(localZoneWarning(s.Location, loadZone), fieldAmbiguity(fields))
+	return s, nil
+}
+
+// explainZoneError adds a hint to the error of loadZone if the cause is a missing zone database, as in an image that is
+// built from scratch.
+func explainZoneError(err error, loadZone func(string) (*time.Location, error)) error {
+	if _, missing := loadZone("Europe/Berlin"); missing != nil {
+		return fmt.Errorf("%w; %s", err, zoneDatabaseHint)
+	}
+	return err
+}
+
+// localZoneWarning returns a warning if zone is time.Local and the variable TZ names a zone that cannot be loaded.
+// Package time then uses UTC without reporting an error.
+func localZoneWarning(zone *time.Location, loadZone func(string) (*time.Location, error)) string {
+	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	if zone != time.Local || name == "" || strings.HasPrefix(name, "/") {
+		return ""
+	}
+	if _, err := loadZone(name); err != nil {
+		return fmt.Sprintf("the local time zone is UTC, because TZ cannot be loaded (%v)", explainZoneError(err, loadZone))
+	}
+	return ""
+}
