@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight stops job-search
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight fullsize stops job-search
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -36,7 +36,7 @@ chaos: ## RUNS faults of real processes, one after another
 busy: ## three replicas whose jobs use all CPU, for 5 minutes in each of four ways; as root for the quota
 	go test ./test/busy -v -count=1 -timeout 1h -busy.for=5m
 
-kubernetes: ## the manifests and examples/orders on a real control plane, as root; about 5 minutes
+kubernetes: ## the manifests and examples/orders on a real control plane, as root, with the programs in test/kubernetes/doc.go; about 5 minutes
 	go test ./test/kubernetes -v -count=1 -timeout 30m -lab
 
 kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
@@ -47,6 +47,10 @@ move: ## three replicas move from PostgreSQL to Raft and back; about 90 seconds
 
 badnight: ## one command repairs 1,000 failed cron jobs, on Raft and on PostgreSQL; about 5 minutes
 	go test ./test/external/badnight -v -count=1 -timeout 14m -badnight
+
+TENANTS ?= 5000
+fullsize: ## TENANTS cron jobs on three processes without disks, through a rollout, bad nights, a full stop and the repair; needs PostgreSQL
+	go test ./test/external/fullsize -v -count=1 -timeout 19m -fullsize.tenants=$(TENANTS)
 
 stops: ## 200 orderly stops of real processes without disks, in ten services at once; needs PostgreSQL
 	go test ./test/external/stop -v -count=1 -timeout 1h -parallel 10 -stop.services=10 -stop.rounds=20
