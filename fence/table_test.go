@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// fakeDB is a scripted database with at most one mark. It reports a fixed row count, as go-mssqldb does under
+// fakeDB is a scripted SQL Server with at most one mark. It reports a fixed row count, as go-mssqldb does under
 // NOCOUNT (0) or with an audit trigger (never 0). Real databases are tested in test/external/sql.
 type fakeDB struct {
 	token, uses int64 // token is 0 without a row
@@ -32,7 +32,13 @@ func (m *fakeDB) Close() error                                 { return nil }
 func (m *fakeDB) Commit() error                                { return nil }
 func (m *fakeDB) Rollback() error                              { return nil }
 func (m *fakeDB) NumInput() int                                { return 0 }
-func (m *fakeDB) Columns() []string                            { return []string{"token", "uses"} }
+
+func (m *fakeDB) Columns() []string {
+	if m.statement == familyQuery {
+		return []string{"family"}
+	}
+	return []string{"token", "uses"}
+}
 
 func (m *fakeDB) Prepare(text string) (driver.Stmt, error) {
 	m.statement = text
@@ -45,6 +51,10 @@ func (m *fakeDB) Query([]driver.Value) (driver.Rows, error) {
 }
 
 func (m *fakeDB) Next(row []driver.Value) error {
+	if m.statement == familyQuery {
+		row[0] = int64(familySQLServer)
+		return nil
+	}
 	if m.token == 0 || m.unreadRows == 0 {
 		return io.EOF
 	}
@@ -55,6 +65,9 @@ func (m *fakeDB) Next(row []driver.Value) error {
 
 func (m *fakeDB) Exec([]driver.Value) (driver.Result, error) {
 	if _, values, insert := strings.Cut(m.statement, "', "); insert {
+		if !strings.HasSuffix(values, ")") {
+			return nil, errors.New("incorrect syntax after VALUES")
+		}
 		_, err := fmt.Sscanf(values, "%d, %d", &m.token, &m.uses)
 		return driver.RowsAffected(m.rowCount), err
 	}

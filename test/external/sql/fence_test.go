@@ -3,6 +3,8 @@ package sqltest
 import (
 	"database/sql"
 	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -131,6 +133,97 @@ func TestFence_TableAndAnOldSnapshot(t *testing.T) {
 		}
 		if err := raise(old, 2); err == nil {
 			t.Error("token 2 was admitted after 3")
+		}
+	})
+}
+
+// The workers of a job's first run share a token, and find no mark yet. All of them pass, one after another. So do the first
+// runs of different jobs, whose missing rows lie in one gap of the index.
+func TestFence_TableAdmitsConcurrentFirstChecks(t *testing.T) {
+	run := func(t *testing.T, d database) {
+		const workers = 8
+		for _, leases := range []int{1, workers} {
+			marks, counter := d.createFenceTable(t), uniqueTable()
+			d.exec(t, "CREATE TABLE "+counter+" (id integer PRIMARY KEY, n integer)")
+			for i := range leases {
+				d.exec(t, fmt.Sprintf("INSERT INTO %s VALUES (%d, 0)", counter, i))
+			}
+			var all sync.WaitGroup
+			start := make(chan struct{})
+			for i := range workers {
+				tx := d.begin(t)
+				all.Go(func() {
+					defer tx.Rollback()
+					<-start
+					if err := incrementFenced(tx, marks, counter, i%leases); err != nil {
+						t.Errorf("%d leases: %v", leases, err)
+					}
+				})
+			}
+			close(start)
+			all.Wait()
+			if n := d.queryCount(t, "SELECT SUM(n) FROM "+counter); n != workers {
+				t.Errorf("%d leases: %d of %d increments remain", leases, n, workers)
+			}
+			d.exec(t, "DROP TABLE "+counter)
+		}
+	}
+	forEachDatabaseIn(t, []string{"postgres", "pgbouncer", "mariadb", "mysql"}, run)
+	t.Run("sqlite", func(t *testing.T) { run(t, openSQLiteWith(t, "&_pragma=busy_timeout(30000)")) })
+	for _, level := range []string{"READ-COMMITTED", "SERIALIZABLE"} {
+		t.Run("mariadb "+level, func(t *testing.T) { run(t, openMariaDBWith(t, "&tx_isolation='"+level+"'")) })
+		t.Run("mysql "+level, func(t *testing.T) { run(t, openMySQLWith(t, "&transaction_isolation='"+level+"'")) })
+	}
+}
+
+// incrementFenced reads a counter without a lock and writes it back. An increment is lost unless the fence serializes the
+// transactions, and lets each see the data of the one before.
+func incrementFenced(tx *sql.Tx, marks fence.Table, counter string, id int) error {
+	if err := marks.Check(bg, tx, fmt.Sprint("job/", id), 7); err != nil {
+		return err
+	}
+	var n int
+	if err := tx.QueryRowContext(bg, fmt.Sprintf("SELECT n FROM %s WHERE id = %d", counter, id)).Scan(&n); err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(bg, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", counter, n+1, id)); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// G7: a check that waits for the insert of the first mark is judged by that mark.
+func TestFence_TableWaitsForTheFirstMark(t *testing.T) {
+	forEachDatabaseIn(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
+		marks := d.createFenceTable(t)
+		d.table = string(marks)
+		for _, token := range []uint64{6, 7, 8} {
+			name, first, second := fmt.Sprint("job/", token), d.begin(t), d.begin(t)
+			must(t, marks.Check(bg, first, name, 7))
+			done := make(chan error, 1)
+			go func() { done <- marks.Check(bg, second, name, token) }()
+			d.awaitLockWait(t)
+			must(t, first.Commit())
+			err := <-done
+			if stale, ok := errors.AsType[*fence.StaleError](err); token < 7 && (!ok || stale.Highest != 7) || token >= 7 && err != nil {
+				t.Errorf("token %d after 7: error %v", token, err)
+			}
+			must(t, second.Rollback())
+		}
+	})
+}
+
+// A table that has lost its primary key keeps working while each lease has one row.
+func TestFence_TableWithoutPrimaryKey(t *testing.T) {
+	forEachDatabaseIn(t, engines, func(t *testing.T, d database) {
+		marks := d.createFenceTable(t)
+		d.replaceWithCopy(t, string(marks))
+		for _, token := range []uint64{7, 7, 9} {
+			tx := d.begin(t)
+			must(t, errors.Join(marks.Check(bg, tx, "job", token), tx.Commit()))
+		}
+		if err := marks.Check(bg, d.begin(t), "job", 8); !errors.Is(err, fence.ErrStale) {
+			t.Errorf("token 8 after 9: error %v, want ErrStale", err)
 		}
 	})
 }
