@@ -1,0 +1,40 @@
+package pgxfence
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// CheckTable is [fence.Table.Check] for a pgx transaction. It returns a [*fence.StaleError] if token
+// is lower than the mark of the lease name, and otherwise raises the mark to token. The mark stays
+// locked until tx ends, so all transactions of the lease take turns, even those with the same token.
+//
+// Call it before tx reads any data that it relies on. After any error, roll back tx. The transaction
+// may be retried unless the error matches [fence.ErrStale]. Do not call it in a nested transaction
+// that may be rolled back on its own, because that releases the lock. It panics if tx is nil.
+func CheckTable(ctx context.Context, tx pgx.Tx, marks fence.Table, name string, token uint64) error {
+	return withSQLTx(tx, func(tx *sql.Tx) error { return marks.Check(ctx, tx, name, token) })
+}
+
+// CheckStore is [sqlstore.Store.Check] for a pgx transaction. It verifies that g is the live grant,
+// and keeps other owners from acquiring the lease until tx ends. It blocks neither renewals nor the
+// holder's other transactions. tx must belong to the database that contains the store's table.
+//
+// Call it before tx reads any data that it relies on. After any error, roll back tx. [lease.ErrLost]
+// means that the grant has ended. After [lease.ErrUnavailable], the whole transaction may be retried.
+// A store whose dialect is not [sqlstore.Postgres] is [lease.ErrInvalid]. Do not call it in a nested
+// transaction that may be rolled back on its own, because that releases the lock. It panics if tx is nil.
+func CheckStore(ctx context.Context, tx pgx.Tx, store *sqlstore.Store, g lease.Grant) error {
+	if dialect := store.Dialect().String(); dialect != sqlstore.Postgres.String() {
+		var f lease.Faults
+		f.Add("store", dialect, "a store in the transaction's PostgreSQL database; use CheckTable with any other")
+		return f.Err()
+	}
+	return withSQLTx(tx, func(tx *sql.Tx) error { return store.Check(ctx, tx, g) })
+}
