@@ -7,8 +7,8 @@ import (
 
 // CommonStore is the interface that all stores of this module implement: *raftlease.Node,
 // *client.Client, *memstore.Store and *sqlstore.Store. A service that uses it can switch between
-// Raft and SQL by changing only the call that opens the store. The [Guarantee] changes with the
-// store; see [Job.Require].
+// Raft and SQL by changing the call that opens the store. Methods outside this interface, such as
+// sqlstore.Store.Check, do not carry over. The [Guarantee] changes with the store; see [Job.Require].
 type CommonStore interface {
 	Store
 	MultiStore
