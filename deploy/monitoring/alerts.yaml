@@ -145,6 +145,16 @@ groups:
       description: >-
         At the limit, the node rejects requests or connections. "raftlease cluster status --limits" shows all limits. The limits
         on names and data are configurable quotas.
+  # Such a job has no record, so the rules in jobs.yaml cannot see it. The leader counts its attempts.
+  - alert: RaftleaseJobUnregistered
+    expr: max by (job) (raftlease_jobs_unregistered) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.job }}: {{ $value }} jobs cannot register, and do not run"
+      description: >-
+        A quota is full; "raftlease cluster status --limits" shows which. Raise Quota.Data (--max-data) or Quota.Names (--max-names)
+        on all nodes, or delete old jobs with "raftlease jobs forget". The replicas' logs name the jobs.
   - alert: RaftleaseJobLostItsLease
     expr: sum by (job, name, reason) (increase(raftlease_job_losses_total[10m])) > 0
     labels: {severity: info}

@@ -241,3 +241,14 @@ tests:
     exp_samples:
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseScheduledRunMissed",alertstate="firing",severity="warning",job="o",name="x",event="skipped"}'}
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseScheduledRunMissed",alertstate="firing",severity="warning",job="o",name="x",event="interrupted"}'}
+
+- name: a full quota keeps jobs from registering until it is raised, and the leader changes meanwhile
+  interval: 1m
+  input_series:
+  - {series: 'raftlease_jobs_unregistered{job="o",instance="a"}', values: 794x4 0x10}
+  - {series: 'raftlease_jobs_unregistered{job="o",instance="b"}', values: 0x4 794x4 0x5}
+  promql_expr_test:
+  - expr: 'count by (job) (ALERTS{alertname="RaftleaseJobUnregistered",alertstate="firing"})'
+    eval_time: 6m
+    exp_samples: [{labels: '{job="o"}', value: 1}]
+  - {expr: ALERTS, eval_time: 11m, exp_samples: []}

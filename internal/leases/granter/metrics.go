@@ -15,6 +15,7 @@ type Metrics struct {
 	// Durations in seconds: of a renewal, of a quorum check, and from a deadline to its expiry.
 	Renewal, QuorumCheck, ExpiryDelay *metric.Histogram
 	TTLLeft                           *metric.Histogram // fraction of the TTL that was left when a renewal arrived
+	Rejected                          RejectedNames
 }
 
 // NewMetrics returns empty metrics.

@@ -39,16 +39,19 @@ func (g *Granter) Usage() Usage {
 }
 
 // checkQuota returns a *lease.FullError if r would exceed the quota.
-func (g *Granter) checkQuota(r Request) error {
+func (g *Granter) checkQuota(r Request) (err error) {
 	old, exists := g.machine.Get(r.Name)
 	names, data := g.machine.Size()
 	switch growth := len(r.Data) - len(old.Data); {
 	case r.Verb == Acquire && !exists && names >= g.cfg.Quota.Names:
-		return fullError("names", names, g.cfg.Quota.Names, "with a grant or data")
+		err = fullError("names", names, g.cfg.Quota.Names, "with a grant or data")
 	case r.Verb == Put && growth > 0 && data+growth > g.cfg.Quota.Data:
-		return fullError("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes in total, and this put adds %d: put empty data to delete the data of a lease", growth))
+		err = fullError("data", data, g.cfg.Quota.Data, fmt.Sprintf("bytes in total, and this put adds %d: put empty data to delete the data of a lease", growth))
 	}
-	return nil
+	if err != nil && len(old.Data) == 0 {
+		g.cfg.Metrics.Rejected.add(r.Name)
+	}
+	return err
 }
 
 // checkWaiterLimit returns a *lease.FullError if no further acquire may wait for s. g.mu is held; s may be nil.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/lease"
@@ -45,6 +46,32 @@ func TestGranter_Quota(t *testing.T) {
 		w.wantOK(put("b", "x", b, 0))
 		w.wantOK(w.do(releaseReq("b", "x", b)))
 		w.wantToken(w.do(acquireReq("c", "x", ttl)))
+	})
+}
+
+func TestGranter_CountsTheNamesThatAQuotaRejects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		w.quota = Quota{Names: 2, Data: 100}
+		rejected := &w.elect("n1", 1).cfg.Metrics.Rejected
+		put := func(name string, n int) result {
+			token := w.wantToken(w.do(acquireReq(name, "x", ttl)))
+			return w.do(Request{Verb: Put, Name: name, Owner: "x", Token: token, Data: make([]byte, n)})
+		}
+		w.wantOK(put("old.job", 60))
+		w.wantFullError(put("old.job", 101), "data") // it has data, so lists show it
+		for range 2 {
+			w.wantFullError(put("new.job", 60), "data")
+			w.wantFullError(w.do(acquireReq("third.job", "x", ttl)), "names")
+			w.wantFullError(w.do(acquireReq("lock", "x", ttl)), "names")
+		}
+		if n := rejected.Count(".job"); n != 2 {
+			t.Errorf("%d names, want 2", n)
+		}
+		time.Sleep(rejectionMemory + time.Second)
+		if n := rejected.Count(""); n != 0 {
+			t.Errorf("%d names a minute after the last refusal, want none", n)
+		}
 	})
 }
 

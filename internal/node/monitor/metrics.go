@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/base/metric"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 var warningKinds = []string{
@@ -83,6 +84,7 @@ func (o *Monitor) Metrics() []cluster.Metric {
 	const endedHelp = "Grants that ended while this node led, by the reason."
 	return append(all, leader, elections,
 		gauge("raftlease_waiting", "Acquires that are waiting for a lease. Always 0 on a follower.", float64(use.Waiters)),
+		gauge("raftlease_jobs_unregistered", "Jobs that a quota has kept from registering in the past minute, while this node led.", float64(m.Rejected.Count(jobrecord.Suffix))),
 		counter("raftlease_grants_total", "Leases granted while this node led.", float64(m.Granted.Load())),
 		counter("raftlease_refusals_total", "Acquires that were refused, because another owner had the lease.", float64(m.Refused.Load())),
 		withLabel(counter(ended, endedHelp, float64(m.Released.Load())), "reason", "released"),
