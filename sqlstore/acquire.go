@@ -36,10 +36,17 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 		var sendTime lease.Anchor
 		err = c.retry(ctx, effectWrite, func(ctx context.Context) error {
 			sendTime = lease.AnchorOn(c.config.Holder)
-			return c.withSession(ctx, writeAccess, func(in session) (err error) {
-				token, err = c.tryGrant(ctx, in, name, owner, ttl, seen)
-				return err
+			text, args := c.grantStatement(name, owner, ttl, seen)
+			batched, err := c.tryBatch(ctx, c.batcher.writes[text], args, func() error {
+				return c.withSession(ctx, writeAccess, func(in session) (err error) {
+					token, err = c.tryGrant(ctx, in, name, owner, ttl, seen)
+					return err
+				})
 			})
+			if batched != nil {
+				token = uint64(batched.token)
+			}
+			return err
 		})
 		switch {
 		case err != nil:
@@ -95,13 +102,19 @@ func (c *call) readPrecondition(ctx context.Context, name, owner string, last pr
 	return precondition{token: r.token}, nil
 }
 
-// tryGrant grants name if the precondition still holds, and returns the token. It returns 0 otherwise.
-func (c *call) tryGrant(ctx context.Context, in session, name, owner string, ttl time.Duration, seen precondition) (uint64, error) {
-	text := c.statements.acquire
+// grantStatement returns the write that grants name if the precondition still holds.
+func (c *call) grantStatement(name, owner string, ttl time.Duration, seen precondition) (text string, args []any) {
+	text = c.statements.acquire
 	if seen.firstGrant {
 		text = c.statements.first
 	}
-	token, changed, err := c.writeIn(ctx, in, text, []any{name, owner, seen.token, ttl.Milliseconds(), storedDurationMillis(ttl)})
+	return text, []any{name, owner, seen.token, ttl.Milliseconds(), storedDurationMillis(ttl)}
+}
+
+// tryGrant grants name if the precondition still holds, and returns the token. It returns 0 otherwise.
+func (c *call) tryGrant(ctx context.Context, in session, name, owner string, ttl time.Duration, seen precondition) (uint64, error) {
+	text, args := c.grantStatement(name, owner, ttl, seen)
+	token, changed, err := c.writeIn(ctx, in, text, args)
 	if seen.firstGrant && c.isDuplicate(err) {
 		return 0, nil
 	}

@@ -74,9 +74,7 @@ func (c *call) retry(ctx context.Context, e statementEffect, attempt func(ctx co
 			return nil
 		}
 		class, dead := c.classify(err), errors.Is(err, driver.ErrBadConn)
-		if e == effectWrite && (class == classUnknown || dead && !errors.As(err, new(notSentError))) {
-			c.mayHaveWritten = true
-		}
+		c.noteFailure(e, err)
 		retryable := class == classRetryable
 		if dead || class == classReadOnly && !c.dialect.embedded {
 			// After a switchover every pooled connection may lead to the old primary. When new
@@ -95,6 +93,13 @@ func (c *call) retry(ctx context.Context, e statementEffect, attempt func(ctx co
 			err = fmt.Errorf("%w, after %w", err, last)
 		}
 		return c.finalError(ctx, err)
+	}
+}
+
+// noteFailure sets mayHaveWritten if a write that failed with err may have been executed.
+func (c *call) noteFailure(e statementEffect, err error) {
+	if e == effectWrite && (c.classify(err) == classUnknown || errors.Is(err, driver.ErrBadConn) && !errors.As(err, new(notSentError))) {
+		c.mayHaveWritten = true
 	}
 }
 

@@ -94,6 +94,7 @@ func (c Config) Open(db *sql.DB, d Dialect) (*Store, error) {
 	if c.Listen != nil {
 		s.statements.release = strings.NewReplacer("{release}", s.statements.release, "{channel}", s.listener.channel).Replace(d.notifyingRelease)
 	}
+	s.batcher = newBatcher(s)
 	return s, nil
 }
 

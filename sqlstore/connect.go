@@ -60,6 +60,7 @@ func (c Config) Connect(ctx context.Context, driver, dsn string) (*Store, error)
 func (s *Store) Close() error {
 	s.cancel()
 	s.listener.close()
+	s.batcher.close()
 	if s.ownPool != nil {
 		s.ownPool.shrink.Stop()
 		return s.db.Close()

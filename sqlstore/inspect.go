@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -37,8 +38,15 @@ func (e *leaseRowWithData) toLeaseRecord(name string) (r lease.Record, ok bool) 
 
 // readRowWithData reads the row of name, with retries, and reports whether it exists.
 func (c *call) readRowWithData(ctx context.Context, name string) (e leaseRowWithData, found bool, err error) {
-	err = c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
-		found, err = c.lookupOne(ctx, c.statements.get, name, e.scanTargets()...)
+	err = c.retry(ctx, effectNone, func(ctx context.Context) error {
+		batched, err := c.tryBatch(ctx, c.batcher.read, []any{name}, func() (err error) {
+			found, err = c.lookupOne(ctx, c.statements.get, name, e.scanTargets()...)
+			return err
+		})
+		if batched != nil {
+			found = batched.row != nil
+			e = *cmp.Or(batched.row, new(leaseRowWithData))
+		}
 		return err
 	})
 	return e, found, err

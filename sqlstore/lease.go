@@ -71,11 +71,17 @@ func (c *call) updateLiveGrant(ctx context.Context, g lease.Grant, sendTime *lea
 // writeWithRetries executes a write and reports whether it changed a row. If sendTime is not nil, *sendTime is set to
 // the current time before each attempt.
 func (c *call) writeWithRetries(ctx context.Context, sendTime *lease.Anchor, text string, args ...any) (changed bool, err error) {
-	err = c.retry(ctx, effectWrite, func(ctx context.Context) (err error) {
+	err = c.retry(ctx, effectWrite, func(ctx context.Context) error {
 		if sendTime != nil {
 			*sendTime = lease.AnchorOn(c.config.Holder)
 		}
-		changed, err = c.write(ctx, text, args...)
+		batched, err := c.tryBatch(ctx, c.batcher.writes[text], args, func() (err error) {
+			changed, err = c.write(ctx, text, args...)
+			return err
+		})
+		if batched != nil {
+			changed = batched.token != 0
+		}
 		return err
 	})
 	return changed, err

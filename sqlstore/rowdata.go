@@ -46,19 +46,30 @@ func (t dataTable) TryUpdate(ctx context.Context, name string, ttl time.Duration
 	return changed, wrapOperation(operation, name, err)
 }
 
+// Batches implements rowdata.Table.
+func (t dataTable) Batches() bool { return t.store.batcher.read != nil }
+
 // ListTokens implements rowdata.Table.
 func (t dataTable) ListTokens(ctx context.Context, prefix string) ([]rowdata.Row, error) {
-	return t.list(ctx, t.store.statements.listTokens, prefix)
+	return t.list(ctx, t.store.statements.listTokens, prefix, t.store.dialect.prefixArgs(prefix))
 }
 
 // ListSince implements rowdata.Table.
 func (t dataTable) ListSince(ctx context.Context, prefix string, token uint64) ([]rowdata.Row, error) {
-	return t.list(ctx, t.store.statements.listSince, prefix, int64(max(token, 1)))
+	return t.list(ctx, t.store.statements.listSince, prefix, append(t.store.dialect.prefixArgs(prefix), int64(max(token, 1))))
 }
 
-func (t dataTable) list(ctx context.Context, text, prefix string, args ...any) (rows []rowdata.Row, err error) {
+// ListNamed implements rowdata.Table.
+func (t dataTable) ListNamed(ctx context.Context, names []string) ([]rowdata.Row, error) {
+	args, placeholders := make([]any, len(names)), make([]string, len(names))
+	for i, name := range names {
+		args[i], placeholders[i] = name, t.store.dialect.placeholder(i+1, "text")
+	}
+	return t.list(ctx, t.store.statements.listNamed+" ("+strings.Join(placeholders, ", ")+")", "", args)
+}
+
+func (t dataTable) list(ctx context.Context, text, prefix string, args []any) (rows []rowdata.Row, err error) {
 	c := &call{Store: t.store}
-	args = append(c.dialect.prefixArgs(prefix), args...)
 	err = c.retry(ctx, effectNone, func(ctx context.Context) error {
 		rows = rows[:0]
 		var token int64

@@ -31,6 +31,7 @@ type statements struct {
 
 	swap       string // name, a deadline, the token last read, data, the next token: writes the data of a released lease
 	listTokens string // Dialect.prefixArgs: a lookup of data_token and NULL, for each lease that has data
+	listNamed  string // names: a lookup of data_token and data, for each lease that has data; the caller appends the list of placeholders
 	listSince  string // Dialect.prefixArgs, the smallest data_token: a lookup of data_token and data
 }
 
@@ -122,6 +123,7 @@ const swapSQL = `{begin}UPDATE {leases} SET token = {by}, data = {data}, data_to
 
 const (
 	listTokensSQL = lookupSelect + `data_token, NULL` + lookupWhere + `{hasPrefix} AND data_token > 0`
+	listNamedSQL  = lookupSelect + `data_token, data` + lookupWhere + `data_token > 0 AND name IN`
 	listSinceSQL  = lookupSelect + `data_token, data` + lookupWhere + `{hasPrefix} AND data_token >= {since}`
 )
 
@@ -151,12 +153,14 @@ FROM ` + singleRowTable + ` LEFT JOIN {leases} ON name = {name}`
 ){options}`
 )
 
+// The lock modes of PostgreSQL. Only FOR UPDATE waits for Store.Check.
+const grantLock, holderLock = "UPDATE", "NO KEY UPDATE"
+
 // statements returns the SQL for a table.
 func (d Dialect) statements(table string) statements {
 	f, text := d.fragments, func(s, strength string) string {
 		return d.expandTemplate(s, table, "{strength}", strength, "{result}", "token")
 	}
-	const grantLock, holderLock = "UPDATE", "NO KEY UPDATE" // only FOR UPDATE waits for Store.Check
 	read, first := cmp.Or(f.read, readSQL), cmp.Or(f.firstGrant, firstGrantSQL)
 	return statements{
 		schema: text(schemaSQL, ""), probe: text(probeSQL, ""),
@@ -164,7 +168,7 @@ func (d Dialect) statements(table string) statements {
 		first: text(first, ""), acquire: text(acquireSQL, grantLock), renew: text(renewSQL, holderLock),
 		release: text(releaseSQL, holderLock), put: text(putSQL, holderLock), shorten: text(shortenSQL, holderLock),
 		check: text(f.check, ""),
-		swap:  text(swapSQL, ""), listTokens: text(listTokensSQL, ""), listSince: text(listSinceSQL, ""),
+		swap:  text(swapSQL, ""), listTokens: text(listTokensSQL, ""), listNamed: text(listNamedSQL, ""), listSince: text(listSinceSQL, ""),
 	}
 }
 

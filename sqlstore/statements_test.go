@@ -20,6 +20,9 @@ func TestDialect_StatementsMatchGoldenFiles(t *testing.T) {
 	for _, d := range Dialects() {
 		t.Run(d.String(), func(t *testing.T) {
 			got := formatStatements(statementsOf(t, d, Config{Table: "app.leases"})) + formatStatements(d.clusterStatements(d.quoteTable("app.leases"+clusterSuffix)))
+			if d.name == Postgres.name {
+				got += "-- The statements of batches\n\n" + formatStatements(newBatchStatements(d.quoteTable("app.leases"), "app.leases"))
+			}
 			path := filepath.Join("testdata", d.String()+".sql")
 			if *update {
 				if err := os.WriteFile(path, []byte(got), 0o644); err != nil {

@@ -12,7 +12,7 @@ import (
 
 // Store is a [lease.CommonStore] that keeps each lease in a row of a table. It is safe for
 // concurrent use, and any number of Stores and processes may share a table. It runs no goroutine,
-// except for [Config.Listen] while a job is waiting.
+// except for [Config.Listen] while a job is waiting, and for the statements that jobs share.
 type Store struct {
 	db         *sql.DB
 	ownPool    *ownPool // nil unless Connect opened db
@@ -21,6 +21,7 @@ type Store struct {
 	table      *table
 	config     Config // with defaults
 	listener   releaseListener
+	batcher    *batcher
 	dataOffer
 
 	lifetime context.Context // canceled by Close

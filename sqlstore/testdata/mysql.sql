@@ -116,6 +116,11 @@ SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
   OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, data_token, NULL
 FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON name LIKE ?1 ESCAPE '!' AND data_token > 0;
 
+-- listNamed
+SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
+  OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN `app`.`leases` ON data_token > 0 AND name IN;
+
 -- listSince
 SELECT (CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only
   OR /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */), name, data_token, data

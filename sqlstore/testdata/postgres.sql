@@ -118,6 +118,10 @@ RETURNING token;
 SELECT current_setting('transaction_read_only')::boolean, name, data_token, NULL
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= $1::text AND name < $2::text AND data_token > 0;
 
+-- listNamed
+SELECT current_setting('transaction_read_only')::boolean, name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON data_token > 0 AND name IN;
+
 -- listSince
 SELECT current_setting('transaction_read_only')::boolean, name, data_token, data
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= $1::text AND name < $2::text AND data_token >= $3::bigint;
@@ -152,4 +156,92 @@ FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases_cluster" ON name >= $1::text
 
 -- forget
 DELETE FROM "app"."leases_cluster" WHERE name >= $1::text AND name < $2::text AND updated < floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint - 2592000000;
+
+-- The statements of batches
+
+-- read
+SELECT w_name, owner, token, ttl, expires, floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint, current_setting('transaction_read_only')::boolean, data_token, data
+FROM unnest($1::text[]) AS w(w_name) LEFT JOIN LATERAL (SELECT * FROM "app"."leases" WHERE name = w_name LIMIT 2) AS l ON true;
+
+-- first
+INSERT INTO "app"."leases" (name, owner, token, ttl, expires, data_token, updated)
+SELECT w_name, w_owner, floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint, w_ttl, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint + w_length, 0, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint
+FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[], $5::bigint[]) AS w(w_name, w_owner, w_token, w_ttl, w_length)
+WHERE floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint >= w_token AND (SELECT set_config('lock_timeout', '250ms', true)) IS NOT NULL ON CONFLICT (name) DO NOTHING
+RETURNING name, token;
+
+-- acquire
+WITH "the calls" AS MATERIALIZED (
+  SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[], $5::bigint[]) AS w(w_name, w_owner, w_token, w_ttl, w_length)
+), "the rows" AS MATERIALIZED (
+  SELECT w.*, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS w_now FROM "the calls" AS w, LATERAL (SELECT FROM "app"."leases" WHERE name = w_name FOR UPDATE SKIP LOCKED) AS l
+), "the changes" AS (
+UPDATE "app"."leases" SET
+  token   = CASE
+    WHEN owner = w_owner AND expires > w_now THEN token
+    WHEN token < w_now * 1000 THEN w_now * 1000
+    ELSE token + 1 END,
+  ttl     = CASE WHEN ttl > w_ttl AND expires > w_now + w_length THEN ttl ELSE w_ttl END,
+  expires = CASE
+    WHEN ttl <= w_ttl OR expires <= w_now + w_length THEN w_now + w_length
+    WHEN expires > w_now + ttl + ttl / 1000 + 2 + 16 THEN w_now + ttl + ttl / 1000 + 2 + 16
+    ELSE expires END,
+  updated = w_now,
+  owner   = w_owner
+FROM "the rows"
+WHERE name = w_name AND token = w_token AND (owner = '' OR owner = w_owner OR expires <= w_now)
+RETURNING name, token
+)
+SELECT name, token FROM "the changes"
+UNION ALL
+SELECT w_name, 0 FROM "the calls"
+WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
+
+-- release
+WITH "the calls" AS MATERIALIZED (
+  SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[]) AS w(w_name, w_owner, w_token)
+), "the rows" AS MATERIALIZED (
+  SELECT w.*, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS w_now FROM "the calls" AS w, LATERAL (SELECT FROM "app"."leases" WHERE name = w_name FOR NO KEY UPDATE SKIP LOCKED) AS l
+), "the changes" AS (
+UPDATE "app"."leases" SET owner = '', ttl = 0, expires = 0, updated = w_now
+FROM "the rows"
+WHERE name = w_name AND owner = w_owner AND token = w_token
+RETURNING name, token
+)
+SELECT name, token FROM "the changes", LATERAL pg_notify('app.leases', name) AS n
+UNION ALL
+SELECT w_name, 0 FROM "the calls"
+WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
+
+-- put
+WITH "the calls" AS MATERIALIZED (
+  SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[], $4::int[], $5::int[], $6::bigint[]) AS w(w_name, w_owner, w_token, w_start, w_size, w_by)
+), "the rows" AS MATERIALIZED (
+  SELECT w.*, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS w_now FROM "the calls" AS w, LATERAL (SELECT FROM "app"."leases" WHERE name = w_name FOR NO KEY UPDATE SKIP LOCKED) AS l
+), "the changes" AS (
+UPDATE "app"."leases" SET data = substring($7::bytea FROM w_start FOR w_size), data_token = w_by, updated = w_now
+FROM "the rows"
+WHERE name = w_name AND owner = w_owner AND token = w_token AND expires > w_now
+RETURNING name, token
+)
+SELECT name, token FROM "the changes"
+UNION ALL
+SELECT w_name, 0 FROM "the calls"
+WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
+
+-- swap
+WITH "the calls" AS MATERIALIZED (
+  SELECT * FROM unnest($1::text[], $2::bigint[], $3::bigint[], $4::int[], $5::int[], $6::bigint[]) AS w(w_name, w_deadline, w_token, w_start, w_size, w_by)
+), "the rows" AS MATERIALIZED (
+  SELECT w.*, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS w_now FROM "the calls" AS w, LATERAL (SELECT FROM "app"."leases" WHERE name = w_name FOR NO KEY UPDATE SKIP LOCKED) AS l
+), "the changes" AS (
+UPDATE "app"."leases" SET token = w_by, data = substring($7::bytea FROM w_start FOR w_size), data_token = w_by, updated = floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint
+FROM "the rows"
+WHERE name = w_name AND token = w_token AND owner = '' AND floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint < w_deadline
+RETURNING name, token
+)
+SELECT name, token FROM "the changes"
+UNION ALL
+SELECT w_name, 0 FROM "the calls"
+WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
 

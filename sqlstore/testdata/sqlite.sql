@@ -84,6 +84,10 @@ RETURNING token;
 SELECT 0, name, data_token, NULL
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= ?1 AND name < ?2 AND data_token > 0;
 
+-- listNamed
+SELECT 0, name, data_token, data
+FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON data_token > 0 AND name IN;
+
 -- listSince
 SELECT 0, name, data_token, data
 FROM (SELECT 1 AS n) AS one LEFT JOIN "app"."leases" ON name >= ?1 AND name < ?2 AND data_token >= ?3;

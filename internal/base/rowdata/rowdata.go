@@ -27,7 +27,27 @@ type Table interface {
 
 	// ListSince returns the leases under prefix whose data was written with token or a larger one, in any order.
 	ListSince(ctx context.Context, prefix string, token uint64) ([]Row, error)
+
+	// ListNamed returns those of a few leases that have data, in any order and with one statement. names must not be empty.
+	ListNamed(ctx context.Context, names []string) ([]Row, error)
+
+	// Batches reports whether the store obeys [WithBatching].
+	Batches() bool
 }
+
+type batchingKey struct{}
+
+// WithBatching returns a context whose calls to a store may share statements with the concurrent calls that have such a context. The
+// store then bounds the connections that they use. That applies to Get, Acquire, Put, Release and TryUpdate.
+//
+// The store repeats a write whose shared statement has no response, and that statement may still be executed later. So a Put with
+// this context must not be followed by another one under the same grant.
+func WithBatching(ctx context.Context) context.Context {
+	return context.WithValue(ctx, batchingKey{}, true)
+}
+
+// IsBatching reports whether ctx comes from [WithBatching].
+func IsBatching(ctx context.Context) bool { return ctx.Value(batchingKey{}) != nil }
 
 // Offer is embedded in a store that has a Table.
 type Offer struct {

@@ -32,6 +32,38 @@ func (l *Lister) List(ctx context.Context, prefix string) (map[string]rowdata.Ro
 	return records, err
 }
 
+// maxNamedReads is the largest number of records that Poll reads by their names, which spares it the other leases under the prefix.
+const maxNamedReads = 16
+
+// Poll is List for the named jobs, whose names start with prefix. The result may have other records too. On a SQL table, it takes
+// one statement if no record has changed.
+func (l *Lister) Poll(ctx context.Context, prefix string, jobs []string) (map[string]rowdata.Row, error) {
+	if len(jobs) > maxNamedReads {
+		return l.List(ctx, prefix)
+	}
+	names, records := make([]string, len(jobs)), map[string]rowdata.Row{}
+	for i, job := range jobs {
+		names[i] = job + jobrecord.Suffix
+	}
+	if table := rowdata.For(l.Store); table != nil && len(names) > 0 {
+		rows, err := table.ListNamed(ctx, names)
+		for _, r := range rows {
+			records[r.Name] = r
+		}
+		return records, err
+	}
+	for _, name := range names {
+		companion, err := GetLease(ctx, l.Store, name)
+		if err != nil {
+			return nil, err
+		}
+		if len(companion.Data) > 0 {
+			records[name] = rowdata.Row{Name: name, Token: companion.DataToken, Data: companion.Data}
+		}
+	}
+	return records, nil
+}
+
 // refresh identifies a version of a record by its token, because a writer stores one version per grant. It compares every
 // token instead of asking for recent changes, so it also sees a deletion, a slow commit and a failover that loses commits.
 func (l *Lister) refresh(ctx context.Context, table rowdata.Table, prefix string) (map[string]rowdata.Row, error) {

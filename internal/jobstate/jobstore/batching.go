@@ -1,0 +1,48 @@
+package jobstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Batching returns a view of store whose concurrent calls share statements, or nil if store cannot do that. Renewals and lists
+// stay separate. The caller must put at most one value under each grant; see rowdata.WithBatching.
+func Batching(store Store) Store {
+	table := rowdata.For(store)
+	if table == nil || !table.Batches() {
+		return nil
+	}
+	s := &batchingStore{Store: store}
+	s.Offer = rowdata.NewOffer(s, batchingTable{table})
+	return s
+}
+
+type batchingStore struct {
+	Store
+	rowdata.Offer
+}
+
+func (s *batchingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	return s.Store.Acquire(rowdata.WithBatching(ctx), name, owner, ttl)
+}
+
+func (s *batchingStore) Release(ctx context.Context, g lease.Grant) error {
+	return s.Store.Release(rowdata.WithBatching(ctx), g)
+}
+
+func (s *batchingStore) Get(ctx context.Context, name string) (lease.Record, error) {
+	return s.Store.Get(rowdata.WithBatching(ctx), name)
+}
+
+func (s *batchingStore) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	return s.Store.Put(rowdata.WithBatching(ctx), g, data)
+}
+
+type batchingTable struct{ rowdata.Table }
+
+func (t batchingTable) TryUpdate(ctx context.Context, name string, ttl time.Duration, change func([]byte) ([]byte, error)) (bool, error) {
+	return t.Table.TryUpdate(rowdata.WithBatching(ctx), name, ttl, change)
+}

@@ -1,0 +1,222 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// A batch is one statement that does the work of the same statement for several leases. Only calls whose context comes from
+// rowdata.WithBatching take part.
+//
+// A batch changes no rule: each of its rows is written under the conditions of the single statement, which make a write
+// harmless if it is executed late or twice. So a batch is only a first try. If it fails in any way, each call sends its single
+// statement, and gets an error of its own.
+const (
+	// maxBatchRows and maxBatchBytes bound a batch, and with it the time for which its rows are locked.
+	maxBatchRows  = 128
+	maxBatchBytes = 1 << 20
+
+	// maxBatches bounds the batches in flight, and so the connections that a burst needs.
+	maxBatches = 3
+
+	// batchLinger is how long a call waits for the batches in flight before another one starts. Without any in flight, it
+	// does not wait.
+	batchLinger = 3 * time.Millisecond
+
+	// batchTimeout is how long the calls of a batch wait for its response. It is short, because a dead connection or a slow
+	// trigger on one row delays them all.
+	batchTimeout = 2 * time.Second
+
+	// maxSingles bounds the statements that follow failed batches, which leaves connections for renewals.
+	maxSingles = 8
+)
+
+var errRowLocked = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
+
+// batchKind is one kind of statement, with the calls that wait for it.
+type batchKind struct {
+	effect statementEffect
+	// execute sends one statement for the requests, whose names differ, and sets their results.
+	execute func(ctx context.Context, requests map[string]*batchRequest) error
+	queue   []*batchRequest // guarded by batcher.mu
+}
+
+// batchRequest is the part of one call in a batch.
+type batchRequest struct {
+	ctx     context.Context
+	args    []any // those of the single statement; the first is the lease's name
+	queued  time.Time
+	done    chan struct{} // closed when the batch has ended
+	sent    bool          // guarded by batcher.mu
+	err     error         // of the whole batch
+	locked  bool          // a write has skipped the row
+	token   int64         // of the row that a write has changed, or 0
+	row     *leaseRowWithData
+	dbMicro int64 // the database's time at a read
+}
+
+// batcher collects the calls that are ready together. It runs a goroutine for each batch in flight.
+type batcher struct {
+	store   *Store
+	read    *batchKind
+	writes  map[string]*batchKind // by the text of the single statement
+	kinds   []*batchKind
+	singles chan struct{} // a semaphore
+	senders sync.WaitGroup
+
+	mu       sync.Mutex
+	inFlight int
+	linger   *time.Timer // nil unless it is running
+}
+
+// tryBatch executes a statement as part of a batch if ctx allows that, and returns the request with its result. Otherwise, or if
+// the batch fails, it returns nil and the error of single, which must execute the statement alone. kind may be nil.
+//
+// A batch never waits for a locked row, which would delay its other rows. The call tries again instead, and so it does not
+// occupy a connection either.
+func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single func() error) (*batchRequest, error) {
+	if kind == nil || !rowdata.IsBatching(ctx) {
+		return nil, single()
+	}
+	for delay := (backoff{}); ; {
+		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{})}
+		if err := c.batcher.await(kind, r); err != nil {
+			return nil, err
+		}
+		if r.err != nil {
+			c.noteFailure(kind.effect, r.err)
+			if errors.Is(r.err, lease.ErrClosed) {
+				return nil, r.err
+			}
+			break
+		}
+		if !r.locked {
+			return r, nil
+		}
+		if delay.wait(ctx); ctx.Err() != nil {
+			return nil, notSentError{error: errRowLocked}
+		}
+	}
+	select {
+	case c.batcher.singles <- struct{}{}:
+		defer func() { <-c.batcher.singles }()
+		return nil, single()
+	case <-ctx.Done():
+		return nil, notSentError{error: ctx.Err()}
+	}
+}
+
+// await queues r, and waits until its batch or its context has ended. After an error, the caller must not read r.
+func (b *batcher) await(kind *batchKind, r *batchRequest) error {
+	b.mu.Lock()
+	kind.queue = append(kind.queue, r)
+	b.dispatch(b.inFlight == 0 || len(kind.queue)%maxBatchRows == 0)
+	b.mu.Unlock()
+	select {
+	case <-r.done:
+		return nil
+	case <-r.ctx.Done():
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r.sent {
+		return r.ctx.Err()
+	}
+	kind.queue = slices.DeleteFunc(kind.queue, func(other *batchRequest) bool { return other == r })
+	return notSentError{error: r.ctx.Err()}
+}
+
+// dispatch starts a sender for the waiting calls, at once or after batchLinger. If maxBatches are in flight, the first of them
+// that ends takes over. The caller holds b.mu.
+func (b *batcher) dispatch(atOnce bool) {
+	switch {
+	case b.inFlight == maxBatches || b.store.lifetime.Err() != nil:
+	case atOnce:
+		b.inFlight++
+		b.senders.Go(b.send)
+	case b.linger == nil:
+		b.linger = time.AfterFunc(batchLinger, func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.linger = nil
+			if kind := b.longestWaiting(); kind != nil {
+				b.dispatch(time.Since(kind.queue[0].queued) >= batchLinger)
+			}
+		})
+	}
+}
+
+// longestWaiting returns the kind with the oldest request, or nil if no call waits. The caller holds b.mu.
+func (b *batcher) longestWaiting() (oldest *batchKind) {
+	for _, kind := range b.kinds {
+		if len(kind.queue) > 0 && (oldest == nil || kind.queue[0].queued.Before(oldest.queue[0].queued)) {
+			oldest = kind
+		}
+	}
+	return oldest
+}
+
+// send executes batches until no call waits.
+func (b *batcher) send() {
+	for {
+		runtime.Gosched() // the calls that became ready together can join the batch
+		kind, requests, ctx := b.take()
+		if kind == nil {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), batchTimeout)
+		err := b.store.runAttempt(ctx, func(ctx context.Context) error { return kind.execute(ctx, requests) })
+		cancel()
+		for _, r := range requests {
+			r.err = err
+			close(r.done)
+		}
+	}
+}
+
+// take removes the next batch from its queue, and returns it with the context of its first call. If no call waits, it returns a nil
+// kind, and the sender must end.
+func (b *batcher) take() (kind *batchKind, requests map[string]*batchRequest, ctx context.Context) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	kind = b.longestWaiting()
+	if kind == nil {
+		b.inFlight--
+		return nil, nil, nil
+	}
+	ctx, requests = kind.queue[0].ctx, make(map[string]*batchRequest, min(len(kind.queue), maxBatchRows))
+	size := 0
+	kind.queue = slices.DeleteFunc(kind.queue, func(r *batchRequest) bool {
+		name := r.args[0].(string)
+		if len(requests) == maxBatchRows || size >= maxBatchBytes || requests[name] != nil { // a statement changes a row only once
+			return false
+		}
+		for _, arg := range r.args {
+			data, _ := arg.([]byte)
+			size += len(data)
+		}
+		requests[name], r.sent = r, true
+		return true
+	})
+	if b.longestWaiting() != nil {
+		b.dispatch(false)
+	}
+	return kind, requests, ctx
+}
+
+// close waits for the batches in flight, which the end of the store's lifetime has canceled.
+func (b *batcher) close() {
+	b.mu.Lock() // a dispatch that has not seen that end has started its sender by now
+	if b.linger != nil {
+		b.linger.Stop()
+	}
+	b.mu.Unlock()
+	b.senders.Wait()
+}
