@@ -28,7 +28,10 @@ FILE. An existing file is replaced only when the new backup is complete; a symbo
 followed. The file contains the data of all leases, and only its owner can read it.
 
 FILE may be a pipe, or - for standard output. The backup is then verified in memory before
-any of it is written. With standard output, the summary goes to standard error.`,
+any of it is written. With standard output, the summary goes to standard error.
+
+The command warns if the tokens are ahead of the clock, because a restore into a SQL table
+then has to wait. Before a move to a table, run it once while the service is still up.`,
 		Example: `  raftlease snapshot save "orders-$(date +%F).backup"
   raftlease snapshot save - | gzip >orders.backup.gz
   raftlease snapshot save orders.backup --store postgres://app@db/app`,
@@ -38,8 +41,20 @@ any of it is written. With standard output, the summary goes to standard error.`
 			if err != nil {
 				return err
 			}
+			c.warnOfEarlyTokens(info, time.Now())
 			return c.showSnapshot(info)
 		}),
+	}
+}
+
+// warnOfEarlyTokens warns if a table would refuse the backup, because the tokens that its clock issues are still lower.
+// Without the warning, an operator would find that out during the restore, when the service is already down.
+func (c *cli) warnOfEarlyTokens(info raftlease.SnapshotInfo, now time.Time) {
+	const tolerance = time.Second // a restore always waits that long for the clock
+	reached := time.UnixMicro(int64(info.NextToken))
+	if ahead := reached.Sub(now); ahead > tolerance {
+		fmt.Fprintf(c.err, "raftlease: warning: the tokens are %v ahead of this machine's clock, so a restore into a SQL table cannot finish before %s; "+
+			"to move to a table, keep the service running until then\n", ahead.Round(time.Second), reached.Add(time.Second).UTC().Format(time.RFC3339))
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/internal/node/backup"
+	"github.com/raftlease/raftlease/test/loopback"
 )
 
 // putAndRelease stores data under a name, and returns the token that wrote it.
@@ -84,6 +86,29 @@ func TestSnapshot_RefusesFallingTokens(t *testing.T) {
 	file := writeBackup(t, backup.FromTable("a table", time.Now(), 1<<52, nil))
 	store := "sqlite:" + filepath.Join(t.TempDir(), "leases.db")
 	runCLI(t, nil, "snapshot", "restore", file, "--store", store, "--wait", "1h").want(t, exitFailed, "tokens would fall", "4503599627370496", "clock")
+}
+
+// The operator learns from a trial backup that a table would refuse the tokens, while the service is still up.
+func TestSnapshot_SaveWarnsOfTokensAheadOfTheClock(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for lead, wantWarning := range map[time.Duration]bool{-time.Hour: false, 0: false, time.Hour: true} {
+		addr := loopback.Addr(t)
+		node, err := raftlease.Open(raftlease.Config{
+			Dir: t.TempDir(), Listen: addr, Cluster: raftlease.Alone(), Logger: slog.New(slog.DiscardHandler),
+			FirstToken: uint64(time.Now().Add(lead).UnixMicro()),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { node.Close() })
+		env := map[string]string{"RAFTLEASE_ADDR": addr}
+		mustAcquire(t, env, "job", "x")
+		r := runCLI(t, env, "snapshot", "save", "backup", "-o", "json").want(t, exitOK)
+		r.parseJSON(t)
+		if strings.Contains(r.err, "ahead of this machine's clock") != wantWarning {
+			t.Errorf("tokens %v ahead: stderr %q", lead, r.err)
+		}
+	}
 }
 
 func TestSnapshot_ReportsDataBeyondTheQuota(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func (c *cli) sqlCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sql",
-		Short: "Set up and check a SQL store",
+		Short: "Set up, check and seal a SQL store",
 		Long: `The SQL store keeps leases in a table of an existing database. acquire, renew, release,
 get, ls, put and run use it when --store is set.
 
@@ -28,7 +28,7 @@ Fencing protects against all three.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.runCommandGroup,
 	}
-	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand())
+	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand(), c.sqlSealCommand(), c.sqlUnsealCommand())
 	return cmd
 }
 

@@ -20,6 +20,7 @@ type diagnosis struct {
 	Version    string   `json:"version"`
 	Isolation  string   `json:"isolation"`
 	ReadOnly   bool     `json:"readOnly"`
+	Sealed     bool     `json:"sealed,omitzero"`
 	Pooler     *bool    `json:"pooler,omitzero"`
 	ClockAhead float64  `json:"clockAhead"`
 	ClockError float64  `json:"clockError"`
@@ -43,6 +44,7 @@ func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) erro
 		ClockAhead: toMilliseconds(d.ClockAhead), ClockError: toMilliseconds(d.ClockError), ClockStep: toMilliseconds(d.ClockStep),
 		Table: c.table, Fits: d.Fits, Hides: d.Hides, Grant: toMilliseconds(d.Grant), Renewal: toMilliseconds(d.Renewal),
 	}
+	v.Sealed = errors.Is(err, sqlstore.ErrSealed)
 	// Errors of the next two queries are ignored: a user without access to the system catalog can still use the store.
 	if pooler, err := database.DetectPooler(ctx, backend.db); err == nil {
 		v.Pooler = pooler
@@ -64,7 +66,8 @@ func (v diagnosis) print(w io.Writer) {
 	text.WriteRow(w, "dialect", v.Dialect)
 	text.WriteRow(w, "version", strings.TrimSpace(version))
 	text.WriteRow(w, "isolation", v.Isolation)
-	text.WriteRow(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", "accepted"))
+	writes := either(v.Sealed, "refused: the table was sealed", "accepted")
+	text.WriteRow(w, "writes", either(v.ReadOnly, "refused: the server or the session is read-only", writes))
 	if v.Pooler != nil {
 		text.WriteRow(w, "pooler", either(*v.Pooler, "yes: waiting commands poll instead of using LISTEN", "none detected"))
 	}

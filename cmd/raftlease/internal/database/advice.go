@@ -26,7 +26,10 @@ var adviceByErrorCode = []struct {
 	{[]string{"postgres 28P01", "postgres 28000", "mysql 1045", "mysql 1698", "mysql 1130", "sqlserver 18456"},
 		"The database rejected the login. Check the user, the password, and that the server accepts this host."},
 	{[]string{"postgres 42501", "mysql 1044", "mysql 1142", "mysql 1143", "sqlserver 229", "sqlserver 262"},
-		`The database user lacks a privilege. It needs SELECT, INSERT and UPDATE on the table, and CREATE for "sql create".`},
+		`The database user lacks a privilege. It needs SELECT, INSERT and UPDATE on the table, and CREATE for "sql create". ` +
+			`Run "sql seal" and "sql unseal" as the table's owner, or on MySQL with TRIGGER.`},
+	{[]string{"mysql 1419"},
+		"With a binary log, changing a trigger needs the SUPER privilege. Use an administrator, or set log_bin_trust_function_creators."},
 	{[]string{"postgres 3D000", "postgres 3F000", "mysql 1049", "sqlserver 4060", "sqlserver 4063"},
 		"The database or schema does not exist, or this user may not open it. Check its name."},
 	{[]string{"postgres 42P05", "postgres 26000"},
@@ -41,6 +44,8 @@ func Advice(err error) string {
 	switch {
 	case errors.Is(err, sqlstore.ErrUnsafeTable):
 		return "Repair the table as the message above says, and confirm it with: raftlease sql check --store …"
+	case errors.Is(err, sqlstore.ErrSealed):
+		return "Use the store that the service has moved to. To return to this table, stop the service there and run: raftlease sql unseal --store …"
 	case errors.Is(err, sqlstore.ErrReadOnly) && !strings.HasPrefix(errorCode(err), "sqlite"):
 		return "The server is read-only. Connect to the primary; on PostgreSQL, list all hosts and add target_session_attrs=read-write."
 	}
