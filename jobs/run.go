@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -22,6 +23,9 @@ import (
 // [Options.Timeout] or [Cancel], when a loop is paused, replaced or removed, and for the reasons that [lease.Run]
 // lists. Whatever it returns then, the run has not succeeded. A panic in a goroutine that the function starts is
 // not recovered.
+//
+// The context's Err method checks the lease's deadline on the clock, as [lease.Grant.Check] does, so it is not late
+// after the process was paused. Its Done channel and the contexts derived from it can be.
 //
 // A unit test can build a Run itself. Such a Run keeps its checkpoints in memory.
 type Run struct {
@@ -105,7 +109,7 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 				o = j.end(ctx, result, jobrecord.Failed, aborted)
 			}
 		}()
-		err := j.withMiddleware()(ctx, run)
+		err := j.withMiddleware(run.Grant)(ctx, run)
 		o, aborted = j.judge(ctx, run, result, timeout, err), nil
 	}()
 	if meanwhile != nil {
@@ -120,12 +124,16 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 	return o
 }
 
-// withMiddleware returns the job's function, wrapped in the runner's middleware.
-func (j *job) withMiddleware() func(context.Context, *Run) error {
-	f := j.userFunc
+// withMiddleware returns the job's function, wrapped in the runner's middleware. Each of them receives a context
+// whose Err checks the deadline of g, whatever contexts were derived on the way from package lease.
+func (j *job) withMiddleware(g lease.Grant) func(context.Context, *Run) error {
+	checked := func(f func(context.Context, *Run) error) func(context.Context, *Run) error {
+		return func(ctx context.Context, run *Run) error { return f(wait.WithCheck(ctx, g.Check), run) }
+	}
+	f := checked(j.userFunc)
 	for _, middleware := range slices.Backward(j.runner.middleware) {
 		next := f
-		f = func(ctx context.Context, run *Run) error { return middleware(ctx, run, next) }
+		f = checked(func(ctx context.Context, run *Run) error { return middleware(ctx, run, next) })
 	}
 	return f
 }
