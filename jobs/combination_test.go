@@ -13,12 +13,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G11: a restart continues from its own checkpoint, although a trigger waits or a pause lets one go first.
+// G11: a restart continues from its own checkpoint, although a trigger waits, even during a pause.
 func TestRestart_KeepsItsCheckpointAndItsPlace(t *testing.T) {
-	for paused, want := range map[bool][]string{
-		false: {`01:00 from ""`, `01:00 from "01:00"`, `01:02 from "01:00"`},
-		true:  {`01:00 from ""`, `01:02 from "01:00"`, `01:00 from "01:00"`},
-	} {
+	for _, paused := range []bool{false, true} {
 		withAndWithoutWatch(t, func(t *testing.T, s *service) {
 			s.startReplicas(2, func(r *jobs.Runner, _ string) {
 				r.Cron("bill", "@hourly", func(ctx context.Context, run *jobs.Run) error {
@@ -35,7 +32,7 @@ func TestRestart_KeepsItsCheckpointAndItsPlace(t *testing.T) {
 			}
 			s.holder("bill").stop()
 			time.Sleep(20 * time.Minute)
-			s.wantEvents(want...)
+			s.wantEvents(`01:00 from ""`, `01:00 from "01:00"`, `01:02 from "01:00"`)
 		})
 	}
 }

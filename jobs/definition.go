@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
@@ -41,12 +43,40 @@ func (j *job) join(ctx context.Context) error {
 
 // register writes this replica's definition into the record, and retries until ctx ends.
 func (j *job) register(ctx context.Context) error {
-	return j.retry(ctx, func() error {
+	var inherited string // the times that EveryTime turns into a problem
+	err := j.retry(ctx, func() error {
 		return j.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+			turnsOn := j.options.EveryTime && !c.Record.EveryTime
 			c.Register()
+			if turnsOn {
+				inherited = describeUnfinished(c.Record)
+			}
 			return context.Cause(j.active)
 		})
 	})
+	if err == nil && inherited != "" {
+		j.config.Logger.Warn("with EveryTime, the job's earlier unfinished times are a problem", "job", j.name, "times", inherited,
+			"hint", `run them with "raftlease jobs rerun NAME --unfinished", or give them up with "raftlease jobs dismiss NAME --unfinished"`)
+	}
+	return err
+}
+
+// describeUnfinished returns the unfinished times of a record for a log line, or "" if it has none.
+func describeUnfinished(r *jobrecord.Record) string {
+	const maxListed = 10
+	listed := r.Unfinished[max(len(r.Unfinished)-maxListed, 0):]
+	var parts []string
+	if older := r.Dropped + jobrecord.CountTimes(r.Unfinished) - jobrecord.CountTimes(listed); older > 0 {
+		parts = append(parts, fmt.Sprintf("%d older ones", older))
+	}
+	for _, g := range listed {
+		text := g.From.Format(time.RFC3339Nano)
+		if g.Times > 1 {
+			text = fmt.Sprintf("%d from %s through %s", g.Times, text, g.Through.Format(time.RFC3339Nano))
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, ", ")
 }
 
 // observeRival notes since when the record has had its rival, and logs a lasting conflict once.

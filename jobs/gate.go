@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// gate is a semaphore that admits its waiters in the order of their times. A nil gate admits every caller.
+// gate is a semaphore that admits its waiters in the order of their times.
 type gate struct {
 	mu       sync.Mutex
 	free     int
@@ -50,19 +50,11 @@ func (h *waiterHeap) Pop() any {
 	return w
 }
 
-func newGate(size int) *gate {
-	if size <= 0 {
-		return nil
-	}
-	return &gate{free: size}
-}
+func newGate(size int) *gate { return &gate{free: size} }
 
 // enter waits for a permit, behind the waiters whose since is not later. It returns nil if ctx ends or wake receives a
 // value first. Otherwise it returns an idempotent function that gives the permit back.
 func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{}) (leave func()) {
-	if g == nil {
-		return func() {}
-	}
 	g.mu.Lock()
 	if g.free > 0 {
 		g.free--
@@ -89,6 +81,13 @@ func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{})
 		g.leave()
 	}
 	return nil
+}
+
+// countWaiters returns the number of callers that wait for a permit.
+func (g *gate) countWaiters() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.waiters)
 }
 
 func (g *gate) leave() {

@@ -75,6 +75,7 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 				return record, preview
 			}
 			unchanged = p.idle(ctx, cmp.Or(preview.Wait, maxIdleTime))
+			p.turns.reconsider()
 		}
 	}
 	return nil, jobrules.Plan{Finished: true}
@@ -118,18 +119,23 @@ func (p *planner) isHeld(ctx context.Context) bool {
 }
 
 // compete acquires the job's lease and calls execute. If the lease is held or left to another replica, it returns
-// lease.ErrHeld instead of waiting. It returns nil without the lease if the record has changed since the preview.
+// lease.ErrHeld instead of waiting. It returns nil without the lease if the preview is outdated.
 func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview jobrules.Plan) error {
 	if p.kind == jobrecord.KindCron && preview.Task != nil {
-		leaveRuns := p.runner.runs.enter(ctx, preview.DueSince, p.feed.changed)
+		leaveRuns := p.runner.runs.enter(ctx, p.name, preview.DueSince, p.feed.changed)
 		if leaveRuns == nil {
 			return nil
 		}
 		defer leaveRuns()
-		if p.yields(record, jobrecord.Now(ctx), *preview.Task) {
-			return lease.ErrHeld
+		if task := *preview.Task; p.yields(record, jobrecord.Now(ctx), task) {
+			if task.Reason != jobrecord.Retried {
+				return lease.ErrHeld
+			}
+			p.turns.yielded = append(p.turns.yielded, task) // the next preview goes on to the job's other work
+			return nil
 		}
 	}
+	defer p.turns.reconsider()
 	leaveCalls := p.runner.calls.enter(ctx, time.Now(), p.feed.changed)
 	if leaveCalls == nil {
 		return nil

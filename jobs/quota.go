@@ -1,11 +1,11 @@
 package jobs
 
 import (
-	"bytes"
 	"context"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 )
 
@@ -29,7 +29,7 @@ func (j *job) withRoom(ctx context.Context, f func() error) error {
 // shortenRecord gives up the history that exceeds the record's reserved size, and reports whether that freed any room.
 func (j *job) shortenRecord(ctx context.Context) bool {
 	seen := j.feed.data.Load()
-	if seen == nil || bytes.HasSuffix(*seen, []byte(" ")) { // a padded record has no excess
+	if seen == nil {
 		return false
 	}
 	record, err := j.feed.decode(*seen)
@@ -42,7 +42,7 @@ func (j *job) shortenRecord(ctx context.Context) bool {
 	return nil == j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
 		writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Shorten: true}
 		_, err := writer.Commit(ctx, func(r *jobrecord.Record) error {
-			r.Reconcile(parseRange) // while the record still has its history
+			jobrules.Reconcile(r, parseRange) // while the record still has its history
 			return nil
 		})
 		return err

@@ -25,6 +25,7 @@ var errRemoved = errors.New("the job was removed")
 // finish. Remove waits for neither.
 //
 // A removed job disappears from [List] and the metrics, and its record and checkpoints are deleted after about an hour.
+// That includes its unfinished times; with [Options.EveryTime], Remove logs them as a warning.
 // Call Remove on every replica: one that still has the job keeps running it, and undoes the mark after ten minutes.
 //
 // If the store returns an error, the job has left this runner all the same; call Remove again. A start-up task cannot be
@@ -55,10 +56,20 @@ func (r *Runner) remove(ctx context.Context, name string) error {
 		return err
 	}
 	r.changesJobs.Store(true)
-	return writer.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+	var abandoned string
+	err := writer.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+		abandoned = ""
+		if c.Record.EveryTime && c.Record.Removed.IsZero() {
+			abandoned = describeUnfinished(c.Record)
+		}
 		c.Remove()
 		return nil
 	})
+	if err == nil && abandoned != "" {
+		r.config.Logger.Warn("the removed job has unfinished times, which will be deleted with it", "job", name, "times", abandoned,
+			"hint", `to keep them, set the job again within an hour, and finish them with "raftlease jobs rerun NAME --unfinished"`)
+	}
+	return err
 }
 
 // deleteRemovedJobs periodically deletes the jobs that were removed keepRemoved ago, until ctx ends. It includes those of

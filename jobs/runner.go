@@ -29,7 +29,8 @@ var errInterrupted = fmt.Errorf("the runner was interrupted: %w", context.Cancel
 type Runner struct {
 	store        Store
 	config       Config
-	calls, runs  *gate       // limit the calls to the store, and the runs of cron jobs
+	calls        *gate       // limits the calls to the store
+	runs         *runLimit   // nil without Config.MaxRuns
 	shardWatch   *shardWatch // nil unless the store is a lease.Watcher
 	middleware   []func(context.Context, *Run, func(context.Context, *Run) error) error
 	hooks        []func(name, kind string, result Result, err error)
@@ -60,7 +61,7 @@ type Runner struct {
 // New returns a Runner without jobs. It does not call the store.
 func New(store Store, config Config) *Runner {
 	r := &Runner{
-		store: store, config: config.withDefaults(store), calls: newGate(maxPolledCalls), runs: newGate(config.MaxRuns), jobs: map[string]*job{},
+		store: store, config: config.withDefaults(store), calls: newGate(maxPolledCalls), runs: newRunLimit(config.MaxRuns), jobs: map[string]*job{},
 		ready: make(chan struct{}), interrupted: make(chan struct{}), prefixGrew: make(chan struct{}, 1),
 	}
 	if watcher, ok := store.(lease.Watcher); ok {
@@ -151,6 +152,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	background.Go(func() { r.stop(r.followRecords(lifetime)) })
 	background.Go(func() { r.deleteRemovedJobs(r.active) })
+	background.Go(func() { r.runs.warnWhileStuck(r.active, r.config.Logger) })
 	background.Go(func() {
 		select {
 		case <-r.active.Done():

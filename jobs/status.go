@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -83,7 +84,7 @@ func listStatuses(ctx context.Context, store Store, prefix string, wanted func(n
 		return nil, err
 	}
 	statuses := []Status{}
-	for _, s := range jobrecord.StatusesWith(parseRange, leases, jobrecord.Now(ctx)) {
+	for _, s := range jobrules.StatusesWith(parseRange, leases, jobrecord.Now(ctx)) {
 		if wanted(s.Name) {
 			statuses = append(statuses, s)
 		}

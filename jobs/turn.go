@@ -34,13 +34,17 @@ type turns struct {
 	seed    uint64
 	seen    map[jobrecord.Task]time.Time // when this replica first saw each task, on its monotonic clock
 	failure Result                       // its last run, if that failed
+	yielded []jobrecord.Task             // the further attempts that it leaves to other replicas for now
 }
+
+// reconsider makes the replica decide again about the attempts that it has yielded.
+func (t *turns) reconsider() { t.yielded = nil }
 
 // at returns the turns for a change.
 func (t *turns) at(c *jobrules.Change) jobrules.Turn {
 	j, failed := t.job, t.failedLast(c.Record, c.Now)
 	maps.DeleteFunc(t.seen, func(task jobrecord.Task, _ time.Time) bool {
-		return !slices.Contains(c.Record.Tasks, task) && !c.Record.IsUnfinished(task.ScheduledAt) || len(t.seen) > 4*jobrules.MaxTasks
+		return !c.IsQueued(task.ScheduledAt) || len(t.seen) > 4*jobrules.MaxTasks
 	})
 	return func(task jobrecord.Task) (wait, turn time.Duration) {
 		if task.Reason == jobrecord.Scheduled {
@@ -56,6 +60,9 @@ func (t *turns) at(c *jobrules.Change) jobrules.Turn {
 		// What became due during the failed run is due for the other replicas only once they have seen that run end.
 		if since := c.Now.Sub(t.failure.Ended); failed && since >= 0 && !task.At.After(t.failure.Ended) {
 			wait, turn = max(wait, j.runner.noticeTime()-since), max(turn, j.runner.noticeTime())
+		}
+		if slices.Contains(t.yielded, task) {
+			wait = max(wait, j.config.pollInterval())
 		}
 		return wait, turn
 	}

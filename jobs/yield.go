@@ -15,8 +15,12 @@ const (
 	// suspectAfter is the number of failed runs in a row, of any jobs, after which a replica counts as broken.
 	suspectAfter = 3
 
-	// maxYield limits how long a task is left to other replicas, which may not have its job.
+	// maxYield limits how long a broken replica leaves a task to the others, which may not have its job.
 	maxYield = time.Hour
+
+	// maxHealthyYield is that limit for a replica that has only failed at the task's last attempt. The failure was probably
+	// not its fault, and the others can be full for hours.
+	maxHealthyYield = time.Minute
 )
 
 // health is what a runner knows about the runs of cron jobs on itself and on other replicas.
@@ -68,10 +72,11 @@ func (p *planner) yields(r *jobrecord.Record, now time.Time, task jobrecord.Task
 		}
 		return slices.ContainsFunc(h.peers, func(peer string) bool { return !failedLastOn(r, peer) })
 	}
+	isBroken := h.failures >= suspectAfter
 	switch {
 	case isRetry && isLast && p.turns.failedLast(r, now):
-		return hasPeer()
-	case h.failures < suspectAfter:
+		return (isBroken || now.Sub(task.At).Abs() < maxHealthyYield) && hasPeer()
+	case !isBroken:
 		return false
 	case time.Since(h.lastTry) >= min(max(4*h.lastTry.Sub(h.suspectSince), time.Minute), maxYield/2):
 		h.lastTry = time.Now() // a single run finds out whether the replica has recovered

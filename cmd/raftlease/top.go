@@ -21,6 +21,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -155,7 +156,7 @@ func (c *cli) fetchFrame(ctx context.Context, backend *client.Client, scope topS
 	} else {
 		p.leases, _, p.err = backend.ListStale(ctx, scope.prefix)
 	}
-	p.jobs = jobrecord.Statuses(p.leases, time.Now())
+	p.jobs = jobrules.Statuses(p.leases, time.Now())
 	p.leases = slices.DeleteFunc(p.leases, func(r lease.Record) bool { return !r.Held() || !scope.includes(r.Name) })
 	slices.SortStableFunc(p.leases, func(a, b lease.Record) int { return cmp.Compare(renewalRank(a), renewalRank(b)) })
 	history, err := backend.History(ctx, "", topHistoryWindow)

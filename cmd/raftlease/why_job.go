@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -15,7 +16,7 @@ import (
 // staleJobs returns the jobs whose names start with prefix, from a member's local state. It needs no leader.
 func staleJobs(ctx context.Context, backend *client.Client, prefix string) ([]jobs.Status, error) {
 	leases, _, err := backend.ListStale(ctx, prefix)
-	return jobrecord.Statuses(leases, time.Now()), err
+	return jobrules.Statuses(leases, time.Now()), err
 }
 
 // fetchJob returns the job with this name, or nil if the lease is no job or the caller may not read its record.

@@ -111,7 +111,7 @@ var ImportRules = []ImportRule{
 		"internal/node/dispatch", "internal/membership", "internal/node/monitor", "internal/disk/raftstore", "internal/consensus/replica", "internal/node/service", "internal/leases/state",
 	}},
 	{Path: "internal/node/monitor", Forbidden: heavyDeps, Allowed: []string{
-		"internal/base/wait", "internal/base/clock", "internal/node/dispatch", "internal/leases/granter", "internal/leases/history", "internal/jobstate/jobrecord", "internal/consensus/lag", "internal/membership",
+		"internal/base/wait", "internal/base/clock", "internal/node/dispatch", "internal/leases/granter", "internal/leases/history", "internal/jobstate/jobrecord", "internal/jobstate/jobrules", "internal/consensus/lag", "internal/membership",
 		"internal/base/metric", "internal/disk/raftstore", "internal/consensus/replica", "internal/leases/state", "cluster", "lease",
 	}},
 	{Path: "internal/node/dispatch", Forbidden: heavyDeps, Allowed: []string{"internal/base/async", "internal/base/clock", "internal/leases/granter", "internal/base/renewal", "internal/consensus/replica", "lease"}},

@@ -93,7 +93,9 @@ func (r Record) Reserved() int {
 		size += base64.StdEncoding.EncodedLen(p.Size())
 	}
 	for _, g := range r.Unfinished {
-		size += len(g.Schedule) + len(g.Zone) + 144
+		if !r.isHistory(g) {
+			size += len(g.Schedule) + len(g.Zone) + 144
+		}
 	}
 	return size + 128*max(len(r.Tasks)-2, 0)
 }
@@ -106,8 +108,12 @@ func Pad(data []byte, size int) []byte {
 	return slices.Concat(data, bytes.Repeat([]byte(" "), size-len(data)))
 }
 
-// EncodeWithin is Encode for a store whose quota is full. It gives up history, error texts and then unfinished times
-// until the record has at most size bytes, or until only the state that decides about runs is left.
+// latestRanges is the number of ranges that are history, and yet outlast the recent results in a full store.
+const latestRanges = 3
+
+// EncodeWithin is Encode for a store whose quota is full. It gives up old unfinished times that the job does not owe, recent
+// results, error texts and then the other unfinished times, until the record has at most size bytes, or until only the state
+// that decides about runs is left.
 func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 	shorten := func(result *Result, length int) *Result {
 		if result == nil {
@@ -126,12 +132,14 @@ func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 		switch {
 		case err != nil || len(data)+r.Spare <= size:
 			return data, err
-		case len(r.Recent) > 1 || len(r.Recent) == 1 && !r.skippedLate():
+		case r.countHistoryRanges() > latestRanges:
+			r.dropOldestRange()
+		case len(r.Recent) > 1 || len(r.Recent) == 1 && !r.SkippedLate():
 			r.Recent = r.Recent[:len(r.Recent)-1]
 		case len(lengths) > 0:
 			r.LastSuccess, r.LastFailure = shorten(r.LastSuccess, lengths[0]), shorten(r.LastFailure, lengths[0])
 			lengths = lengths[1:]
-		case len(r.Unfinished) > 0 && (r.Spare == 0 || size == lease.MaxDataLen):
+		case r.countHistoryRanges() > 0, len(r.Unfinished) > 0 && (r.Spare == 0 || size == lease.MaxDataLen):
 			r.dropOldestRange()
 		default:
 			return Pad(data, len(data)+r.Spare), nil

@@ -100,14 +100,19 @@ type Record struct {
 	Dropped    int      `json:"dropped,omitempty"`    // the number of such times for which the record had no room
 	Failing    *Failing `json:"failing,omitempty"`
 	Parked     []Parked `json:"-"`
-	Borrowed   uint64   `json:"borrowed,omitempty"` // the token of a restartable run that has saved no checkpoint of its own
 
-	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep all unfinished times and
+	// Nor does the third release know these.
+
+	CatchUpMillis int64  `json:"catchUpMillis,omitempty"` // of a job with EveryTime
+	Private       uint64 `json:"private,omitempty"`       // the token of the latest run, if Checkpoint belongs to its time alone
+
+	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep the owed times and
 	// leave this many bytes of the record free.
 	Spare int `json:"-"`
 
-	noted    position // the outcomes up to here are reflected in Unfinished and Failing
-	parse    Parser
+	Noted Position `json:"-"` // the outcomes up to here are reflected in Unfinished and Failing
+	Parse Parser   `json:"-"` // evaluates the schedules of ranges; may be nil
+
 	complete bool // Decode has found no unknown field, so Encode need not parse the data again
 }
 
@@ -131,6 +136,9 @@ func (r *Record) TTL() time.Duration { return time.Duration(r.TTLMillis) * time.
 
 // Offset returns the delay that the job's jitter adds to each scheduled time.
 func (r *Record) Offset() time.Duration { return time.Duration(r.OffsetMillis) * time.Millisecond }
+
+// CatchUp returns how late a time of a job with EveryTime may start, or 0 if the record does not tell.
+func (r *Record) CatchUp() time.Duration { return time.Duration(r.CatchUpMillis) * time.Millisecond }
 
 // Conflict records that replicas keep replacing each other's definition of the job.
 type Conflict struct {
@@ -238,11 +246,10 @@ func ReplicaKey(owner string) string { return owner[:max(strings.LastIndexByte(o
 // ShardPrefix returns the start of the names that [lease.Spread] gives to the shards of a job.
 func ShardPrefix(name string) string { return name + "/shard/" }
 
-// Add records an outcome. If both the outcome and the newest result are skips for the same reason, Add merges them, so
+// Add puts an outcome into the history and the counts. If both the outcome and the newest result are skips for the same reason, Add merges them, so
 // that a long pause does not evict the recent runs.
 func (r *Record) Add(result Result) {
 	result.Error = cut(result.Error, MaxError)
-	defer r.note(result)
 	switch result.Outcome {
 	case Succeeded:
 		r.Counts.Succeeded++

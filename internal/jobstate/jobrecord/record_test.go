@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -30,10 +29,10 @@ func TestGolden_Record(t *testing.T) {
 		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5, Canceled: 6}, Checkpoint: []byte("row 17"),
 		OffsetMillis: 1500, DefinedAs: "16 shards", Conflict: &Conflict{Since: timeAtHour(10), Last: timeAtHour(11), Other: "loop"},
 		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true, Expires: timeAtHour(16)},
-		Abandoned: 8, HadShards: true, EveryTime: true, Dropped: 9, Failing: &Failing{timeAtHour(17), StateFailed}, Borrowed: 10,
+		Abandoned: 8, HadShards: true, EveryTime: true, Dropped: 9, Failing: &Failing{timeAtHour(17), StateFailed}, CatchUpMillis: 60000, Private: 13,
 		Unfinished: []Range{{timeAtHour(18), timeAtHour(19), 2, "@hourly", "UTC", timeAtHour(20)}},
 	},
-		Retry: &storedRetry{At: timeAtHour(6)}, Trigger: timeAtHour(7), Restart: 7, Noted: position{11, 12},
+		Retry: &storedRetry{At: timeAtHour(6)}, Trigger: timeAtHour(7), Restart: 7, Noted: Position{11, 12}, Borrowed: 10,
 		Waiting: []Task{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}},
 		Parked:  []storedParked{{Parked{timeAtHour(21), "v6", []byte("row 9"), true}, true}},
 	})
@@ -84,46 +83,6 @@ func TestRecord_StaysWithinTheDataLimit(t *testing.T) {
 	read, err := Decode(data)
 	if err != nil || read.LastSuccess.Token != 1 || read.Counts.Failed != 100 || len(read.Recent) == 0 {
 		t.Errorf("%+v, %v", read, err)
-	}
-}
-
-// leasesOfManyJobs returns the leases of 5,000 cron jobs with full histories.
-func leasesOfManyJobs(t testing.TB) (leases []lease.Record) {
-	mark := strings.Repeat("0", 300)
-	r := Record{Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5), Times: mark}
-	r.DefinedAs = r.Definition()
-	for range MaxRecent {
-		r.Add(Result{
-			Outcome: Succeeded, ScheduledAt: timeAtHour(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: timeAtHour(1), Ended: timeAtHour(2),
-		})
-	}
-	data, err := r.Encode(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 5000 {
-		name := fmt.Sprintf("report/%04d", i)
-		leases = append(leases, lease.Record{Name: name, Data: []byte(mark)}, lease.Record{Name: name + Suffix, Data: data})
-	}
-	return leases
-}
-
-func TestRecord_5000JobsFitTheDefaultQuota(t *testing.T) {
-	size := 0
-	for _, l := range leasesOfManyJobs(t) {
-		size += len(l.Data)
-	}
-	if size > 16<<20 {
-		t.Errorf("%d bytes, want at most 16 MiB", size)
-	}
-}
-
-func BenchmarkStatuses_5000Jobs(b *testing.B) {
-	leases := leasesOfManyJobs(b)
-	for b.Loop() {
-		if n := len(Statuses(leases, timeAtHour(3))); n != 5000 {
-			b.Fatalf("%d jobs", n)
-		}
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/raftlease/raftlease/lease"
 )
 
 // The states of a job. If several apply, Status.State is the first.
@@ -78,6 +76,7 @@ type Status struct {
 	UnfinishedDropped int     `json:"unfinishedDropped,omitempty"` // the number of such times for which the record had no room
 
 	Triggered   bool      `json:"triggered,omitempty"`  // a requested run has not started yet
+	Restarting  bool      `json:"restarting,omitempty"` // a run that a shutdown has interrupted waits for its restart
 	PausedSince time.Time `json:"pausedSince,omitzero"` // zero unless the job is paused
 	PausedUntil time.Time `json:"pausedUntil,omitzero"` // zero if the pause has no limit
 
@@ -91,154 +90,8 @@ type Status struct {
 	Counts      Counts   `json:"counts"`
 }
 
-// Statuses returns the status at now of each job whose record is in leases, sorted by name. leases
-// must be sorted by name and include the jobs' own leases and shards, as a result of List does. A removed job
-// is omitted unless it is running.
-//
-// A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases is not an atomic
-// snapshot, a run that has just started can wrongly appear as crashed.
-func Statuses(leases []lease.Record, now time.Time) []Status {
-	return StatusesWith(assumeEvenSpacing, leases, now)
-}
-
-// assumeEvenSpacing is the Parser of a reader that has no cron parser. A reader needs one only to split a range of which
-// an earlier release has rerun a time.
-func assumeEvenSpacing(g Range) lease.Schedule {
-	step := g.Through.Sub(g.From) / time.Duration(max(g.Times-1, 1))
-	if step <= 0 {
-		return nil
-	}
-	return func(t time.Time) time.Time { return g.From.Add((t.Sub(g.From) + step).Truncate(step)) }
-}
-
-// StatusesWith is Statuses for a reader that can evaluate schedules.
-func StatusesWith(parse Parser, leases []lease.Record, now time.Time) []Status {
-	var statuses []Status
-	for _, companion := range leases {
-		name, ok := strings.CutSuffix(companion.Name, Suffix)
-		if !ok || len(companion.Data) == 0 {
-			continue
-		}
-		r, err := Decode(companion.Data)
-		if err != nil {
-			statuses = append(statuses, Status{
-				Name: name, State: StateUnreadable, Problems: []string{StateUnreadable}, LastFailure: &Result{Outcome: Failed, Error: err.Error()},
-			})
-			continue
-		}
-		r.Reconcile(parse)
-		if s := deriveStatus(name, r, leases, now); r.Removed.IsZero() || s.Current != nil {
-			statuses = append(statuses, s)
-		}
-	}
-	slices.SortFunc(statuses, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
-	return statuses
-}
-
-func deriveStatus(name string, r *Record, leases []lease.Record, now time.Time) Status {
-	var jobLease lease.Record
-	if rest := leasesFrom(leases, name); len(rest) > 0 && rest[0].Name == name {
-		jobLease = rest[0]
-	}
-	crashed := r.Current != nil && r.Current.Token != jobLease.Token
-	owesTimes := r.owesTimes() // a crash that no replica has recorded may still get an attempt
-	if crashed {
-		r.Add(r.Crash())
-		r.Current = nil
-	}
-	s := Status{
-		Name: name, Kind: r.Kind, Holder: jobLease.Owner, URL: r.URLs[ReplicaKey(jobLease.Owner)],
-		Schedule: r.Schedule, Zone: r.Zone, OffsetMillis: r.OffsetMillis, Shards: r.Shards,
-		Current: r.Current, LastSuccess: r.LastSuccess, LastFailure: r.LastFailure, Recent: r.Recent, Counts: r.Counts,
-	}
-	if !r.Next.IsZero() {
-		s.Next = r.Next.Add(r.Offset())
-	}
-	if r.Conflict.Lasting(now) {
-		s.Conflict = r.Conflict.Other
-	}
-	if r.Pause.Active(now) {
-		s.PausedSince, s.PausedUntil = r.Pause.Since, r.Pause.Until
-	}
-	if r.Kind == KindShards {
-		s.ShardsHeld = countHeld(leases, ShardPrefix(name))
-	}
-	late := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) > OverdueAfter }
-	overdue, failing := late(s.Next), ""
-	if r.Kind == KindCron {
-		s.EveryTime, s.Unfinished, s.UnfinishedDropped = r.EveryTime, r.Unfinished, r.Dropped
-		if r.Failing != nil {
-			failing = r.Failing.State
-		}
-	}
-	for _, g := range s.Unfinished {
-		overdue, s.Triggered = overdue || late(g.Rerun), s.Triggered || !g.Rerun.IsZero()
-	}
-	for _, q := range r.Tasks {
-		overdue = overdue || late(q.At) && r.Kind == KindCron
-		if q.Reason == Scheduled {
-			s.Next = slices.MinFunc([]time.Time{s.Next, q.At}, time.Time.Compare)
-		} else if q.IsRequest() {
-			s.Triggered = true
-		} else if s.RetryAt.IsZero() || q.At.Before(s.RetryAt) {
-			s.RetryAt = q.At
-		}
-	}
-	switch control := r.CurrentControl(); {
-	case control != nil && late(control.Deadline):
-		s.State = StateHung
-	case r.Pause.Active(now):
-		s.State = StatePaused
-	case crashed:
-		s.State = StateCrashed
-	case r.Current != nil || r.Kind == KindShards && s.ShardsHeld >= r.Shards:
-		s.State = StateRunning
-	case r.Kind == KindShards || r.Kind == KindLoop && !jobLease.Held():
-		s.State = StateUnheld
-	case overdue:
-		s.State = StateOverdue
-	case !s.RetryAt.IsZero() || r.Kind == KindLoop && r.LastRunFailed():
-		s.State = StateRetrying
-	case len(r.Versions) > 0 && (r.Versions[len(r.Versions)-1].Succeeded || r.LastFailure != nil && r.LastFailure.Token == r.Abandoned):
-		s.State = StateDone
-	case failing == StateSkipped && (r.skippedLate() || !r.LastRunFailed()):
-		s.State = StateSkipped
-	case failing == "" && r.LastRunFailed() && r.LastFailure.Outcome == Canceled:
-		s.State = StateCanceled
-	case failing != "" || r.LastRunFailed():
-		s.State = StateFailed
-	default:
-		s.State = StateIdle
-	}
-	s.Problems = Problems(s)
-	if failing != "" && s.State == StateRunning && r.Current.Manual && r.Current.ScheduledAt.Before(r.Failing.ScheduledAt) {
-		s.Problems = slices.Insert(s.Problems, 0, failing) // the rerun of an older time must not hide it
-	}
-	if owesTimes && s.EveryTime {
-		s.Problems = append(s.Problems, ProblemUnfinished)
-	}
-	return s
-}
-
-// owesTimes reports whether the job has EveryTime, and an unfinished time that only an operator's rerun can finish.
-func (r *Record) owesTimes() bool {
-	owed := CountTimes(r.Unfinished)
-	discount := func(t time.Time, manual bool) {
-		if !manual && slices.ContainsFunc(r.Unfinished, func(g Range) bool { return g.Spans(t) }) {
-			owed--
-		}
-	}
-	for _, t := range r.Tasks {
-		discount(t.ScheduledAt, t.Manual)
-	}
-	if r.Current != nil {
-		discount(r.Current.ScheduledAt, r.Current.Manual)
-	}
-	return r.EveryTime && owed+r.Dropped > 0
-}
-
-// skippedLate reports whether the newest outcome is a time that was skipped because of CatchUp.
-func (r *Record) skippedLate() bool {
+// SkippedLate reports whether the newest outcome is a time that was skipped because of CatchUp.
+func (r *Record) SkippedLate() bool {
 	return r.Kind == KindCron && len(r.Recent) > 0 && r.Recent[0].Outcome == Skipped && strings.HasPrefix(r.Recent[0].Error, ReasonLate)
 }
 
@@ -250,22 +103,4 @@ func (r *Record) LastRunFailed() bool {
 		return false
 	}
 	return success == nil || failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)
-}
-
-// leasesFrom returns the leases whose names are not less than name.
-func leasesFrom(leases []lease.Record, name string) []lease.Record {
-	i, _ := slices.BinarySearchFunc(leases, name, func(r lease.Record, name string) int { return strings.Compare(r.Name, name) })
-	return leases[i:]
-}
-
-func countHeld(leases []lease.Record, prefix string) (held int) {
-	for _, r := range leasesFrom(leases, prefix) {
-		if !strings.HasPrefix(r.Name, prefix) {
-			break
-		}
-		if r.Held() {
-			held++
-		}
-	}
-	return held
 }

@@ -15,7 +15,9 @@ type stored struct {
 	Restart uint64         `json:"restart,omitempty"` // the token of LastFailure, if that run starts again as the same attempt
 	Waiting []Task         `json:"waiting,omitempty"` // all other tasks
 	Parked  []storedParked `json:"parked,omitempty"`
-	Noted   position       `json:"noted,omitzero"`
+	Noted   Position       `json:"noted,omitzero"`
+
+	Borrowed uint64 `json:"borrowed,omitempty"` // only the third release uses it; declared so that it is not preserved
 }
 
 type storedRetry struct {
@@ -27,14 +29,14 @@ type storedParked struct {
 	Same bool `json:"same,omitempty"` // the data is that of Record.Checkpoint, and a second copy may not fit
 }
 
-// position is a point in the sequence of a job's outcomes.
-type position struct {
+// Position is a point in the sequence of a job's outcomes.
+type Position struct {
 	Token   uint64 `json:"token,omitempty"`   // of the latest run
 	Skipped uint64 `json:"skipped,omitempty"` // the value of Counts.Skipped
 }
 
-// isHealthy reports whether the record has only successes. Noting those again changes nothing, so it stores no position.
-func (r *Record) isHealthy() bool {
+// IsHealthy reports whether the record has only successes. Noting those again changes nothing, so it stores no position.
+func (r *Record) IsHealthy() bool {
 	return len(r.Unfinished)+r.Dropped == 0 && r.Failing == nil && !r.LastRunFailed() &&
 		!slices.ContainsFunc(r.Recent, func(o Result) bool { return o.Outcome != Succeeded })
 }
@@ -64,8 +66,8 @@ func (r *Record) toStored() *stored {
 		}
 		s.Parked = append(s.Parked, storedParked{p, same})
 	}
-	if !r.isHealthy() {
-		s.Noted = r.noted
+	if !r.IsHealthy() {
+		s.Noted = r.Noted
 	}
 	return s
 }
@@ -75,7 +77,7 @@ func (s *stored) toRecord() *Record {
 	if !s.Trigger.IsZero() {
 		r.Tasks = []Task{{Reason: Triggered, ScheduledAt: s.Trigger, Manual: true, Attempt: 1, At: s.Trigger}}
 	}
-	r.Tasks, r.noted = append(r.Tasks, s.Waiting...), s.Noted
+	r.Tasks, r.Noted = append(r.Tasks, s.Waiting...), s.Noted
 	var retryAt time.Time
 	if s.Retry != nil {
 		retryAt = s.Retry.At
@@ -110,39 +112,6 @@ func (r *Record) isObsolete(t Task) bool {
 	}
 	return r.Kind != KindCron && !t.ScheduledAt.IsZero() ||
 		!t.Manual && t.Reason != Scheduled && !r.EveryTime && (later(r.LastSuccess) || later(r.LastFailure))
-}
-
-// Reconcile notes the outcomes that replicas of earlier releases have recorded, as far as the record still has them. Such
-// replicas keep the unfinished times, but do not update them. Call it before you use or change those times.
-func (r *Record) Reconcile(parse Parser) {
-	r.parse = parse
-	if r.isHealthy() && r.LastSuccess != nil && KindOf(*r.LastSuccess) == KindCron && len(r.Parked) == 0 {
-		r.noted = position{r.LastSuccess.Token, r.Counts.Skipped}
-		return
-	}
-	var missed []Result // the newest first
-	skips := int(r.Counts.Skipped - min(r.noted.Skipped, r.Counts.Skipped))
-	for _, o := range r.Recent {
-		switch {
-		case o.Outcome == Skipped && skips > 0:
-			if o.Times > skips { // it was merged with skips that are already noted
-				next, _ := r.scheduleOf(r.rangeOf(o))
-				for ; o.Times > skips && o.ScheduledAt.Before(o.Through); o.Times-- {
-					o.ScheduledAt = next(o.ScheduledAt).UTC()
-				}
-			}
-			missed, skips = append(missed, o), skips-o.Times
-		case o.Token > r.noted.Token:
-			missed = append(missed, o)
-		}
-	}
-	if f := r.LastFailure; r.LastRunFailed() && f.Token > r.noted.Token && !slices.Contains(missed, *f) {
-		missed = append(missed, *f)
-	}
-	for _, o := range slices.Backward(missed) {
-		r.note(o)
-	}
-	r.noted.Skipped = r.Counts.Skipped
 }
 
 // IsMaintained reports whether the replica that wrote the definition would write it again after another has replaced it,

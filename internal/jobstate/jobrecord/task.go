@@ -42,7 +42,8 @@ func (r *Record) IsRunning(at time.Time) bool {
 	return r.Current != nil && r.Current.ScheduledAt.Equal(at)
 }
 
-// Parked is the checkpoint of a scheduled time, a trigger or a version that another run has overtaken.
+// Parked is a checkpoint that waits while other work runs. It belongs to a scheduled time, a trigger or a version. If it names
+// none, it is the one that the runs of a cron job without EveryTime share.
 type Parked struct {
 	ScheduledAt time.Time `json:"scheduledAt,omitzero"`
 	Version     string    `json:"version,omitempty"`

@@ -2,7 +2,6 @@ package jobrecord
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
@@ -29,6 +28,9 @@ type Range struct {
 
 // Spans reports whether t lies within the bounds of g.
 func (g Range) Spans(t time.Time) bool { return !t.Before(g.From) && !t.After(g.Through) }
+
+// IsRequested reports whether an operator has asked to run the times of g.
+func (g Range) IsRequested() bool { return !g.Rerun.IsZero() }
 
 // CountTimes returns the number of times in ranges.
 func CountTimes(ranges []Range) (n int) {
@@ -66,55 +68,11 @@ type Failing struct {
 	State       string    `json:"state"` // StateFailed or StateSkipped
 }
 
-// note updates what the record derives from the outcomes of a cron job.
-func (r *Record) note(o Result) {
-	if KindOf(o) != KindCron {
-		return
-	}
-	r.noted = position{max(r.noted.Token, o.Token), r.Counts.Skipped}
-	g := r.rangeOf(o)
-	switch {
-	case r.Failing != nil && g.Through.Before(r.Failing.ScheduledAt) && (o.Manual || r.EveryTime): // older work hides nothing
-	case o.Outcome == Skipped && strings.HasPrefix(o.Error, ReasonLate):
-		r.Failing = &Failing{g.Through, StateSkipped}
-	case o.Outcome == Succeeded || o.Outcome == Canceled || o.Outcome == Skipped && r.Failing != nil && r.Failing.State == StateSkipped:
-		r.Failing = nil
-	case o.Outcome != Skipped && !o.Manual:
-		r.Failing = &Failing{g.Through, StateFailed}
-	}
-	listed := g.Times == 1 && len(r.TakeUnfinished(g.From, g.From)) > 0
-	_, waits := r.TaskFor(g.From)
-	switch {
-	case o.Outcome == Succeeded:
-		r.Parked = slices.DeleteFunc(r.Parked, func(p Parked) bool { return p.ScheduledAt.Equal(g.From) })
-	case o.Outcome == Skipped && o.Error == ReasonOnce:
-	case listed || !o.Manual || !waits && (r.EveryTime || r.isScheduled(g) && !r.hasSucceeded(g.From)):
-		r.AddUnfinished(g)
-	}
-}
-
-func (r *Record) rangeOf(o Result) Range {
-	g := Range{From: o.ScheduledAt, Through: o.ScheduledAt, Times: 1, Schedule: r.Schedule, Zone: r.Zone}
-	if o.Outcome == Skipped && o.Through.After(g.From) {
-		g.Through, g.Times = o.Through, max(o.Times, 2)
-	}
-	return g
-}
-
-func (r *Record) hasSucceeded(t time.Time) bool {
-	return slices.ContainsFunc(r.Recent, func(o Result) bool { return o.Outcome == Succeeded && o.ScheduledAt.Equal(t) })
-}
-
-func (r *Record) isScheduled(g Range) bool {
-	_, ok := r.scheduleOf(g)
-	return ok
-}
-
-// scheduleOf returns the schedule of g. If this process cannot evaluate it, or gets other times from it, scheduleOf returns
+// ScheduleOf returns the schedule of g. If this process cannot evaluate it, or gets other times from it, ScheduleOf returns
 // false and a schedule that has only the bounds of g.
-func (r *Record) scheduleOf(g Range) (lease.Schedule, bool) {
-	if r.parse != nil {
-		if s := r.parse(g); IsTimeOf(s, g.From) && IsTimeOf(s, g.Through) {
+func (r *Record) ScheduleOf(g Range) (lease.Schedule, bool) {
+	if r.Parse != nil {
+		if s := r.Parse(g); IsTimeOf(s, g.From) && IsTimeOf(s, g.Through) {
 			return s, true
 		}
 	}
@@ -130,13 +88,16 @@ func (r *Record) scheduleOf(g Range) (lease.Schedule, bool) {
 
 // IsUnfinished reports whether t is among the unfinished times.
 func (r *Record) IsUnfinished(t time.Time) bool {
-	return slices.ContainsFunc(r.Unfinished, func(g Range) bool {
-		if !g.Spans(t) {
-			return false
-		}
-		s, _ := r.scheduleOf(g)
-		return IsTimeOf(s, t)
-	})
+	return slices.ContainsFunc(r.Unfinished, func(g Range) bool { return r.Contains(g, t) })
+}
+
+// Contains reports whether t is a time of g.
+func (r *Record) Contains(g Range, t time.Time) bool {
+	if !g.Spans(t) {
+		return false
+	}
+	s, _ := r.ScheduleOf(g)
+	return IsTimeOf(s, t)
 }
 
 // AddUnfinished adds ranges to the unfinished times, and joins those that are adjacent. Beyond MaxRanges it drops the oldest.
@@ -154,8 +115,22 @@ func (r *Record) AddUnfinished(ranges ...Range) {
 
 func compareRanges(a, b Range) int { return a.From.Compare(b.From) }
 
+// dropOldestRange gives up a range, if possible one that no operator has asked to run.
 func (r *Record) dropOldestRange() {
-	r.Dropped, r.Unfinished = r.Dropped+r.Unfinished[0].Times, r.Unfinished[1:]
+	i := max(slices.IndexFunc(r.Unfinished, func(g Range) bool { return !g.IsRequested() }), 0)
+	r.Dropped, r.Unfinished = r.Dropped+r.Unfinished[i].Times, slices.Concat(r.Unfinished[:i], r.Unfinished[i+1:])
+}
+
+// isHistory reports whether g only tells what has happened. Without EveryTime, a job does not owe its unfinished times.
+func (r *Record) isHistory(g Range) bool { return !r.EveryTime && !g.IsRequested() }
+
+func (r *Record) countHistoryRanges() (n int) {
+	for _, g := range r.Unfinished {
+		if r.isHistory(g) {
+			n++
+		}
+	}
+	return n
 }
 
 func (r *Record) joinWithNext(i int) {
@@ -166,7 +141,7 @@ func (r *Record) joinWithNext(i int) {
 	if a.Schedule != b.Schedule || a.Zone != b.Zone || !a.Rerun.Equal(b.Rerun) {
 		return
 	}
-	if s, _ := r.scheduleOf(*a); s(a.Through).Equal(b.From) {
+	if s, _ := r.ScheduleOf(*a); s(a.Through).Equal(b.From) {
 		a.Through, a.Times = b.Through, a.Times+b.Times
 		r.Unfinished = slices.Delete(r.Unfinished, i+1, i+2)
 	}
@@ -185,7 +160,7 @@ func (r *Record) TakeUnfinished(from, through time.Time) (taken []Range) {
 			taken = append(taken, g)
 			continue
 		}
-		s, known := r.scheduleOf(g)
+		s, known := r.ScheduleOf(g)
 		if g.From.Before(from) && s(from.Add(-1)).After(through) { // the bounds lie between two of its times
 			kept = append(kept, g)
 			continue

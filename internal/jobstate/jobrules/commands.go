@@ -1,6 +1,7 @@
 package jobrules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,42 +32,18 @@ func (c *Change) requireCron() error {
 	return nil
 }
 
-// Pause pauses the job for d, or without a limit if d is 0.
-func (c *Change) Pause(d time.Duration) error {
-	var f lease.Faults
-	f.NotNegative("duration", d)
-	pause := &jobrecord.Pause{Since: c.Now}
-	if c.Record.Pause.Active(c.Now) {
-		pause.Since = c.Record.Pause.Since
-	}
-	if d > 0 {
-		pause.Until = c.Now.Add(d)
-	}
-	c.Record.Pause = pause
-	return f.Err()
-}
-
-// Resume ends the pause, if there is one. It never fails.
-func (c *Change) Resume() error {
-	pause := c.Record.Pause
-	if pause.Active(c.Now) {
-		pause.Until = c.Now
-	}
-	if pause != nil {
-		pause.Resumed = true
-	}
-	return nil
-}
-
 // Trigger requests an extra run, unless one waits.
 func (c *Change) Trigger() error {
 	r, at := c.Record, c.Now
-	if err := c.requireCron(); err != nil || len(r.Tasks) > 0 && r.Tasks[0].Reason == jobrecord.Triggered {
+	if err := c.requireCron(); err != nil {
 		return err
+	}
+	if len(r.Tasks) > 0 && r.Tasks[0].Reason == jobrecord.Triggered {
+		return nil
 	}
 	// Its time identifies the trigger, so it must differ from that of all other work.
 	schedule := c.replica.RecordedSchedule(r)
-	for jobrecord.IsTimeOf(schedule, at) || c.isKnown(at) || r.IsRunning(at) {
+	for jobrecord.IsTimeOf(schedule, at) || c.StateOf(at) != None {
 		at = at.Add(time.Millisecond)
 	}
 	r.Tasks = slices.Insert(r.Tasks, 0, jobrecord.Task{Reason: jobrecord.Triggered, ScheduledAt: at, Manual: true, Attempt: 1, At: at})
@@ -77,21 +54,19 @@ func (c *Change) Trigger() error {
 // leave the job idle for a second Cancel.
 func (c *Change) Cancel() error {
 	r := c.Record
-	cancelable := func(t jobrecord.Task) bool { return t.Reason != jobrecord.Scheduled }
+	cancelable := func(t jobrecord.Task) bool { return !isScheduled(t) }
+	_, hasRangeRequest := c.nextOfRanges()
 	switch control := r.CurrentControl(); {
 	case r.Kind != jobrecord.KindCron && r.Kind != jobrecord.KindStartup:
 		return invalid("kind", r.Kind, "a cron job or a start-up task; pause a loop or shards instead")
 	case control != nil:
-		control.Canceled = true
-		if control.Deadline.IsZero() || c.Now.Before(control.Deadline) {
-			control.Deadline = c.Now
-		}
+		control.Canceled, control.Deadline = true, earlier(cmp.Or(control.Deadline, c.Now), c.Now)
 	case r.Current != nil:
 		return unsupportedError(fmt.Sprintf("replica %s has an earlier version of raftlease, which cannot cancel a run; "+
 			"pause the job and stop that replica", r.Current.Replica))
 	case r.Kind == jobrecord.KindStartup:
 		return invalid("run in progress", "none", "one; pause a start-up task to stop its attempts")
-	case !slices.ContainsFunc(r.Tasks, cancelable) && !slices.ContainsFunc(r.Unfinished, isRequested):
+	case !slices.ContainsFunc(r.Tasks, cancelable) && !hasRangeRequest:
 		return invalid("run in progress", "none", "one, or a run that waits to start")
 	default:
 		c.dropTasks("", cancelable)

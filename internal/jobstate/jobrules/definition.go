@@ -37,7 +37,15 @@ func Describe(r *jobrecord.Record) string {
 
 // IsDefinedIn reports whether the record has this replica's definition of the job.
 func (p *Replica) IsDefinedIn(r *jobrecord.Record) bool {
-	return p.agreesWith(r) && r.IsMaintained() && r.Removed.IsZero() && r.TTL() == p.TTL
+	return p.agreesWith(r) && r.IsMaintained() && r.Removed.IsZero() && r.TTL() == p.TTL && r.CatchUp() == p.owedFor()
+}
+
+// owedFor returns how long the replica owes a missed time, as a record stores that.
+func (p *Replica) owedFor() time.Duration {
+	if !p.EveryTime {
+		return 0
+	}
+	return p.CatchUp.Truncate(time.Millisecond)
 }
 
 // Register writes the definition of a replica that starts.
@@ -76,7 +84,8 @@ func (c *Change) define(start time.Time) {
 		c.replaceSchedule(start)
 	}
 	r.Kind, r.Shards, r.OffsetMillis, r.TTLMillis = p.Kind, p.Shards, p.Offset.Milliseconds(), p.TTL.Milliseconds()
-	r.EveryTime, r.DefinedAs, c.plan.Changed = p.EveryTime, r.Definition(), true
+	c.markFormerCheckpoint()
+	r.EveryTime, r.CatchUpMillis, r.DefinedAs, c.plan.Changed = p.EveryTime, p.owedFor().Milliseconds(), r.Definition(), true
 }
 
 // Rival names what in the record does not describe this replica's release, and returns how long to tolerate it. The key is

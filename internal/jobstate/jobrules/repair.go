@@ -11,20 +11,11 @@ import (
 
 var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func isRequested(g jobrecord.Range) bool { return !g.Rerun.IsZero() }
-
 func rerunOf(at, requested time.Time) jobrecord.Task {
 	return jobrecord.Task{Reason: jobrecord.Rerun, ScheduledAt: at, Manual: true, Attempt: 1, At: requested}
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
-
-// isKnown reports whether the record shows that work with the given time has an outcome.
-func (c *Change) isKnown(at time.Time) bool {
-	r := c.Record
-	return r.IsUnfinished(at) || slices.ContainsFunc(r.Parked, func(k jobrecord.Parked) bool { return k.ScheduledAt.Equal(at) }) ||
-		slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return o.ScheduledAt.Equal(at) || o.Through.Equal(at) })
-}
 
 // present returns the time up to which outcomes are plausible. A replica with a fast clock can record later ones.
 func (c *Change) present() time.Time { return c.Now.Add(time.Minute) }
@@ -47,7 +38,7 @@ func (c *Change) chooseTime(at time.Time) (time.Time, error) {
 		return at, invalid("time", "missing", fmt.Sprintf("a scheduled time, because the record had no room for the %d that are unfinished", dropped))
 	case at.IsZero():
 		return at, invalid("time", "missing", "a scheduled time, because the job lists no unfinished one")
-	case c.Record.IsRunning(at):
+	case c.StateOf(at) == Running:
 		return at, invalid("time", formatTime(at), "a time that is not running; cancel that run first")
 	}
 	return at.UTC(), nil
@@ -67,20 +58,23 @@ func (c *Change) Rerun(at time.Time) (time.Time, error) {
 	if err := cmp.Or(c.requireReruns(), err); err != nil {
 		return at, err
 	}
-	waiting, waits := r.TaskFor(at)
-	switch known := c.isKnown(at); {
-	case !known && !jobrecord.IsTimeOf(c.replica.RecordedSchedule(r), at):
+	_, replacesTask := r.TaskFor(at)
+	switch {
+	case c.StateOf(at) == None && !jobrecord.IsTimeOf(c.replica.RecordedSchedule(r), at):
 		return at, invalid("time", formatTime(at), c.describeSchedule(at))
-	case !known && (at.After(c.Now) || !r.Next.IsZero() && !at.Before(r.Next)) || waiting.Reason == jobrecord.Scheduled:
+	case !c.hasOutcome(at):
 		return at, invalid("time", formatTime(at), "a time that has passed and has an outcome")
-	}
-	reruns := len(slices.DeleteFunc(slices.Clone(r.Tasks), func(t jobrecord.Task) bool { return t.Reason != jobrecord.Rerun }))
-	if !waits && (reruns >= MaxReruns || len(r.Tasks) >= MaxTasks+MaxReruns) {
+	case !replacesTask && !c.hasRoomForRerun():
 		return at, invalid("waiting runs", len(r.Tasks), fmt.Sprintf("fewer than %d; wait for them, or cancel them", MaxReruns))
 	}
 	c.removeTasks(isFor(at))
 	r.Tasks = append(r.Tasks, rerunOf(at, c.Now))
 	return at, nil
+}
+
+func (c *Change) hasRoomForRerun() bool {
+	reruns := filter(c.Record.Tasks, func(t jobrecord.Task) bool { return t.Reason == jobrecord.Rerun })
+	return len(reruns) < MaxReruns && len(c.Record.Tasks) < MaxTasks+MaxReruns
 }
 
 // describeSchedule says which times Rerun accepts, with an example near at if there is one.
@@ -92,7 +86,8 @@ func (c *Change) describeSchedule(at time.Time) string {
 	}
 	limit := earlier(earlier(at, c.Now), r.Next.Add(-1))
 	example := jobrecord.LastTime(schedule, schedule(limit.AddDate(-1, 0, 0)), limit)
-	if _, waits := r.TaskFor(example); example.IsZero() || example.After(limit) || r.IsRunning(example) || waits && !c.isKnown(example) {
+	exists := !example.IsZero() && !example.After(limit)
+	if !exists || r.IsRunning(example) || !c.hasOutcome(example) {
 		return text
 	}
 	return text + ", such as " + formatTime(example)
@@ -164,20 +159,21 @@ func (c *Change) DismissUnfinished(from, through time.Time) (n int, err error) {
 	if from.IsZero() && through.IsZero() {
 		n, r.Dropped = r.Dropped, 0
 	}
+	isPrivate := r.Current == nil && c.lastRunOwnsCheckpoint()
 	c.removeTasks(func(t jobrecord.Task) bool { return bounds.Spans(t.ScheduledAt) && r.IsUnfinished(t.ScheduledAt) })
 	taken, err := c.takeUnfinished(from, bounds.Through)
 	dismissed := func(at time.Time) bool {
 		return bounds.Spans(at) && !r.IsRunning(at) && !slices.ContainsFunc(r.Tasks, isFor(at))
 	}
-	r.Parked = slices.DeleteFunc(r.Parked, func(k jobrecord.Parked) bool { return dismissed(k.ScheduledAt) })
+	r.Parked = slices.DeleteFunc(r.Parked, func(k jobrecord.Parked) bool { return !isShared(k) && dismissed(k.ScheduledAt) })
 	if r.Failing != nil && dismissed(r.Failing.ScheduledAt) {
 		r.Failing = nil
 	}
 	if r.LastRunFailed() && dismissed(r.LastFailure.ScheduledAt) {
-		r.Abandoned = r.LastFailure.Token
-		if r.EveryTime && r.Current == nil {
-			r.Checkpoint = nil
+		if isPrivate {
+			r.Checkpoint, r.Private = nil, 0
 		}
+		r.Abandoned = r.LastFailure.Token
 	}
 	return n + jobrecord.CountTimes(taken), cmp.Or(c.requireCron(), checkBounds(from, bounds.Through), err)
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
-// maxVersions is the number of versions of a start-up task that the record remembers.
-const maxVersions = 64
-
 // Start makes t the current run, under the grant of the job's lease with the given owner and token. t is the task of this
 // change's plan, or an attempt of a loop. One change thus uses up the permission for a run and records the run.
 func (c *Change) Start(t jobrecord.Task, owner string, token uint64) {
@@ -21,23 +18,14 @@ func (c *Change) Start(t jobrecord.Task, owner string, token uint64) {
 	run := &jobrecord.Result{
 		ScheduledAt: t.ScheduledAt, Manual: t.Manual, Version: p.Version, Attempt: t.Attempt, Replica: p.Name, Token: token, Started: c.Now,
 	}
-	if p.Kind != jobrecord.KindLoop {
+	switch p.Kind {
+	case jobrecord.KindCron:
 		c.switchCheckpoint(run)
-	}
-	carried := slices.Contains(c.removeTasks(isFor(t.ScheduledAt)), t)
-	switch {
-	case t.Reason == jobrecord.Scheduled && carried:
-		c.supersede(t.ScheduledAt)
-	case t.Reason == jobrecord.Scheduled:
-		c.closeTime(t.ScheduledAt, "")
-	case p.Kind == jobrecord.KindStartup:
-		version := p.version(r)
-		r.Versions = slices.DeleteFunc(r.Versions, func(v jobrecord.Version) bool { return v == version })
-		r.Versions = append(r.Versions[max(len(r.Versions)+1-maxVersions, 0):], version)
-	case t.Reason == jobrecord.Triggered && len(r.Tasks) >= MaxTasks: // triggers that all fail must not fill the record
-		if i := slices.IndexFunc(r.Tasks, func(t jobrecord.Task) bool { return t.Manual && t.Reason == jobrecord.Retried }); i >= 0 {
-			c.dropTasks("", isFor(r.Tasks[i].ScheduledAt))
-		}
+		c.startTime(t)
+	case jobrecord.KindStartup:
+		c.switchVersionCheckpoint()
+		c.removeTasks(isFor(time.Time{}))
+		c.startVersion()
 	}
 	r.Current, r.Control = run, &jobrecord.Control{Token: token}
 	if p.Timeout > 0 {
@@ -47,6 +35,22 @@ func (c *Change) Start(t jobrecord.Task, owner string, token uint64) {
 		r.URLs = map[string]string{jobrecord.ReplicaKey(owner): p.URL}
 	}
 	c.Heartbeat(token)
+}
+
+// startTime uses up the permission to run the scheduled time or trigger of t.
+func (c *Change) startTime(t jobrecord.Task) {
+	r := c.Record
+	wasClosed := slices.Contains(c.removeTasks(isFor(t.ScheduledAt)), t)
+	switch {
+	case isScheduled(t) && wasClosed:
+		c.supersede(t.ScheduledAt)
+	case isScheduled(t):
+		c.closeTime(t.ScheduledAt, "")
+	case t.Reason == jobrecord.Triggered && len(r.Tasks) >= MaxTasks: // triggers that all fail must not fill the record
+		if i := slices.IndexFunc(r.Tasks, func(t jobrecord.Task) bool { return t.Manual && t.Reason == jobrecord.Retried }); i >= 0 {
+			c.dropTasks("", isFor(r.Tasks[i].ScheduledAt))
+		}
+	}
 }
 
 // HeartbeatInterval returns how often the holder of the given attempt must call Heartbeat, or 0 if it need not.
@@ -75,7 +79,7 @@ func (c *Change) IsCurrent(token uint64) bool {
 // End records the outcome of a run, unless it has one. byShutdown means that an orderly shutdown interrupted it.
 func (c *Change) End(result jobrecord.Result, byShutdown bool) {
 	if c.IsCurrent(result.Token) {
-		c.end(result, result.Ended, byShutdown && c.replica.Restartable)
+		c.end(ending{Result: result, at: result.Ended, restarts: byShutdown && c.replica.Restartable})
 	}
 }
 
@@ -86,48 +90,57 @@ func (c *Change) Crash(ended time.Time) {
 	}
 	result := c.Record.Crash()
 	result.Ended = c.Now
-	c.end(result, ended, false)
+	c.end(ending{Result: result, at: ended})
 }
 
-// end replaces the current run by its outcome, and decides whether its work runs again. The backoff counts from ended.
-func (c *Change) end(o jobrecord.Result, ended time.Time, restarts bool) {
-	r, p := c.Record, c.replica
-	control := r.CurrentControl()
-	succeeded, canceled := o.Outcome == jobrecord.Succeeded, control != nil && control.Canceled
-	r.Current, r.Control, r.URLs = nil, nil, nil
+// ending is an outcome with the facts that decide what follows it.
+type ending struct {
+	jobrecord.Result
+	at                 time.Time // from when the backoff counts
+	restarts, canceled bool
+}
 
-	again := o.Attempt < p.Attempts
-	if i := versionIndex(r, o.Version); i >= 0 {
-		v := &r.Versions[i]
-		again, v.Succeeded = p.Attempts == 0 || o.Attempt%p.Attempts != 0, succeeded
-		if !succeeded && !restarts {
-			v.Failures = o.Attempt
-		}
-		if !succeeded && canceled { // whatever the outcome is, since a run that hangs can only crash
-			v.Canceled = o.Token
-		}
-	}
-	next := jobrecord.Task{
-		Reason: jobrecord.Retried, ScheduledAt: o.ScheduledAt, Manual: o.Manual, Attempt: o.Attempt + 1, At: ended.Add(p.BackoffAfter(o.Attempt)),
-	}
-	switch kind := jobrecord.KindOf(o); {
+// end replaces the current run by its outcome, and decides whether its work runs again.
+func (c *Change) end(e ending) {
+	r := c.Record
+	control := r.CurrentControl()
+	e.canceled = control != nil && control.Canceled
+	r.Current, r.Control, r.URLs = nil, nil, nil
+	c.endVersion(e)
+
+	kind := jobrecord.KindOf(e.Result)
+	switch {
 	case kind != r.Kind || kind == jobrecord.KindLoop:
-	case succeeded && (p.EveryTime || kind == jobrecord.KindStartup):
-		r.Checkpoint = nil
-	case succeeded || canceled:
-	case restarts:
-		if again {
-			next.RetryAt = next.At
-		}
-		next.Reason, next.Attempt, next.At = jobrecord.Restart, o.Attempt, ended
-		r.Tasks = append(r.Tasks, next)
-	case again:
-		r.Tasks = append(r.Tasks, next)
+	case e.Outcome == jobrecord.Succeeded:
+		c.finishCheckpoint(e.Result)
+	case e.canceled:
+	case e.restarts:
+		r.Tasks = append(r.Tasks, c.restartAfter(e))
+	case c.hasAttemptAfter(e):
+		r.Tasks = append(r.Tasks, c.attemptAfter(e))
 	}
-	if !restarts {
-		r.Borrowed = 0
+	c.add(e.Result)
+}
+
+func (c *Change) hasAttemptAfter(e ending) bool {
+	limit := c.replica.Attempts
+	if e.Version != "" { // each replica that starts later gets as many attempts again
+		return limit == 0 || e.Attempt%limit != 0
 	}
-	c.add(o)
+	return e.Attempt < limit
+}
+
+func (c *Change) attemptAfter(e ending) jobrecord.Task {
+	due := e.at.Add(c.replica.BackoffAfter(e.Attempt))
+	return jobrecord.Task{Reason: jobrecord.Retried, ScheduledAt: e.ScheduledAt, Manual: e.Manual, Attempt: e.Attempt + 1, At: due}
+}
+
+func (c *Change) restartAfter(e ending) jobrecord.Task {
+	restart := jobrecord.Task{Reason: jobrecord.Restart, ScheduledAt: e.ScheduledAt, Manual: e.Manual, Attempt: e.Attempt, At: e.at}
+	if c.hasAttemptAfter(e) {
+		restart.RetryAt = c.attemptAfter(e).At
+	}
+	return restart
 }
 
 // EndShard records the outcome of a shard's run.

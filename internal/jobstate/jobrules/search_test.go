@@ -2,24 +2,19 @@ package jobrules
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"hash/maphash"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
-var disturbances = flag.Int("search.disturbances", 0, "search all combinations of options with this many disturbances")
+var disturbances = flag.Int("search.disturbances", 2, "search all combinations of options with this many disturbances")
 
 // optionSets returns every combination of the options of a cron job and of a start-up task.
 func optionSets() (names []string, sets map[string]Replica) {
@@ -63,14 +58,7 @@ func TestSearch(t *testing.T) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bound := *disturbances
-			if bound == 0 {
-				bound = 1
-				if strings.HasPrefix(name, "with,Restartable,Attempts") && !strings.Contains(name, "Jitter") {
-					bound = 2
-				}
-			}
-			t.Logf("%d disturbances, %d states", bound, search(t, newWorld(sets[name]), bound))
+			t.Logf("%d disturbances, %d states", *disturbances, search(t, newWorld(sets[name]), *disturbances))
 		})
 	}
 }
@@ -185,13 +173,16 @@ func (w *world) appendKey(key []byte) []byte {
 	}
 	key = key[:0]
 	add(slices.Min(replicas), slices.Max(replicas), w.now, w.paused, w.canceled, w.resumed)
-	add(r.Schedule, r.Next, closed, r.Current == nil && len(r.Recent) > 0 && r.Recent[0].Manual, w.options.EveryTime && len(r.Checkpoint) > 0)
+	add(r.Schedule, r.Next, closed, r.Current == nil && len(r.Recent) > 0 && r.Recent[0].Manual, w.options.EveryTime)
+	add(len(r.Checkpoint) == 0, string(r.Checkpoint) == w.shared, w.shared == "", w.lastFailed, w.private, w.switched)
 	for _, k := range w.works {
 		if k.version == "" && !k.owed && !k.unfinished && !k.requested && k.attempt == 0 && !r.IsRunning(k.at) {
 			continue
 		}
-		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.saved && w.options.EveryTime, k.ownsCheckpoint, k.requested, k.marked)
-		add(!k.succeeded && string(r.Checkpoint) == string(k.checkpoint()))
+		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.restartsFromStep, k.requested, k.marked, k.sawPause)
+		if !k.succeeded {
+			add(string(r.Checkpoint) == k.step(), w.shared == k.step(), k.own == k.step(), k.own == "")
+		}
 		if _, waits := r.TaskFor(k.at); k.attempt > 0 && (waits || !k.optional) {
 			add(k.attempt, k.dueAt, k.manual, k.restart, k.optional)
 		}
@@ -200,10 +191,10 @@ func (w *world) appendKey(key []byte) []byte {
 		add(t.Reason, t.ScheduledAt, t.Manual, t.Attempt, t.At)
 	}
 	for _, g := range r.Unfinished {
-		add("range", g.From, g.Through, isRequested(g))
+		add("range", g.From, g.Through, g.IsRequested())
 	}
 	for _, k := range r.Parked {
-		add("parked", k.ScheduledAt, string(k.Data))
+		add("parked", k.ScheduledAt, string(k.Data), k.Lasting)
 	}
 	for _, v := range r.Versions {
 		add(v.Version, v.Failures, v.Succeeded)
@@ -211,52 +202,18 @@ func (w *world) appendKey(key []byte) []byte {
 	if r.Pause != nil {
 		add("pause", r.Pause.Until)
 	}
-	if r.Failing != nil && w.options.EveryTime {
+	if r.Failing != nil && w.options.CatchUp > 0 {
 		add("failing", r.Failing.ScheduledAt)
 	}
 	if run := r.Current; run != nil {
-		add("run", run.ScheduledAt, run.Version, run.Manual, run.Attempt, r.Control.Expires, r.Borrowed == run.Token)
+		add("run", run.ScheduledAt, run.Version, run.Manual, run.Attempt, r.Control.Expires, r.Private == run.Token)
 		if w.holder < 0 {
 			add(w.endedAt)
 		}
 	} else if f := r.LastFailure; r.LastRunFailed() {
-		if _, waits := r.TaskFor(f.ScheduledAt); waits || w.options.EveryTime {
-			add("failure", f.ScheduledAt, f.Version, waits && f.Outcome == jobrecord.Interrupted, r.Borrowed == f.Token)
+		if _, waits := r.TaskFor(f.ScheduledAt); waits || w.options.CatchUp > 0 {
+			add("failure", f.ScheduledAt, f.Version, waits && f.Outcome == jobrecord.Interrupted, r.Private == f.Token)
 		}
 	}
 	return key
-}
-
-// Each case removes one rule from a copy of the source. The search must then find the violation.
-func TestRemovedRules(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: compiles the package once for each rule")
-	}
-	for _, c := range []struct{ rule, file, old, new, options, want string }{
-		{"a pause keeps a restart", "plan.go", " && t.Reason != jobrecord.Restart", "", "Restartable", "G11: a restart is lost"},
-		{"a restart goes first", "plan.go", "restart >= 0 && attemptsFirst", "false", "Restartable", "a request goes before a restart"},
-		{"a restart keeps its checkpoint", "checkpoint.go", "restarts || lasting", "restarts && lasting", "Restartable", "a checkpointed step is repeated"},
-		{"a new schedule keeps a delayed time", "times.go", "carry(next, r.Offset())", "", "Jitter", "G10: a time has no outcome"},
-		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
-		{"a cancellation outlasts a crash", "run.go", "v.Canceled = o.Token", "", "Startup", "a waiting replica runs a canceled task"},
-		{"each time keeps its checkpoint", "checkpoint.go", "restarts || lasting", "restarts", "CatchUp,EveryTime", "a checkpointed step is repeated"},
-	} {
-		t.Run(c.rule, func(t *testing.T) {
-			source, err := os.ReadFile(c.file)
-			if err != nil || strings.Count(string(source), c.old) != 1 {
-				t.Fatalf("%s does not have %q once: %v", c.file, c.old, err)
-			}
-			mutant, overlay := filepath.Join(t.TempDir(), c.file), filepath.Join(t.TempDir(), "overlay.json")
-			text, err := json.Marshal(map[string]any{"Replace": map[string]string{c.file: mutant}})
-			err = errors.Join(err, os.WriteFile(overlay, text, 0o600), os.WriteFile(mutant, []byte(strings.Replace(string(source), c.old, c.new, 1)), 0o600))
-			if err != nil {
-				t.Fatal(err)
-			}
-			out, _ := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSearch/^with,"+c.options+"$", "-search.disturbances=3").CombinedOutput()
-			if !strings.Contains(string(out), c.want) {
-				t.Errorf("the search does not report %q", c.want)
-			}
-			t.Logf("%s", out)
-		})
-	}
 }

@@ -2,7 +2,6 @@ package jobrules
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -55,7 +54,8 @@ func (c *Change) dueTime() time.Time {
 	p := c.replica
 	times, now := c.closedTimes(), c.Now.Add(-p.Offset)
 	after := times.Before(now)
-	if after.IsZero() || !p.HasSchedule(c.Record) && after.Before(p.JoinedAt) {
+	predatesSchedule := !p.HasSchedule(c.Record) && after.Before(p.JoinedAt) // a rival schedule begins with its replica
+	if after.IsZero() || predatesSchedule {
 		after = p.JoinedAt
 	}
 	due := slotmark.LatestDue(p.Next, after, now).UTC()
@@ -74,21 +74,15 @@ func (c *Change) dueTime() time.Time {
 	return due
 }
 
-// pauseSkips reports whether a pause costs the first attempt t, which is due.
-func (c *Change) pauseSkips(t jobrecord.Task) bool {
-	pause := c.Record.Pause
-	return !c.replica.EveryTime && (pause.Active(c.Now) || pause != nil && t.At.Before(pause.Until))
-}
-
 // skipReason returns why the due time must not run, or "" if it may or is zero.
-func (c *Change) skipReason(turn Turn, once slotmark.Mark, due time.Time) string {
+func (c *Change) skipReason(once slotmark.Mark, due time.Time) string {
 	switch t := c.replica.scheduled(due); {
 	case due.IsZero():
 	case !once.IsOpen(due, c.Now):
 		return jobrecord.ReasonOnce
 	case c.pauseSkips(t):
 		return reasonPaused
-	case c.isTooLate(turn, t):
+	case c.isTooLate(t):
 		return c.replica.LateReason()
 	}
 	return ""
@@ -102,13 +96,8 @@ func (c *Change) closeTime(due time.Time, reason string) {
 		c.supersede(due)
 	}
 	if previous := times.Before(due); p.HasSchedule(r) && !previous.IsZero() {
-		first, missed := p.scheduled(p.Next(previous)), reasonMissed
-		if p.EveryTime {
-			missed = p.LateReason()
-		} else if reason == reasonPaused && !first.At.Before(r.Pause.Since) {
-			missed = reasonPaused
-		}
-		c.skip(p.Next, first.ScheduledAt, due.Add(-1), missed)
+		first := p.scheduled(p.Next(previous))
+		c.skip(p.Next, first.ScheduledAt, due.Add(-1), c.missedReason(first, reason))
 	}
 	if reason != "" {
 		c.skipOne(due, reason)
@@ -120,10 +109,25 @@ func (c *Change) closeTime(due time.Time, reason string) {
 	}
 }
 
+// missedReason returns why the times from first on were missed, given the reason of the time that follows them.
+func (c *Change) missedReason(first jobrecord.Task, reason string) string {
+	switch {
+	case c.replica.EveryTime:
+		return c.replica.LateReason()
+	case reason == reasonPaused && !first.At.Before(c.Record.Pause.Since):
+		return reasonPaused
+	}
+	return reasonMissed
+}
+
 // supersede ends the attempts of other scheduled times, unless the job owes every time.
 func (c *Change) supersede(at time.Time) {
+	if c.replica.EveryTime {
+		return
+	}
 	c.dropTasks(reasonMissed, func(t jobrecord.Task) bool {
-		return !c.replica.EveryTime && !t.Manual && (t.Reason != jobrecord.Scheduled || t.ScheduledAt.Before(at))
+		isLaterTime := isScheduled(t) && !t.ScheduledAt.Before(at)
+		return !t.Manual && !isLaterTime
 	})
 }
 
@@ -139,68 +143,6 @@ func (c *Change) skip(s lease.Schedule, first, limit time.Time, reason string) {
 
 func (c *Change) skipOne(at time.Time, reason string) {
 	c.add(jobrecord.Result{Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now, ScheduledAt: at, Through: at, Times: 1})
-}
-
-// replaceSchedule makes the replica's schedule, if it has one, that of the record, beginning with its first time after start.
-func (c *Change) replaceSchedule(start time.Time) {
-	r, p, times := c.Record, c.replica, c.closedTimes()
-	if !r.Next.IsZero() && !r.Next.After(c.Now) {
-		start = later(start, c.settleFormerTimes(start))
-	}
-	if _, wrong := c.CheckClock(); wrong {
-		start = times.Latest
-	}
-	if times.IsOpen(start, start) {
-		times = times.With(start) // closes all earlier times
-	}
-	r.Schedule, r.Zone, r.Times, r.Next = p.Schedule, p.Zone, string(times.Encode()), time.Time{}
-	if p.Next != nil {
-		r.Next = nextOpenTime(p.Next, times, start)
-	}
-}
-
-// settleFormerTimes accounts for the open times of the record's schedule that have passed, and returns the last one. Those
-// that still wait for their jitter, or that EveryTime owes, become tasks, and the others are skipped. The replica's own
-// times between start and the last one become tasks too, because closing that time closes them.
-func (c *Change) settleFormerTimes(start time.Time) (last time.Time) {
-	r, p, times := c.Record, c.replica, c.closedTimes()
-	former, next := p.RecordedSchedule(r), r.Next
-	last = jobrecord.LastTime(former, next, c.Now)
-	expired := c.Now.Add(-r.Offset())
-	if p.EveryTime && r.Removed.IsZero() {
-		expired = expired.Add(-p.CatchUp)
-	}
-	carry := func(at time.Time, offset time.Duration) {
-		t := p.scheduled(at)
-		t.At = t.ScheduledAt.Add(offset)
-		if times.IsOpen(at, c.Now) && !slices.ContainsFunc(r.Tasks, isFor(at)) {
-			r.Tasks = append(r.Tasks, t)
-		}
-	}
-	hasRoom := func() bool { return p.Next != nil && len(r.Tasks) < MaxTasks }
-	advance := func(limit time.Time) {
-		if !next.IsZero() && !next.After(limit) {
-			next = former(limit)
-		}
-	}
-	settle := func(limit time.Time) {
-		c.skip(former, next, earlier(expired, limit), reasonReplaced)
-		for advance(earlier(expired, limit)); !next.IsZero() && !next.After(limit) && hasRoom(); next = former(next) {
-			carry(next, r.Offset())
-		}
-		c.skip(former, next, limit, reasonReplaced)
-	}
-	for own := start; hasRoom(); {
-		own = p.Next(own)
-		if own.IsZero() || own.After(last) {
-			break
-		}
-		settle(own.Add(-1))
-		carry(own, p.Offset)
-		advance(own)
-	}
-	settle(last)
-	return last
 }
 
 // nextOpenTime returns the first time of s after t that may still run. It passes over times that a replica with a fast

@@ -1,7 +1,6 @@
 package jobrules
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"strconv"
@@ -16,11 +15,19 @@ import (
 type user struct {
 	works     []work
 	paused    bool
+	switched  bool      // EveryTime was turned on or off
 	canceled  bool      // the current run
 	resumed   bool      // the current run is past its first step
 	endedAt   time.Time // when the function last ended
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
+
+	// A function can use its checkpoint as one cursor for all runs, as a cursor that is tagged with its time, or with
+	// EveryTime as a plain offset. The first needs the shared checkpoint, the second a restart that comes before other
+	// runs, and the third a checkpoint for each time.
+	shared     string    // what the runs without EveryTime have saved last
+	private    bool      // the current or last run has a checkpoint of its own
+	lastFailed time.Time // the time of the last run, if that has not succeeded
 }
 
 // work is a scheduled time, a trigger or a version.
@@ -31,8 +38,10 @@ type work struct {
 
 	owed, closed          bool // it needs an outcome; it has had a run or an outcome
 	unfinished, succeeded bool
-	saved, ownsCheckpoint bool // its first step is done; its next restart must know that
-	requested, marked     bool // an operator wants a run of it; of all unfinished times
+	restartsFromStep      bool   // its first step is done, and its next restart must know that
+	sawPause              bool   // the job was paused while it was owed
+	own                   string // its private checkpoint
+	requested, marked     bool   // an operator wants a run of it; of all unfinished times
 
 	// The attempt that may follow, if not 0.
 	attempt                   int
@@ -40,8 +49,58 @@ type work struct {
 	manual, restart, optional bool
 }
 
-func (k *work) checkpoint() []byte { return strconv.AppendInt([]byte(k.version), k.at.UnixMilli(), 10) }
-func (k *work) dismiss()           { *k = work{at: k.at, isTrigger: k.isTrigger, closed: true} }
+// step returns the checkpoint that a run of k saves after its first step.
+func (k *work) step() string { return k.version + strconv.FormatInt(k.at.UnixMilli(), 10) }
+
+func (w *world) seeDismissal(k *work) {
+	if k.at.Equal(w.lastFailed) {
+		w.settleLastFailure()
+		w.lastFailed = time.Time{}
+	}
+	*k = work{at: k.at, isTrigger: k.isTrigger, closed: true}
+}
+
+// settleLastFailure gives the shared checkpoint to the time that has failed last, if EveryTime was turned on since.
+func (w *world) settleLastFailure() {
+	if !w.options.EveryTime || w.private || w.lastFailed.IsZero() || w.isRunning() {
+		return
+	}
+	if k := w.work(w.lastFailed, ""); k.unfinished || k.attempt > 0 {
+		k.own, w.shared = cmp.Or(w.shared, k.own), ""
+	}
+}
+
+// seeSwitch notes that a deployment has turned EveryTime on or off.
+func (w *world) seeSwitch() bool {
+	w.switched = true
+	w.excuseLateOrPaused()
+	return true
+}
+
+// seeCheckpointAtStart checks what a run of a cron job finds.
+func (w *world) seeCheckpointAtStart(k *work) {
+	holder := w.holder
+	w.holder = -1
+	w.settleLastFailure()
+	w.holder, w.lastFailed, w.private = holder, time.Time{}, w.options.EveryTime || k.own != ""
+	if w.options.EveryTime {
+		w.shared = ""
+	}
+	if found := string(w.record.Checkpoint); w.private {
+		w.expect(found == k.own, "a run does not find its own checkpoint")
+	} else {
+		w.expect(found == w.shared, "a run does not find the shared checkpoint")
+	}
+}
+
+func (w *world) seeStep(k *work) {
+	k.restartsFromStep, w.resumed = true, true
+	if w.private || k.version != "" {
+		k.own = k.step()
+	} else {
+		w.shared = k.step()
+	}
+}
 
 func (u *user) expect(ok bool, violation string) {
 	if !ok && u.violation == "" {
@@ -76,6 +135,9 @@ func (w *world) seeTime() {
 }
 
 func (w *world) excuseLateOrPaused() {
+	for i, k := range w.works {
+		w.works[i].sawPause = k.owed && (k.sawPause || w.paused)
+	}
 	w.excuse(func(k work) bool {
 		if w.isHeld(k) {
 			return !k.restart && !w.options.EveryTime
@@ -111,7 +173,7 @@ func (w *world) seeCancel() bool {
 		k.marked = false
 		if run == nil {
 			k.unfinished = k.unfinished || k.attempt > 0 && w.options.EveryTime
-			k.attempt, k.requested, k.ownsCheckpoint = 0, false, false
+			k.attempt, k.requested, k.restartsFromStep = 0, false, false
 		}
 	}
 	return true
@@ -133,12 +195,23 @@ func (w *world) seeStart() {
 	run, o := *w.record.Current, w.options
 	k := w.workOf(run)
 	continues := k.attempt == run.Attempt && k.manual == run.Manual
-	w.resumed = bytes.Equal(w.record.Checkpoint, k.checkpoint())
+	w.resumed = string(w.record.Checkpoint) == k.step()
+	restarts := continues && k.restart
+	awaitsRestart := func(other work) bool {
+		return other.attempt > 0 && other.restart && !other.optional && !other.at.Equal(k.at)
+	}
 	w.expect(!k.succeeded, "work runs again after its success")
-	w.expect(run.Manual || !w.paused, "a run starts during a pause")
+	w.expect(run.Manual || !w.paused || restarts && !o.EveryTime && w.hasManualWork(), "a run starts during a pause")
 	w.expect(!w.sawCancel[w.holder], "a waiting replica runs a canceled task")
-	w.expect(w.resumed || !(k.saved && o.EveryTime || k.ownsCheckpoint && continues && k.restart), "a checkpointed step is repeated")
-	w.expect(w.resumed && k.saved || len(w.record.Checkpoint) == 0 || !o.EveryTime && run.Version == "", "a run finds the checkpoint of other work")
+	w.expect(w.resumed || !(k.restartsFromStep && restarts), "a checkpointed step is repeated")
+	if run.Version == "" {
+		w.seeCheckpointAtStart(k)
+	} else {
+		w.expect(w.resumed && k.own != "" || len(w.record.Checkpoint) == 0, "a run finds the checkpoint of another version")
+	}
+	if run.Manual && !restarts {
+		w.expect(!slices.ContainsFunc(w.works, func(k work) bool { return awaitsRestart(k) && !(o.EveryTime && w.isHeld(k)) }), "a request goes before a restart")
+	}
 	switch {
 	case run.Version != "":
 		w.expect(continues || !k.restart, "a restart uses up an attempt")
@@ -147,19 +220,24 @@ func (w *world) seeStart() {
 		w.expect(!w.now.Before(k.dueAt) || o.EveryTime && k.optional, "an attempt starts before its backoff has passed")
 	case run.Manual:
 		w.expect((k.requested || k.marked) && run.Attempt == 1, "a run starts unasked")
-		w.expect(!slices.ContainsFunc(w.works, func(k work) bool { return k.attempt > 0 && k.restart && !k.optional && !w.isHeld(k) }),
-			"a request goes before a restart")
 	default:
 		w.expect(!k.closed && run.Attempt == 1, "a time starts more often than Attempts allows")
 		w.expect(o.CatchUp == 0 || w.now.Sub(k.at) <= o.Offset+o.CatchUp, "a time starts later than CatchUp")
 		w.expect(!o.EveryTime || !slices.ContainsFunc(w.works, func(old work) bool { return old.owed && old.at.Add(o.Offset).Before(k.at) }),
 			"a time goes before an older one")
+		w.expect(!slices.ContainsFunc(w.works, func(k work) bool { return awaitsRestart(k) && (k.manual || o.EveryTime) }),
+			"a time goes before a restart that it does not replace")
 		w.excuse(func(k work) bool { return !k.manual && !o.EveryTime })
 	}
 	*k = work{
-		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, saved: k.saved,
-		ownsCheckpoint: k.ownsCheckpoint && continues,
+		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, own: k.own,
+		restartsFromStep: k.restartsFromStep && continues,
 	}
+}
+
+// hasManualWork reports whether an operator's request, or a further attempt at one, waits.
+func (u *user) hasManualWork() bool {
+	return slices.ContainsFunc(u.works, func(k work) bool { return k.requested || k.marked || k.attempt > 0 && k.manual })
 }
 
 func (w *world) seeOutcome(result jobrecord.Result) {
@@ -176,7 +254,12 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	case result.Attempt < o.Attempts:
 		k.attempt, k.dueAt, k.manual = result.Attempt+1, w.endedAt.Add(o.Backoff), result.Manual
 	}
-	k.ownsCheckpoint, k.saved = k.ownsCheckpoint && k.restart, k.saved && !k.succeeded
+	k.restartsFromStep = k.restartsFromStep && k.restart
+	if k.succeeded {
+		k.own, w.private = "", false
+	} else {
+		w.lastFailed = k.at
+	}
 	k.unfinished = !k.succeeded && k.version == "" && (k.unfinished || !k.isTrigger || o.EveryTime && k.attempt == 0)
 	for i, p := range w.replicas {
 		w.sawCancel[i] = w.sawCancel[i] || w.canceled && p.Version != "" && p.Version == k.version
@@ -190,10 +273,19 @@ func (w *world) seeSkip(result jobrecord.Result) {
 	for at := result.ScheduledAt; !at.After(result.Through); at = at.Add(step) {
 		k := w.work(at, "")
 		w.expect(!k.closed, "a time has two outcomes")
-		w.expect(!w.options.EveryTime || w.now.Sub(at) > w.options.CatchUp, "an owed time is skipped within CatchUp")
+		w.expect(w.maySkip(*k, result.Error), "a time is skipped without cause")
 		k.owed, k.closed, k.unfinished = false, true, true
 	}
 	w.excuse(func(k work) bool { return !k.manual && !w.options.EveryTime && result.Error == w.options.LateReason() })
+}
+
+// maySkip reports whether the manual lets the rules skip k.
+func (w *world) maySkip(k work, reason string) bool {
+	o := w.options
+	isLate := o.CatchUp > 0 && w.now.Sub(k.at) > o.CatchUp
+	isOvertaken := !schedules[w.record.Schedule](k.at).After(w.now) || !w.replicas[w.actor].Next(k.at).After(w.now)
+	isReplaced := reason == reasonReplaced && w.formerSchedule != w.record.Schedule
+	return isLate || !o.EveryTime && (k.sawPause || w.paused || isOvertaken || isReplaced)
 }
 
 // checkList compares the record's unfinished times with the user's.
@@ -225,9 +317,11 @@ func (w *world) checkIdle() {
 	}
 	if atEnd && len(w.record.Tasks) == 0 && w.options.EveryTime {
 		data, _ := w.record.Encode(nil)
-		status := jobrecord.Statuses([]lease.Record{{Name: jobrecord.Suffix, Data: data}}, w.now)[0]
+		status := Statuses([]lease.Record{{Name: jobrecord.Suffix, Data: data}}, w.now)[0]
 		unfinished := slices.ContainsFunc(w.works, func(k work) bool { return k.unfinished })
 		w.expect(slices.Contains(status.Problems, jobrecord.ProblemUnfinished) == unfinished, "an unfinished time is no problem")
-		w.expect(unfinished || len(w.record.Parked) == 0 && status.State == jobrecord.StateIdle, "finished work leaves a checkpoint or an alert")
+		if !unfinished && !w.switched { // without EveryTime, a trigger can fail for good
+			w.expect(len(w.record.Parked) == 0 && status.State == jobrecord.StateIdle, "finished work leaves a checkpoint or an alert")
+		}
 	}
 }

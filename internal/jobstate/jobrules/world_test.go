@@ -39,6 +39,9 @@ type world struct {
 	replicas [2]*Replica
 	holder   int // the replica whose function runs, or -1
 	token    uint64
+
+	actor          int    // the replica that has made the last change
+	formerSchedule string // of the record before that change
 	user
 }
 
@@ -58,6 +61,7 @@ func (w *world) clone() *world {
 
 // apply commits an event, and shows its outcomes to the user.
 func (w *world) apply(p *Replica, event func(*Change)) {
+	w.actor, w.formerSchedule = max(slices.Index(w.replicas[:], p), 0), w.record.Schedule
 	c := p.Begin(w.record, w.now)
 	event(c)
 	for _, o := range c.Outcomes {
@@ -173,8 +177,8 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 			return w.end(jobrecord.Succeeded)
 		}
 		k := w.workOf(*w.record.Current)
-		k.saved, k.ownsCheckpoint, w.resumed = true, true, true
-		w.apply(w.replicas[w.holder], func(c *Change) { w.expect(c.SaveCheckpoint(k.checkpoint()) == nil, "a checkpoint is refused") })
+		w.seeStep(k)
+		w.apply(w.replicas[w.holder], func(c *Change) { w.expect(c.SaveCheckpoint([]byte(k.step())) == nil, "a checkpoint is refused") })
 		return true
 	}},
 	{"the run obeys the cancellation", false, func(w *world) bool { return w.canceled && w.isRunning() }, func(w *world) bool {
@@ -194,6 +198,16 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 	{"an outage or overrun of an hour", true, nil, func(w *world) bool {
 		w.advance()
 		return w.advance()
+	}},
+	{"a deployment turns EveryTime on or off", true, func(w *world) bool { return w.options.CatchUp > 0 }, func(w *world) bool {
+		if w.isRunning() {
+			w.end(jobrecord.Interrupted)
+		}
+		options := *w.options
+		options.EveryTime, w.options = !options.EveryTime, &options
+		w.boot(0, w.isChanged(0))
+		w.boot(1, w.isChanged(1))
+		return w.seeSwitch()
 	}},
 	{"pause", true, nil, func(w *world) bool {
 		return !w.paused && w.command(func(c *Change) error { return c.Pause(0) }) && w.seePause()
@@ -218,14 +232,14 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 	{"dismiss", true, nil, func(w *world) bool {
 		return w.command(func(c *Change) error {
 			at, err := c.Dismiss(time.Time{})
-			w.seeChoice(at, err).dismiss()
+			w.seeDismissal(w.seeChoice(at, err))
 			return err
 		}) || w.violation != ""
 	}},
 	{"rerun all", true, nil, func(w *world) bool {
 		return w.forAll((*Change).RerunUnfinished, func(k *work) { k.marked = true })
 	}},
-	{"dismiss all", true, nil, func(w *world) bool { return w.forAll((*Change).DismissUnfinished, (*work).dismiss) }},
+	{"dismiss all", true, nil, func(w *world) bool { return w.forAll((*Change).DismissUnfinished, w.seeDismissal) }},
 })
 
 func (w *world) forAll(command func(*Change, time.Time, time.Time) (int, error), see func(*work)) bool {

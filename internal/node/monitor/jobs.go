@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -29,5 +30,5 @@ func (o *Monitor) Jobs() []jobrecord.Status {
 	for l := range view.All("") {
 		leases = append(leases, granter.Record(l))
 	}
-	return jobrecord.Statuses(leases, time.Now())
+	return jobrules.Statuses(leases, time.Now())
 }

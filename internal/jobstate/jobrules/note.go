@@ -1,0 +1,122 @@
+package jobrules
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+// addOutcome records an outcome.
+func addOutcome(r *jobrecord.Record, o jobrecord.Result) {
+	r.Add(o)
+	note(r, o)
+}
+
+// note updates what the record derives from the outcomes of a cron job: the failing time, and the unfinished times.
+func note(r *jobrecord.Record, o jobrecord.Result) {
+	if jobrecord.KindOf(o) != jobrecord.KindCron {
+		return
+	}
+	r.Noted = jobrecord.Position{Token: max(r.Noted.Token, o.Token), Skipped: r.Counts.Skipped}
+	g := rangeOf(r, o)
+	r.Failing = failingAfter(r, o, g)
+	var listed []jobrecord.Range
+	if g.Times == 1 {
+		listed = r.TakeUnfinished(g.From, g.From)
+	}
+	switch {
+	case o.Outcome == jobrecord.Succeeded:
+		r.Parked = slices.DeleteFunc(r.Parked, isOfTime(g.From))
+	case isSkip(o, jobrecord.ReasonOnce):
+	case len(listed) > 0, !o.Manual, leavesRequestUnfinished(r, g):
+		r.AddUnfinished(g)
+	}
+}
+
+// failingAfter returns Record.Failing after the outcome o of the times g.
+func failingAfter(r *jobrecord.Record, o jobrecord.Result, g jobrecord.Range) *jobrecord.Failing {
+	old := r.Failing
+	isOlderWork := old != nil && g.Through.Before(old.ScheduledAt) && (o.Manual || r.EveryTime)
+	wasSkipped := old != nil && old.State == jobrecord.StateSkipped
+	switch {
+	case isOlderWork: // hides nothing
+		return old
+	case isSkip(o, jobrecord.ReasonLate):
+		return &jobrecord.Failing{ScheduledAt: g.Through, State: jobrecord.StateSkipped}
+	case o.Outcome == jobrecord.Succeeded, o.Outcome == jobrecord.Canceled, o.Outcome == jobrecord.Skipped && wasSkipped:
+		return nil
+	case o.Outcome == jobrecord.Skipped, o.Manual:
+		return old
+	}
+	return &jobrecord.Failing{ScheduledAt: g.Through, State: jobrecord.StateFailed}
+}
+
+// leavesRequestUnfinished reports whether a manual run that has not succeeded adds its time g to the unfinished ones. That takes
+// its last attempt and, without EveryTime, a time of the schedule that is not known to have succeeded before.
+func leavesRequestUnfinished(r *jobrecord.Record, g jobrecord.Range) bool {
+	if _, waits := r.TaskFor(g.From); waits {
+		return false
+	}
+	_, isOfSchedule := r.ScheduleOf(g)
+	return r.EveryTime || isOfSchedule && !hasSucceeded(r, g.From)
+}
+
+// isSkip reports whether o is a skip whose reason starts with the given text.
+func isSkip(o jobrecord.Result, reason string) bool {
+	return o.Outcome == jobrecord.Skipped && strings.HasPrefix(o.Error, reason)
+}
+
+// rangeOf returns the times that an outcome covers.
+func rangeOf(r *jobrecord.Record, o jobrecord.Result) jobrecord.Range {
+	g := jobrecord.Range{From: o.ScheduledAt, Through: o.ScheduledAt, Times: 1, Schedule: r.Schedule, Zone: r.Zone}
+	if o.Outcome == jobrecord.Skipped && o.Through.After(g.From) {
+		g.Through, g.Times = o.Through, max(o.Times, 2)
+	}
+	return g
+}
+
+// Reconcile notes the outcomes that replicas of earlier releases have recorded, as far as the record still has them. Such
+// replicas keep the unfinished times, but do not update them. Call it before you use or change those times.
+func Reconcile(r *jobrecord.Record, parse jobrecord.Parser) {
+	r.Parse = parse
+	lastWasCron := r.LastSuccess != nil && jobrecord.KindOf(*r.LastSuccess) == jobrecord.KindCron
+	if lastWasCron && r.IsHealthy() && len(r.Parked) == 0 {
+		r.Noted = jobrecord.Position{Token: r.LastSuccess.Token, Skipped: r.Counts.Skipped}
+		return
+	}
+	for _, o := range slices.Backward(unnotedOutcomes(r)) {
+		note(r, o)
+	}
+	r.Noted.Skipped = r.Counts.Skipped
+}
+
+// unnotedOutcomes returns the outcomes after Record.Noted, the newest first.
+func unnotedOutcomes(r *jobrecord.Record) (missed []jobrecord.Result) {
+	skips := int(r.Counts.Skipped - min(r.Noted.Skipped, r.Counts.Skipped))
+	for _, o := range r.Recent {
+		switch {
+		case o.Outcome == jobrecord.Skipped && skips > 0:
+			o = latestSkips(r, o, skips)
+			missed, skips = append(missed, o), skips-o.Times
+		case o.Token > r.Noted.Token:
+			missed = append(missed, o)
+		}
+	}
+	if f := r.LastFailure; r.LastRunFailed() && f.Token > r.Noted.Token && !slices.Contains(missed, *f) {
+		missed = append(missed, *f)
+	}
+	return missed
+}
+
+// latestSkips cuts a skip down to its last n times. It has more if it was merged with skips that are already noted.
+func latestSkips(r *jobrecord.Record, o jobrecord.Result, n int) jobrecord.Result {
+	if o.Times <= n {
+		return o
+	}
+	next, _ := r.ScheduleOf(rangeOf(r, o))
+	for ; o.Times > n && o.ScheduledAt.Before(o.Through); o.Times-- {
+		o.ScheduledAt = next(o.ScheduledAt).UTC()
+	}
+	return o
+}

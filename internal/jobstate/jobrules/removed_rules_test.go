@@ -1,0 +1,48 @@
+package jobrules
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Each case removes one rule from a copy of the source. The search must then find the violation.
+func TestRemovedRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: compiles the package once for each rule")
+	}
+	for _, c := range []struct{ rule, file, old, new, options, want string }{
+		{"a time that can run does", "times.go", "case c.isTooLate(t):", "case c.isTooLate(t) || !c.replica.EveryTime:", "Attempts", "a time is skipped without cause"},
+		{"a checkpoint carries over", "checkpoint.go", "; isOwn {", "; isOwn || true {", "Attempts", "a run does not find the shared checkpoint"},
+		{"a pause keeps a restart", "pause.go", " && !c.pauseDelays(t)", "", "Restartable", "G11: a restart is lost"},
+		{"a request waits for a restart", "order.go", "waits && c.wouldOvertake(t, restart)", "waits && false", "Restartable", "a request goes before a restart"},
+		{"a due time waits for a trigger's restart", "order.go", "attemptsFirst || restart.Manual", "attemptsFirst", "Restartable", "a time goes before a restart that it does not replace"},
+		{"a new schedule keeps a delayed time", "reschedule.go", "f.carry(f.next, f.Record.Offset())", "", "Jitter", "G10: a time has no outcome"},
+		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
+		{"a cancellation outlasts a crash", "startup.go", "v.Canceled = e.Token", "", "Startup", "a waiting replica runs a canceled task"},
+		{"each time keeps its checkpoint", "checkpoint.go", "owner.ScheduledAt = r.LastFailure.ScheduledAt", "", "CatchUp,EveryTime", "a run does not find its own checkpoint"},
+		{"a checkpoint stays private without EveryTime", "checkpoint.go", "r.Private == r.LastFailure.Token || isOwed", "isOwed", "CatchUp,EveryTime", "a run does not find"},
+	} {
+		t.Run(c.rule, func(t *testing.T) {
+			source, err := os.ReadFile(c.file)
+			if err != nil || strings.Count(string(source), c.old) != 1 {
+				t.Fatalf("%s does not have %q once: %v", c.file, c.old, err)
+			}
+			mutant, overlay := filepath.Join(t.TempDir(), c.file), filepath.Join(t.TempDir(), "overlay.json")
+			text, err := json.Marshal(map[string]any{"Replace": map[string]string{c.file: mutant}})
+			err = errors.Join(err, os.WriteFile(overlay, text, 0o600), os.WriteFile(mutant, []byte(strings.Replace(string(source), c.old, c.new, 1)), 0o600))
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, _ := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "TestSearch/^with,"+c.options+"$", "-search.disturbances=3").CombinedOutput()
+			if !strings.Contains(string(out), c.want) {
+				t.Errorf("the search does not report %q", c.want)
+			}
+			t.Logf("%s", out)
+		})
+	}
+}

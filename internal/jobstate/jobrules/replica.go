@@ -1,0 +1,73 @@
+package jobrules
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Replica is a job as one process has it. That of an operator has only Parse. Package jobs describes the options.
+type Replica struct {
+	Job       string           // the name of the job
+	Name, URL string           // of the process
+	Parse     jobrecord.Parser // for schedules other than the replica's own; may be nil
+
+	Kind           string
+	Schedule, Zone string
+	Next           lease.Schedule
+	Offset         time.Duration // the delay that the jitter adds
+	Shards         int
+	Version        string
+
+	TTL, Backoff, Timeout, CatchUp time.Duration
+	Attempts                       int
+	Restartable, EveryTime         bool
+
+	// Join sets the following.
+	JoinedAt    time.Time
+	maxFailures int    // the failures of Version at which this replica gives up; 0 for never
+	knownToken  uint64 // that of the last failure before this replica joined
+}
+
+// Join notes the state in which a replica finds its job when it starts.
+func (p *Replica) Join(r *jobrecord.Record, now time.Time) {
+	p.JoinedAt = now
+	if r.LastFailure != nil {
+		p.knownToken = r.LastFailure.Token
+	}
+	// A replica that starts after all attempts were used up gets the same number of attempts again. Otherwise the
+	// service could never start again with this version.
+	if p.Attempts > 0 {
+		p.maxFailures = p.Attempts * (p.version(r).Failures/p.Attempts + 1)
+	}
+}
+
+// BackoffAfter returns the delay after the given number of failures in a row.
+func (p *Replica) BackoffAfter(failures int) time.Duration {
+	first := cmp.Or(p.Backoff, time.Second)
+	delay := first
+	for ; failures > 1 && delay < MaxBackoff; failures-- {
+		delay *= 2
+	}
+	return min(delay, max(first, MaxBackoff))
+}
+
+func (p *Replica) parse(g jobrecord.Range) lease.Schedule {
+	switch {
+	case g.Schedule == p.Schedule && g.Zone == p.Zone:
+		return p.Next
+	case p.Parse != nil:
+		return p.Parse(g)
+	}
+	return nil
+}
+
+// RecordedSchedule returns the record's schedule. If the replica cannot evaluate it, the result has no times.
+func (p *Replica) RecordedSchedule(r *jobrecord.Record) lease.Schedule {
+	if s := p.parse(jobrecord.Range{Schedule: r.Schedule, Zone: r.Zone}); s != nil {
+		return s
+	}
+	return func(time.Time) time.Time { return time.Time{} }
+}

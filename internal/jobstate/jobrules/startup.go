@@ -1,0 +1,93 @@
+package jobrules
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+// maxVersions is the number of versions of a start-up task that the record remembers.
+const maxVersions = 64
+
+func (c *Change) planStartup() {
+	r, p := c.Record, c.replica
+	version := p.version(r)
+	err := c.startupError(version)
+	waiting, waits := r.TaskFor(time.Time{})
+	switch {
+	case version.Succeeded:
+		c.plan.Finished = true
+	case err != nil:
+		c.plan.Finished, c.plan.Err = true, err
+	case c.isPaused():
+		c.wakeIn(r.Pause.Until.Sub(c.Now))
+	case waits && c.ownVersionFailedLast() && c.waitFor(waiting) > 0:
+		c.wakeIn(c.waitFor(waiting))
+	default:
+		c.plan.Task = &jobrecord.Task{Attempt: version.Failures + 1}
+	}
+}
+
+func (c *Change) ownVersionFailedLast() bool {
+	return c.Record.LastFailure != nil && c.Record.LastFailure.Version == c.replica.Version
+}
+
+// startupError returns why the replica gives up its version, or nil if it does not.
+func (c *Change) startupError(version jobrecord.Version) error {
+	p, last := c.replica, c.Record.LastFailure
+	canceled := version.Canceled > p.knownToken
+	usedUp := p.maxFailures > 0 && version.Failures >= p.maxFailures
+	if !canceled && !usedUp {
+		return nil
+	}
+	err := fmt.Errorf("start-up task %q, version %q: attempt %d did not succeed", p.Job, p.Version, version.Failures)
+	switch {
+	case canceled && last.Outcome != jobrecord.Canceled:
+		return fmt.Errorf("%w: an operator canceled the run", err)
+	case c.ownVersionFailedLast():
+		return fmt.Errorf("%w: %s", err, last.Error)
+	}
+	return err
+}
+
+// startVersion makes the replica's version the latest.
+func (c *Change) startVersion() {
+	r, version := c.Record, c.replica.version(c.Record)
+	r.Versions = slices.DeleteFunc(r.Versions, func(v jobrecord.Version) bool { return v == version })
+	r.Versions = append(r.Versions[max(len(r.Versions)+1-maxVersions, 0):], version)
+}
+
+// endVersion records the end of a run of a start-up task in its version.
+func (c *Change) endVersion(e ending) {
+	i := versionIndex(c.Record, e.Version)
+	if i < 0 {
+		return
+	}
+	v := &c.Record.Versions[i]
+	v.Succeeded = e.Outcome == jobrecord.Succeeded
+	if v.Succeeded {
+		return
+	}
+	if !e.restarts {
+		v.Failures = e.Attempt
+	}
+	if e.canceled { // whatever the outcome is, since a run that hangs can only crash
+		v.Canceled = e.Token
+	}
+}
+
+func versionIndex(r *jobrecord.Record, version string) int {
+	return slices.IndexFunc(r.Versions, func(v jobrecord.Version) bool { return v.Version == version })
+}
+
+func (p *Replica) version(r *jobrecord.Record) jobrecord.Version {
+	if i := versionIndex(r, p.Version); i >= 0 {
+		return r.Versions[i]
+	}
+	return jobrecord.Version{Version: p.Version}
+}
+
+// HasSucceeded reports whether the job is a start-up task whose version has succeeded.
+func (p *Replica) HasSucceeded(r *jobrecord.Record) bool { return p.version(r).Succeeded }

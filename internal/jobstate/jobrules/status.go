@@ -1,0 +1,215 @@
+package jobrules
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// Statuses returns the status at now of each job whose record is in leases, sorted by name. leases
+// must be sorted by name and include the jobs' own leases and shards, as a result of List does. A removed job
+// is omitted unless it is running.
+//
+// A run whose grant has ended counts as crashed, even if no replica has recorded that yet. If leases is not an atomic
+// snapshot, a run that has just started can wrongly appear as crashed.
+func Statuses(leases []lease.Record, now time.Time) []jobrecord.Status {
+	return StatusesWith(assumeEvenSpacing, leases, now)
+}
+
+// assumeEvenSpacing is the Parser of a reader that has no cron parser. A reader needs one only to split a range of which
+// an earlier release has rerun a time.
+func assumeEvenSpacing(g jobrecord.Range) lease.Schedule {
+	step := g.Through.Sub(g.From) / time.Duration(max(g.Times-1, 1))
+	if step <= 0 {
+		return nil
+	}
+	return func(t time.Time) time.Time { return g.From.Add((t.Sub(g.From) + step).Truncate(step)) }
+}
+
+// StatusesWith is Statuses for a reader that can evaluate schedules.
+func StatusesWith(parse jobrecord.Parser, leases []lease.Record, now time.Time) []jobrecord.Status {
+	var statuses []jobrecord.Status
+	for _, companion := range leases {
+		name, ok := strings.CutSuffix(companion.Name, jobrecord.Suffix)
+		if !ok || len(companion.Data) == 0 {
+			continue
+		}
+		r, err := jobrecord.Decode(companion.Data)
+		if err != nil {
+			statuses = append(statuses, jobrecord.Status{
+				Name: name, State: jobrecord.StateUnreadable, Problems: []string{jobrecord.StateUnreadable},
+				LastFailure: &jobrecord.Result{Outcome: jobrecord.Failed, Error: err.Error()},
+			})
+			continue
+		}
+		Reconcile(r, parse)
+		if s := deriveStatus(name, r, leases, now); r.Removed.IsZero() || s.Current != nil {
+			statuses = append(statuses, s)
+		}
+	}
+	slices.SortFunc(statuses, func(a, b jobrecord.Status) int { return strings.Compare(a.Name, b.Name) })
+	return statuses
+}
+
+// view is a job as a reader sees it.
+type view struct {
+	jobrecord.Status
+	record  *jobrecord.Record
+	now     time.Time
+	crashed bool // the current run has lost its lease
+}
+
+func deriveStatus(name string, r *jobrecord.Record, leases []lease.Record, now time.Time) jobrecord.Status {
+	var jobLease lease.Record
+	if rest := leasesFrom(leases, name); len(rest) > 0 && rest[0].Name == name {
+		jobLease = rest[0]
+	}
+	v := view{record: r, now: now, crashed: r.Current != nil && r.Current.Token != jobLease.Token}
+	needsRerun := needsRerun(r) // a crash that no replica has recorded may still get an attempt
+	if v.crashed {
+		addOutcome(r, r.Crash())
+		r.Current = nil
+	}
+	v.Status = jobrecord.Status{
+		Name: name, Kind: r.Kind, Holder: jobLease.Owner, URL: r.URLs[jobrecord.ReplicaKey(jobLease.Owner)],
+		Schedule: r.Schedule, Zone: r.Zone, OffsetMillis: r.OffsetMillis, Shards: r.Shards,
+		Current: r.Current, LastSuccess: r.LastSuccess, LastFailure: r.LastFailure, Recent: r.Recent, Counts: r.Counts,
+	}
+	if r.Conflict.Lasting(now) {
+		v.Conflict = r.Conflict.Other
+	}
+	if r.Pause.Active(now) {
+		v.PausedSince, v.PausedUntil = r.Pause.Since, r.Pause.Until
+	}
+	switch r.Kind {
+	case jobrecord.KindShards:
+		v.ShardsHeld = countHeld(leases, jobrecord.ShardPrefix(name))
+	case jobrecord.KindCron:
+		v.EveryTime, v.Unfinished, v.UnfinishedDropped = r.EveryTime, r.Unfinished, r.Dropped
+	}
+	v.addWaitingRuns()
+	v.State = v.state()
+	v.Problems = jobrecord.Problems(v.Status)
+	if v.hidesFailure() {
+		v.Problems = slices.Insert(v.Problems, 0, r.Failing.State)
+	}
+	if needsRerun && v.EveryTime {
+		v.Problems = append(v.Problems, jobrecord.ProblemUnfinished)
+	}
+	return v.Status
+}
+
+func (v *view) addWaitingRuns() {
+	r := v.record
+	if !r.Next.IsZero() {
+		v.Next = r.Next.Add(r.Offset())
+	}
+	v.Triggered = slices.ContainsFunc(v.Unfinished, jobrecord.Range.IsRequested)
+	for _, t := range r.Tasks {
+		switch {
+		case isScheduled(t):
+			v.Next = earlier(v.Next, t.At)
+		case t.IsRequest():
+			v.Triggered = true
+		case v.RetryAt.IsZero(), t.At.Before(v.RetryAt):
+			v.RetryAt = t.At
+		}
+		v.Restarting = v.Restarting || t.Reason == jobrecord.Restart
+	}
+}
+
+func (v *view) state() string {
+	r, failing := v.record, v.failingState()
+	isLoop, isShards := r.Kind == jobrecord.KindLoop, r.Kind == jobrecord.KindShards
+	switch control := r.CurrentControl(); {
+	case control != nil && v.isLate(control.Deadline):
+		return jobrecord.StateHung
+	case r.Pause.Active(v.now):
+		return jobrecord.StatePaused
+	case v.crashed:
+		return jobrecord.StateCrashed
+	case r.Current != nil, isShards && v.ShardsHeld >= r.Shards:
+		return jobrecord.StateRunning
+	case isShards, isLoop && v.Holder == "":
+		return jobrecord.StateUnheld
+	case v.isOverdue():
+		return jobrecord.StateOverdue
+	case !v.RetryAt.IsZero(), isLoop && r.LastRunFailed():
+		return jobrecord.StateRetrying
+	case v.isDone():
+		return jobrecord.StateDone
+	case failing == jobrecord.StateSkipped && (r.SkippedLate() || !r.LastRunFailed()):
+		return jobrecord.StateSkipped
+	case failing == "" && r.LastRunFailed() && r.LastFailure.Outcome == jobrecord.Canceled:
+		return jobrecord.StateCanceled
+	case failing != "", r.LastRunFailed():
+		return jobrecord.StateFailed
+	}
+	return jobrecord.StateIdle
+}
+
+func (v *view) isLate(t time.Time) bool { return !t.IsZero() && v.now.Sub(t) > jobrecord.OverdueAfter }
+
+func (v *view) isOverdue() bool {
+	hasLateTask := v.Kind == jobrecord.KindCron && slices.ContainsFunc(v.record.Tasks, func(t jobrecord.Task) bool { return v.isLate(t.At) })
+	hasLateRange := slices.ContainsFunc(v.Unfinished, func(g jobrecord.Range) bool { return v.isLate(g.Rerun) })
+	return v.isLate(v.Next) || hasLateTask || hasLateRange
+}
+
+// isDone reports whether the latest version of a start-up task has succeeded, or no replica has it any more.
+func (v *view) isDone() bool {
+	r := v.record
+	isAbandoned := r.LastFailure != nil && r.LastFailure.Token == r.Abandoned
+	return len(r.Versions) > 0 && (r.Versions[len(r.Versions)-1].Succeeded || isAbandoned)
+}
+
+func (v *view) failingState() string {
+	if v.Kind != jobrecord.KindCron || v.record.Failing == nil {
+		return ""
+	}
+	return v.record.Failing.State
+}
+
+// hidesFailure reports whether the job is running only because an older time than the failing one is rerun.
+func (v *view) hidesFailure() bool {
+	isRerun := v.State == jobrecord.StateRunning && v.Current != nil && v.Current.Manual
+	return isRerun && v.failingState() != "" && v.Current.ScheduledAt.Before(v.record.Failing.ScheduledAt)
+}
+
+// needsRerun reports whether the job has an unfinished time that only an operator's rerun can finish.
+func needsRerun(r *jobrecord.Record) bool {
+	left := jobrecord.CountTimes(r.Unfinished)
+	discount := func(t time.Time, manual bool) {
+		if !manual && slices.ContainsFunc(r.Unfinished, func(g jobrecord.Range) bool { return g.Spans(t) }) {
+			left--
+		}
+	}
+	for _, t := range r.Tasks {
+		discount(t.ScheduledAt, t.Manual)
+	}
+	if r.Current != nil {
+		discount(r.Current.ScheduledAt, r.Current.Manual)
+	}
+	return left+r.Dropped > 0
+}
+
+// leasesFrom returns the leases whose names are not less than name.
+func leasesFrom(leases []lease.Record, name string) []lease.Record {
+	i, _ := slices.BinarySearchFunc(leases, name, func(r lease.Record, name string) int { return strings.Compare(r.Name, name) })
+	return leases[i:]
+}
+
+func countHeld(leases []lease.Record, prefix string) (held int) {
+	for _, r := range leasesFrom(leases, prefix) {
+		if !strings.HasPrefix(r.Name, prefix) {
+			break
+		}
+		if r.Held() {
+			held++
+		}
+	}
+	return held
+}
