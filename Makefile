@@ -42,7 +42,7 @@ kubernetes: ## the manifests and examples/orders on a real control plane, as roo
 kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
 	go test ./test/kubernetes -v -count=1 -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6
 
-move: ## three replicas move from PostgreSQL to Raft and back; about 90 seconds
+move: ## three replicas move from PostgreSQL to Raft and back, beside a forgotten one of be943853; about 2 minutes
 	go test ./test/external/move -v -count=1 -move
 
 badnight: ## one command repairs 1,000 failed cron jobs, on Raft and on PostgreSQL; about 5 minutes
