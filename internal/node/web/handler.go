@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"time"
@@ -58,7 +57,7 @@ func Handler(n Node) http.Handler {
 	h := &handler{node: n, processID: fmt.Sprintf("%08x", rand.Uint32())}
 	h.shutdownNotifier.byServer = map[*http.Server]context.Context{}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", h.servePage)
+	mux.Handle("GET /{$}", page)
 	mux.HandleFunc("GET /stream", h.serveStream)
 	mux.HandleFunc("GET /jobs", h.serveJobs)
 	mux.HandleFunc("POST /left", h.serveRemaining)
@@ -92,15 +91,6 @@ func writeProbeResponse(w http.ResponseWriter, err error) {
 		return
 	}
 	fmt.Fprintln(w, "ok")
-}
-
-func (h *handler) servePage(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", pagePolicy)
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Referrer-Policy", "no-referrer")
-	w.Header().Set("Cache-Control", "no-cache")
-	_, _ = io.WriteString(w, pageHTML) // fails only if the browser has disconnected
 }
 
 // serveRemaining responds with the remaining time of the requested leases.

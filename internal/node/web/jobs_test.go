@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
@@ -40,7 +41,7 @@ func TestJobs_ListsProblemsFirstAndSearchesAll(t *testing.T) {
 	h := Handler(n)
 
 	list := getJobs(t, h, "")
-	if list.Total != 5000 || list.Matching != 5000 || list.Troubled != 3 || len(list.Jobs) != maxJobsPerResponse {
+	if list.Total != 5000 || list.Matching != 5000 || list.Troubled != 3 || len(list.Jobs) != jobweb.MaxJobs {
 		t.Fatalf("got %d of %d of %d jobs, %d troubled", len(list.Jobs), list.Matching, list.Total, list.Troubled)
 	}
 	for i, want := range []string{"job-4500", "job-4000", "job-3500", "job-3000", "job-0000", "job-0001"} {

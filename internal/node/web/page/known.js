@@ -16,8 +16,6 @@ const S = {
   live: false, heard: 0, offset: 0, // heard: by performance.now()
 }
 const FRESH = 2500 // for which an answer about the time left is believed
-const now = () => performance.now() + S.offset
-const known = () => S.live ? now() : S.heard + S.offset
 
 // The lease with which a replica of lease.Spread announces itself.
 const PRESENCE = /^(.+)\/replica\/[0-9a-f]{16}\/\d+\/[^/]+$/

@@ -23,21 +23,21 @@ function happened(e) {
 const byTime = all => S.feed.filter(e => all || !ROUTINE[e.kind]).sort((a, b) => a.at - b.at).reverse()
 
 function panel() {
-  const l = S.leases.get(selected), close = `<button class=x id=x aria-label="Close">${icon('lost')}</button>`
-  put($('#side'), l ? oneLease(l, close) : openJob ? oneJob(close) : events(close))
+  const l = S.leases.get(selected)
+  put($('#side'), l ? oneLease(l) : openJob ? jobPanel() : events())
   if (l) return countdown(l)
   const last = byTime(false)[0]
   put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${esc(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
     `<time>${span(now() - last.at)} ago</time>` : 'Events')
 }
 
-function events(close) {
+function events() {
   const some = byTime(routine).slice(0, 80).map(happened)
-  return `<div class=top><h2>Events</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Show routine events</label>${close}</div>` +
+  return `<div class=top><h2>Events</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Show routine events</label>${closeButton}</div>` +
     `<ol>${some.join('') || (S.heard ? `<li class=m>No ${routine ? '' : 'notable '}events since ${clock(S.began)}.</li>` : '')}</ol>`
 }
 
-function oneLease(l, close) {
+function oneLease(l) {
   const wanted = l.want ? `<dt>Handover<dd>requested to ${esc(holder(l.want))}` : ''
   const held = `<p class=big id=cd></p><dl><dt>Holder<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
     `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' or earlier'}<dt>TTL<dd>${span(l.ttl)}${wanted}</dl>`
@@ -45,7 +45,7 @@ function oneLease(l, close) {
   const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${esc(holder(h.owner))}</b>` +
     `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
   const command = `raftlease handover ${l.name} --to ${l.line[0] || 'OWNER'}`
-  return `<div class=top><h2>${esc(l.name)}</h2>${close}</div>` +
+  return `<div class=top><h2>${esc(l.name)}</h2>${closeButton}</div>` +
     (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
     `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +
     `<h3>Previous holders</h3><ol>${before || `<li class=m>No change of holder since ${clock(max(l.a, S.began))}.`}</ol>` +

@@ -3,7 +3,7 @@ const SETS = [['', 'All'], ['failed', 'Need attention'], ['silent', 'Not renewed
 const ZOOM = [[6e4, '1 min'], [3e5, '5 min'], [9e5, '15 min'], [36e5, '1 h'], [DAY, '1 day']]
 const list = $('#rows')
 let rowHeight = 36
-let shown = [], query = '', only = '' // the leases in the list, and why just these
+let shown = [] // the leases in the list
 let pool = [], first = 0 // elements for the rows on screen, and the number of the first one
 let at = -1, selected = '' // the row that the keys are on; the lease in the panel
 
@@ -125,6 +125,5 @@ function filters() {
     const part = query && only === set ? count(shown.length + countMatchingJobs()) + ' of ' : ''
     return `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>`
   }).join(''))
-  put($('#zoom'), (V.end ? '<button data-s=0><b>Back to now</b></button>' : '') +
-    ZOOM.filter(([s]) => s < DAY || jobList.total).map(([s, name]) => `<button data-s=${s} aria-pressed=${V.span === s}>${name}</button>`).join(''))
+  zoomButtons(ZOOM.filter(([s]) => s <= longestSpan()))
 }

@@ -20,6 +20,7 @@ const nameText = name => {
 
 const count = n => n.toLocaleString('en').replace(/,/g, '\u202f')
 const clock = t => new Date(t).toLocaleTimeString('en-GB')
+const monthAndDay = t => new Date(t).toLocaleDateString('en', { month: 'short', day: 'numeric' })
 const span = ms => {
   const s = round(ms / 1e3)
   return s < 100 ? s + ' s' : s < 5940 ? round(s / 60) + ' min' : round(s / 3600) + ' h'

@@ -1,5 +1,6 @@
-// ---- the jobs of package jobs, which the page polls: their records are data, and not events ----
+// ---- the rows of the jobs ----
 const FIRST_JOBS = 12 // rows that are shown until the reader asks for more
+const NOTE_LENGTH = 160 // characters that fit below a row
 const COLOUR = {
   unreadable: 'bad', hung: 'bad', crashed: 'bad', failed: 'bad', overdue: 'bad', unheld: 'bad', conflict: 'bad', unfinished: 'bad',
   retrying: 'warn', paused: 'warn', interrupted: 'warn', canceled: 'warn', skipped: 'warn', succeeded: 'ok',
@@ -10,21 +11,8 @@ const TROUBLE = {
   unfinished: 'has unfinished times',
 }
 let jobList = { total: 0, troubled: 0, matching: 0, matchingTroubled: 0, jobs: [], namesId: '' }
-let allJobs = false, openJob = '', jobRequests = 0, jobsAnswered = 0
-
-function loadJobs() {
-  if (!S.live) return
-  const request = ++jobRequests
-  fetch('jobs?' + new URLSearchParams({ q: query, open: openJob, names: jobList.namesId })).then(r => r.json()).then(list => {
-    if (request < jobsAnswered) return
-    jobsAnswered = request
-    if (list.namesId !== jobList.namesId) setJobNames(list.names || [])
-    jobList = list
-    for (const j of list.jobs) for (const r of j.recent || []) if (r.outcome === 'canceled') markCanceled(j.name, r.token)
-    wake()
-  }).catch(() => {}) // the next poll tries again
-}
-setInterval(() => { if (!document.hidden) loadJobs() }, 2000)
+let allJobs = false, openJob = ''
+let query = '', only = '' // the text of the search, and the filter
 
 // plain escapes any string of a record. Control and format characters become visible, so that they
 // cannot hide or reverse the text around them.
@@ -50,26 +38,36 @@ function nextRun(j) {
 }
 
 const countUnfinished = j => (j.unfinished || []).reduce((n, g) => n + g.times, j.unfinishedDropped || 0)
+const countOwed = j => (j.owed || []).reduce((n, g) => n + g.times, 0)
+const owedCount = j => (OWED_IS_ESTIMATED && countOwed(j) > 1 ? 'about ' : '') + count(countOwed(j))
 
 // jobNote is the text below a job's row.
 function jobNote(j) {
-  const n = j.problems ? countUnfinished(j) : 0
-  return (n ? `${count(n)} unfinished ${n > 1 ? 'times' : 'time'}. ` : '') + jobCause(j)
+  const unfinished = j.problems ? countUnfinished(j) : 0, noun = n => n > 1 ? 'times' : 'time'
+  const counts = (unfinished ? `${count(unfinished)} unfinished ${noun(unfinished)}. ` : '') +
+    (j.owed ? `Owes ${owedCount(j)} ${noun(countOwed(j))}. ` : '')
+  return counts + jobCause(j, NOTE_LENGTH - counts.length)
+}
+
+// shorten cuts the middle out of a long error, because a Go error ends with its cause.
+function shorten(text, limit) {
+  const characters = [...text], head = floor(limit / 3)
+  return characters.length <= limit ? text : characters.slice(0, head).join('') + ' … ' + characters.slice(head - limit).join('')
 }
 
 // jobCause returns a job's conflict, the reason for its skip, or its last error unless the job has recovered.
-function jobCause(j) {
+function jobCause(j, limit) {
   if (j.conflict) return 'Other replicas have ' + plain(j.conflict)
   const r = j.problems?.includes('skipped') && j.recent?.find(r => r.outcome === 'skipped') || j.lastFailure
   if (!r || !j.problems && Date.parse(j.lastSuccess?.ended) > Date.parse(r.ended)) return ''
-  return (r.ended ? relative(r.ended) + ': ' : '') + plain(r.error || r.outcome)
+  return (r.ended ? relative(r.ended) + ': ' : '') + plain(shorten(r.error || r.outcome, limit))
 }
 
 // timelineRuns returns the runs of a job, the oldest first, as {a, b, outcome, replica}. The record has only the latest
-// runs, so the earlier ones come from the history of the job's lease.
+// runs, so the earlier ones come from the history of the job's lease, if the page has one.
 function timelineRuns(j) {
   const recorded = [j.current, ...j.recent || []].filter(Boolean).reverse()
-  const oldest = min(...recorded.map(r => r.token || Infinity)), past = S.leases.get(j.name)?.past || []
+  const oldest = min(...recorded.map(r => r.token || Infinity)), past = pastGrants(j.name)
   const runs = past.filter(h => h.token < oldest && Object.hasOwn(COLOUR, h.kind)).map(h => ({ ...h, outcome: h.kind, replica: h.owner }))
   if (j.shardsHeld) runs.push({ a: shardsHeldSince.get(j.name) ?? known(), b: known(), outcome: '', replica: '' })
   for (const r of recorded) {
@@ -82,24 +80,25 @@ function timelineRuns(j) {
   return runs
 }
 
-function jobLane(runs) {
+// jobLane draws runs, or points to the last one if none is in view.
+function jobLane(runs, unrecorded) {
   const html = runs.map((r, i) => {
     const b = X(r.b), a = min(X(r.a), b - 5), text = min(b, width) - max(a, 0) > 72 ? plain(r.outcome || 'running') : ''
     return bar(r.outcome ? 'r-' + colourOf(r.outcome) + (r.outcome === 'skipped' ? ' skip' : '') : 's', a, b, text, ` data-i=${i}`)
   }).join('')
   const last = runs.findLast(r => r.b < T0)
-  return html || (last ? `<small>← ${coloured(last.outcome)} ${longSpan(now() - last.b)} ago</small>` : '')
+  return html ? bar('u', -4, X(unrecorded)) + html : last ? `<small>← ${coloured(last.outcome)} ${longSpan(now() - last.b)} ago</small>` : ''
 }
 
-const runStory = r => `${bold(plain(r.outcome || 'running'))} ${plain(replicaName(r.replica))}<br>${clock(r.a)} to ${clock(r.b)}`
+const moment = t => (now() - t > DAY / 2 ? monthAndDay(t) + ' ' : '') + clock(t)
+const runStory = r => `${bold(plain(r.outcome || 'running'))} ${plain(replicaName(r.replica))}<br>${moment(r.a)} to ${moment(r.b)}`
 
 const matchingJobs = () => !only ? jobList.jobs : only === 'failed' ? jobList.jobs.filter(j => j.problems) : []
 const countMatchingJobs = () => !only ? jobList.matching : only === 'failed' ? jobList.matchingTroubled : 0
 
-function jobs() {
+// jobs draws the rows. unrecordedUntil(job, runs) is the time before which a job may have had runs that the page does not know.
+function jobs(unrecordedUntil = () => 0) {
   const loaded = matchingJobs(), rows = allJobs ? loaded : loaded.slice(0, FIRST_JOBS), all = $('#jobrows')
-  $('#table').classList.toggle('with-jobs', jobList.total > 0)
-  $('#leases').hidden = jobList.total > 0 && !shown.length && (rows.length > 0 || !query && !only)
   while (all.children.length < rows.length) {
     all.insertAdjacentHTML('beforeend', '<div class=row role=listitem><button class=jn></button><div class=js></div><div class=jh></div>' +
       '<div class="jl m"></div><div class="jx m"></div><p class="je m"></p><div class=lane aria-hidden=true></div></div>')
@@ -110,7 +109,7 @@ function jobs() {
     e.runs = timelineRuns(j)
     attribute(e, 'data-job', j.name)
     e.classList.toggle('sel', j.name === openJob)
-    const cells = [plain(j.name), jobState(j), jobHolder(j), j.lastSuccess ? relative(j.lastSuccess.ended) : '', nextRun(j), jobNote(j), jobLane(e.runs)]
+    const cells = [plain(j.name), jobState(j), jobHolder(j), j.lastSuccess ? relative(j.lastSuccess.ended) : '', nextRun(j), jobNote(j), jobLane(e.runs, unrecordedUntil(j, e.runs))]
     cells.forEach((html, n) => put(e.children[n], html))
   })
   const matching = countMatchingJobs()
@@ -119,14 +118,8 @@ function jobs() {
     : jobList.total && !rows.length ? 'No job matches.' : '')
 }
 
-// needAttention counts the jobs with a problem, and the other leases whose last run failed.
-const needAttention = () => jobList.troubled + S.failed.size
-
-// jobTrouble is the headline for them, or ''.
-function jobTrouble() {
-  const n = needAttention(), { worst } = jobList
-  return !n ? '' : n > 1 ? `${count(n)} jobs need attention` : worst ? `${worst.name} ${TROUBLE[worst.problems[0]]}` : `${[...S.failed][0]} has failed`
-}
+// troubleHeadline describes the jobs that need attention, of which there are n.
+const troubleHeadline = n => n > 1 ? `${count(n)} jobs need attention` : `${jobList.worst.name} ${TROUBLE[jobList.worst.problems[0]]}`
 
 $('#jobs').onclick = e => {
   const row = e.target.closest('[data-job]')

@@ -1,0 +1,103 @@
+package jobweb
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+// MaxJobs is the most jobs in one List. The user finds the others with the page's search.
+const MaxJobs = 100
+
+// List is the part of all jobs that a page shows.
+type List struct {
+	Total    int                `json:"total"`
+	Troubled int                `json:"troubled"`        // jobs that need attention, regardless of the query
+	Worst    *jobrecord.Status  `json:"worst,omitempty"` // the first of the jobs that need attention
+	Matching int                `json:"matching"`
+	Jobs     []jobrecord.Status `json:"jobs"`           // the first MaxJobs that match
+	Open     *jobrecord.Status  `json:"open,omitempty"` // the job whose details are open in the page's side panel
+
+	MatchingTroubled int `json:"matchingTroubled"` // matching jobs that need attention
+}
+
+// Sort puts jobs that are sorted by name into the order of the page.
+func Sort(jobs []jobrecord.Status) {
+	slices.SortStableFunc(jobs, func(a, b jobrecord.Status) int { return rank(a) - rank(b) })
+}
+
+// rank orders the jobs of the page: those with a problem by its urgency, then the paused ones, then the rest.
+func rank(job jobrecord.Status) int {
+	urgency := slices.Index(jobrecord.ProblemStates, job.State)
+	switch last := len(jobrecord.ProblemStates); {
+	case len(job.Problems) > 0 && urgency >= 0:
+		return urgency
+	case len(job.Problems) > 0:
+		return last
+	case job.State == jobrecord.StatePaused:
+		return last + 1
+	default:
+		return last + 2
+	}
+}
+
+// Select returns the jobs that match the parameter q, and the details of the job that the parameter open names. all must
+// be in the order of Sort. Select does not change it, but the result refers to it.
+func Select(all []jobrecord.Status, params url.Values) List {
+	query, open := strings.ToLower(params.Get("q")), params.Get("open")
+	list := List{Total: len(all), Jobs: []jobrecord.Status{}}
+	for i, job := range all {
+		if len(job.Problems) > 0 {
+			list.Troubled++
+			list.Worst = &all[0]
+		}
+		if job.Name == open {
+			list.Open = &all[i]
+		}
+		if !matchesQuery(job, query) {
+			continue
+		}
+		list.Matching++
+		list.MatchingTroubled += min(len(job.Problems), 1)
+		if len(list.Jobs) < MaxJobs {
+			job.Recent = withoutErrors(job.Recent)
+			if len(job.Problems) == 0 && !job.Triggered { // its row does not show them, and there can be many
+				job.Unfinished = nil
+			}
+			list.Jobs = append(list.Jobs, job)
+		}
+	}
+	return list
+}
+
+// matchesQuery reports whether the name, the holder or a recorded error of job contains query, which is in lower case.
+func matchesQuery(job jobrecord.Status, query string) bool {
+	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
+	return contains(job.Name) || contains(job.Holder) || job.LastFailure != nil && contains(job.LastFailure.Error) ||
+		slices.ContainsFunc(job.Recent, func(r jobrecord.Result) bool { return contains(r.Error) })
+}
+
+// withoutErrors returns a copy of runs for the timeline. Error texts are most of their size, so only skips keep their
+// reason, which Status.LastFailure does not have.
+func withoutErrors(runs []jobrecord.Result) []jobrecord.Result {
+	runs = slices.Clone(runs)
+	for i := range runs {
+		if runs[i].Outcome != jobrecord.Skipped {
+			runs[i].Error = ""
+		}
+	}
+	return runs
+}
+
+// WriteJSON sends a response that no cache keeps.
+func WriteJSON(w http.ResponseWriter, status int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(body) // fails only if the browser has disconnected
+}

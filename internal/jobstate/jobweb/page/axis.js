@@ -1,0 +1,66 @@
+// ---- one axis of time for all rows ----
+const V = { span: 3e5, end: 0 } // what is shown; end 0 follows the present
+const AHEAD = .07 // the part of the axis behind now
+const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400, 172800, 345600].map(s => s * 1e3)
+const DAY = 864e5
+let width = 0, T0 = 0, T1 = 1
+const X = t => (t - T0) / (T1 - T0) * width
+
+// frame fits the axis to the present and to the layout. It reads the layout, so it comes before the writes of a frame.
+function frame() {
+  const lanes = $('#ticks').clientWidth
+  attribute($('#axis'), 'style', `top:${$('.bar').offsetHeight}px`) // the bar has several lines on a phone
+  if (lanes !== width) {
+    width = lanes
+    $('#over').style.width = width + 'px'
+  }
+  T1 = V.end || now() + V.span * AHEAD
+  T0 = T1 - V.span
+}
+
+function zoom(factor, x = 1 - AHEAD) {
+  const s = min(longestSpan(), max(2e4, V.span * factor))
+  if (V.end) {
+    const t = T0 + x * V.span
+    V.end = t + (1 - x) * s
+  }
+  V.span = s
+  wake()
+}
+
+function pan(part) {
+  const latest = now() + V.span * AHEAD
+  V.end = (V.end || latest) + part * V.span
+  if (V.end >= latest) V.end = 0
+  wake()
+}
+
+function ticks() {
+  const step = STEPS.find(s => X(T0 + s) > 76) || STEPS.at(-1), n = X(now())
+  const shift = step < DAY ? 0 : new Date(T1).getTimezoneOffset() * 6e4 // a date stands at its local midnight
+  let html = ''
+  for (let t = ceil((T0 - shift) / step) * step + shift; t < T1; t += step) {
+    const x = X(t), label = step < DAY ? clock(t).slice(0, step < 6e4 ? 8 : 5) : monthAndDay(t + DAY / 2)
+    if (x > 24 && x < width - 24 && abs(x - n) > 44) html += `<span class=tick style="left:${x | 0}px">${label}</span>`
+  }
+  return n < width ? html + `<span class=tick style="left:${min(n, width - 16) | 0}px"><b>now</b></span>` : html
+}
+
+// bar is a part of a lane from x a to x b; "" where that is out of sight.
+function bar(kind, a, b, text = '', data = '') {
+  a = max(-4, round(a))
+  b = min(width + 4, round(b))
+  return b < 0 || a > width || b <= a ? '' : `<i class="${kind}" style="left:${a}px;width:${b - a}px"${data}>${text}</i>`
+}
+
+// presentMarks returns the lines across all rows that mark the present, the time without data, and the pointer.
+function presentMarks() {
+  const n = now(), k = known()
+  return [k < n ? bar('dim', X(k), X(n)) : '', bar('now', X(n), X(n) + 1) + (hair >= 0 ? bar('hair', hair, hair + 1) : '')]
+}
+
+// zoomButtons draws a button for each [span, label].
+function zoomButtons(spans) {
+  put($('#zoom'), (V.end ? '<button data-s=0><b>Back to now</b></button>' : '') +
+    spans.map(([s, name]) => `<button data-s=${s} aria-pressed=${V.span === s}>${name}</button>`).join(''))
+}

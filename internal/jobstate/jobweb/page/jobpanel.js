@@ -1,0 +1,84 @@
+// ---- the panel of one job. Its times are absolute, so that its text can be selected ----
+const formats = new Map // by zone, because they are slow to create
+
+// createFormat returns a format with year-month-day and 24 hours. It uses the browser's zone unless it knows timeZone.
+function createFormat(timeZone) {
+  const two = '2-digit', parts = { year: 'numeric', month: two, day: two, hour: two, minute: two, second: two, timeZoneName: 'short' }
+  try {
+    return new Intl.DateTimeFormat('sv', { ...parts, timeZone })
+  } catch {
+    return new Intl.DateTimeFormat('sv', parts)
+  }
+}
+
+// dateTime writes a time in the zone of the open job, in which "raftlease jobs" prints and reads it too.
+function dateTime(text) {
+  const j = jobList.open, zone = j?.kind === 'cron' ? j.zone || 'UTC' : undefined, time = new Date(text)
+  if (!formats.has(zone)) formats.set(zone, createFormat(zone))
+  return isNaN(time) ? '' : formats.get(zone).format(time)
+}
+
+function runItem(r) {
+  const what = r.manual ? 'triggered' : r.shard ? 'shard ' + r.shard : r.version ? 'version ' + r.version : ''
+  const took = r.started && r.ended && r.outcome !== 'crashed' ? 'took ' + span(Date.parse(r.ended) - Date.parse(r.started)) : ''
+  const facts = [what, r.attempt > 1 && 'attempt ' + r.attempt, r.times > 1 && `${r.times} times`, r.replica, took].filter(Boolean)
+  return `<li class=run>${coloured(r.outcome || 'running')}<time>${dateTime(r.scheduledAt || r.started || r.ended)}</time>` +
+    `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
+}
+
+function rangeItem(g, controls) {
+  const facts = [g.times > 1 && count(g.times) + ' times', g.rerun && 'rerun requested'].filter(Boolean).join(', ')
+  return `<li class=run><p>${dateTime(g.from)}${g.times > 1 ? ' to<br>' + dateTime(g.through) : ''}</p><p class=m>${facts}</p>${controls}`
+}
+
+function unfinishedTimes(j, rangeControls) {
+  const dropped = j.unfinishedDropped ? `<li class=warn>${count(j.unfinishedDropped)} dropped from this list for lack of room` : ''
+  const items = dropped + (j.unfinished || []).map(g => rangeItem(g, rangeControls(g, 'unfinished'))).join('')
+  return items && `<h3>Unfinished times (${count(countUnfinished(j))})</h3><ol id=unfinished>${items}</ol>`
+}
+
+function owedTimes(j, rangeControls) {
+  const items = (j.owed || []).map(g => rangeItem({ ...g, rerun: '' }, rangeControls(g, 'owed'))).join('')
+  return items && `<h3>Owed times (${owedCount(j)}), which will run</h3><ol id=owed>${items}</ol>`
+}
+
+const canCancel = j => j.kind === 'cron' ? j.current || j.retryAt || j.triggered : j.kind === 'startup' && j.current
+
+// jobCommands returns the commands that apply to a job in its present state.
+function jobCommands(j) {
+  if (j.state === 'unreadable') return ['show', 'forget']
+  const cron = j.kind === 'cron', all = countUnfinished(j) > 1 || j.unfinishedDropped ? ' --unfinished' : ''
+  return [
+    canCancel(j) && 'cancel',
+    j.unfinished && 'rerun' + (j.everyTime ? all : ''), // other jobs seldom need their older times
+    countUnfinished(j) && 'dismiss' + all,
+    cron && 'trigger',
+    j.pausedSince ? 'resume' : 'pause',
+  ].filter(Boolean)
+}
+
+function commandList(j) {
+  const word = /^\w[\w./:@-]*$/.test(j.name) ? j.name : `-- '${j.name.replaceAll("'", "'\\''")}'` // safe to paste into a shell
+  return '<h3>Commands (this page is read-only)</h3>' + jobCommands(j).map(verb => `<code class=command>raftlease jobs ${verb} ${plain(word)}</code>`).join('')
+}
+
+const closeButton = `<button class=x id=x aria-label="Close">${icon('lost')}</button>`
+
+// oneJob returns the panel of the open job. The options replace its parts; all are functions that return HTML.
+function oneJob({ holder = jobHolder, leaseLink = () => '', controls = commandList, rangeControls = () => '' }) {
+  const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${closeButton}</div>`
+  if (j?.name !== openJob) return top
+  const facts = [
+    ['Kind', plain(j.kind) + (j.everyTime ? ', runs every time' : '')],
+    ['Holder', holder(j)],
+    ['Schedule', plain(j.schedule)], ['Zone', plain(j.zone)], ['Conflict', j.conflict && 'Other replicas have ' + plain(j.conflict)],
+    ['Jitter', j.offsetMillis && `starts ${j.offsetMillis / 1e3} s after each time`], ['Waiting', j.triggered && 'a trigger or a rerun'],
+    ['Next time', j.next && dateTime(j.next)], ['Success', j.lastSuccess && dateTime(j.lastSuccess.ended)],
+    ['Paused', j.pausedSince && `${dateTime(j.pausedSince)} until ${j.pausedUntil ? dateTime(j.pausedUntil) : 'it is resumed'}`],
+    ['Lease', leaseLink(j)],
+  ].map(([label, value]) => value ? `<dt>${label}<dd>${value}` : '').join('')
+  const runs = [j.current, ...j.recent || []].filter(Boolean).map(runItem).join('')
+  return `${top}<p class=big>${jobState(j)}</p><dl>${facts}</dl>` +
+    (j.lastFailure ? `<h3>Last error</h3><p class=error>${plain(j.lastFailure.error || j.lastFailure.outcome)}</p>` : '') +
+    `${controls(j)}${unfinishedTimes(j, rangeControls)}${owedTimes(j, rangeControls)}<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
+}
