@@ -1,15 +1,21 @@
 package main
 
 import (
+	"crypto/subtle"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
+	"os"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/raftlease/raftlease"
 	exporter "github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/jobs/jobspage"
 )
 
 // routes returns the HTTP API of a replica. It needs no lease, so every replica serves it. migrated is closed when the
@@ -17,10 +23,11 @@ import (
 func routes(node *raftlease.Node, worker *worker, migrated <-chan struct{}) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, "Replica %s has processed %d batches. See /leases/, /status and /metrics.\n", node.ID(), worker.batches.Load())
+		fmt.Fprintf(w, "Replica %s has processed %d batches. See /jobs/, /leases/, /status and /metrics.\n", node.ID(), worker.batches.Load())
 	})
 	// The status page and the node's probes. They have no authentication: keep them off the public internet.
 	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
+	mux.Handle("/jobs/", jobsPage(node, worker.log, os.Getenv("ORDERS_ADMIN_PASSWORD")))
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) { serveReadiness(w, node, migrated) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -34,6 +41,33 @@ func routes(node *raftlease.Node, worker *worker, migrated <-chan struct{}) http
 		func() float64 { return float64(worker.batches.Load()) }))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return mux
+}
+
+// jobsPage returns the page of the jobs. Without a password it is read-only and open. With one, it admits only the user
+// "admin", who may also act on the jobs. A real service uses its own login here.
+func jobsPage(store jobs.Store, log *slog.Logger, password string) http.Handler {
+	if password == "" {
+		return jobspage.New(store, jobspage.Config{Logger: log})
+	}
+	authenticate := func(r *http.Request) (string, error) {
+		user, given, _ := r.BasicAuth()
+		if user != "admin" || subtle.ConstantTimeCompare([]byte(given), []byte(password)) != 1 {
+			return user, errors.New("wrong user or password")
+		}
+		return user, nil
+	}
+	page := jobspage.New(store, jobspage.Config{
+		Logger:    log,
+		Authorize: func(r *http.Request, _, _ string) (string, error) { return authenticate(r) },
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := authenticate(r); err != nil {
+			w.Header().Set("WWW-Authenticate", `Basic realm="orders"`)
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		}
+		page.ServeHTTP(w, r)
+	})
 }
 
 // serveReadiness responds to the readiness probe. A release whose migration fails never becomes ready, so its rollout

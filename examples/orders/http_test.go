@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	exporter "github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/memstore"
 	"github.com/raftlease/raftlease/test/nodetest"
 )
 
@@ -53,6 +54,9 @@ func TestRoutes_OnlyAMigratedReleaseIsReady(t *testing.T) {
 		checkStatus("the old release", old, "/ready", http.StatusOK)
 		checkStatus("the broken release", broken, "/ready", http.StatusServiceUnavailable)
 		checkStatus("the broken release", broken, "/leases/started", http.StatusOK)
+		if _, list := old("/jobs/?list"); !strings.Contains(list, `"name":"invoices"`) {
+			t.Errorf("the jobs page lacks the invoices: %s", list)
+		}
 		_, metrics := broken("/metrics")
 		for _, want := range []string{`raftlease_job_state{name="migrate",state="retrying"} 1`, `raftlease_job_failures_total{name="poller"} 0`, "raftlease_voters 3"} {
 			if !strings.Contains(metrics, want) {
@@ -67,4 +71,23 @@ func TestRoutes_OnlyAMigratedReleaseIsReady(t *testing.T) {
 		c.Close(c.Nodes["a"])
 		checkStatus("with a closed node", old, "/ready", http.StatusServiceUnavailable)
 	})
+}
+
+func TestJobsPage_ActsOnlyWithThePassword(t *testing.T) {
+	store := memstore.New()
+	defer store.Close()
+	for _, c := range []struct{ password, given, want string }{
+		{"", "", "read-only"},
+		{"right", "wrong", "wrong user or password"},
+		{"right", "right", "no runner has registered"}, // the action has reached the store
+	} {
+		r := httptest.NewRequest(http.MethodPost, "/jobs/", strings.NewReader(`{"id":"1","action":"trigger","job":"invoices"}`))
+		r.Header.Set("Content-Type", "application/json")
+		r.SetBasicAuth("admin", c.given)
+		response := httptest.NewRecorder()
+		jobsPage(store, slog.New(slog.DiscardHandler), c.password).ServeHTTP(response, r)
+		if !strings.Contains(response.Body.String(), c.want) {
+			t.Errorf("password %q, given %q: %s, want %q", c.password, c.given, response.Body, c.want)
+		}
+	}
 }

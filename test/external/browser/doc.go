@@ -1,3 +1,4 @@
-// Package browser tests the status page in Chromium: its content, a failover, keyboard navigation
-// and scrolling through 100,000 leases. With -picture it writes the screenshot in README.md.
+// Package browser tests a node's status page and the jobs page in Chromium: their content and layout, a failover, keyboard
+// navigation, scrolling through 100,000 leases, and the actions on jobs with their guards. With -picture it writes the
+// screenshot in README.md, and with -screenshots each tested layout.
 package browser

@@ -2,11 +2,13 @@ package browser
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +20,34 @@ import (
 
 const hangTimeout = 90 * time.Second // for each step, even on a busy machine
 
-// tab is a page in its own browser.
+var (
+	errNoChromium = errors.New("chromium is missing: install Debian's package of that name")
+	stopBrowser   = func() {}
+)
+
+// startBrowser starts the one Chromium that all tests share.
+var startBrowser = sync.OnceValues(func() (context.Context, error) {
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		return nil, errNoChromium
+	}
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium),
+		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(hangTimeout))
+	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
+	ctx, closeTab := chromedp.NewContext(ctx)
+	stopBrowser = func() {
+		closeTab()
+		stop()
+	}
+	return ctx, chromedp.Do(ctx, chromedp.Navigate("about:blank"))
+})
+
+func TestMain(m *testing.M) {
+	defer func() { stopBrowser() }()
+	m.Run()
+}
+
+// tab is a page in its own window, so that it is visible and draws.
 type tab struct {
 	testing.TB
 	ctx context.Context
@@ -27,18 +56,13 @@ type tab struct {
 // openTab opens url in a window of the given size.
 func openTab(t testing.TB, url string, width, height int) tab {
 	t.Helper()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("chromium is missing: install Debian's package of that name")
-		}
-		t.Skip("chromium is missing")
+	browser, err := startBrowser()
+	if errors.Is(err, errNoChromium) && os.Getenv("CI") == "" {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium), chromedp.WindowSize(width, height),
-		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(hangTimeout))
-	ctx, cancel := chromedp.NewExecAllocator(context.Background(), options...)
-	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewContext(ctx)
+	ctx, cancel := chromedp.NewContext(browser, chromedp.WithNewWindow(true))
 	t.Cleanup(cancel)
 	b := tab{t, ctx}
 	b.do(chromedp.EmulateViewport(int64(width), int64(height)), chromedp.Navigate(url))

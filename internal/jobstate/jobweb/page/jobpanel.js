@@ -64,9 +64,9 @@ function commandList(j) {
 
 const closeButton = `<button class=x id=x aria-label="Close">${icon('lost')}</button>`
 
-// oneJob returns the panel of the open job. The options replace its parts; all are functions that return HTML.
-function oneJob({ holder = jobHolder, leaseLink = () => '', controls = commandList, rangeControls = () => '' }) {
-  const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${closeButton}</div>`
+// oneJob returns the panel of the open job. notice is HTML below its title, and the other options are functions that write its parts.
+function oneJob({ notice = '', holder = jobHolder, leaseLink = () => '', controls = commandList, rangeControls = () => '' }) {
+  const j = jobList.open, top = `<div class=top><h2>${plain(openJob)}</h2>${closeButton}</div>${notice}`
   if (j?.name !== openJob) return top
   const facts = [
     ['Kind', plain(j.kind) + (j.everyTime ? ', runs every time' : '')],

@@ -1,0 +1,139 @@
+package jobspage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+)
+
+const (
+	maxIDLen        = 64
+	maxPauseSeconds = 10 * 365 * 24 * 60 * 60
+)
+
+// action is a request to change one job. It repeats what the user has confirmed, because the job may have changed since.
+type action struct {
+	ID   string `json:"id"` // random, and the same in a repetition of the request
+	Verb string `json:"action"`
+	Job  string `json:"job"`
+
+	Seconds int64  `json:"seconds"` // pause: its length, or 0 for no limit
+	Token   uint64 `json:"token"`   // cancel: the token of the run, or 0 for the runs that wait
+
+	// rerun and dismiss: the times, inclusive.
+	From    time.Time `json:"from"`
+	Through time.Time `json:"through"`
+	All     bool      `json:"all"` // dismiss: no bounds, which includes the times that the record had no room for
+}
+
+func (a action) validate() error {
+	var f lease.Faults
+	if a.ID == "" || len(a.ID) > maxIDLen {
+		f.Add("id", a.ID, fmt.Sprintf("a random text of 1 to %d bytes", maxIDLen))
+	}
+	switch a.Verb {
+	case "pause":
+		if a.Seconds < 0 || a.Seconds > maxPauseSeconds {
+			f.Add("seconds", a.Seconds, fmt.Sprintf("1 to %d, or 0 for no limit", maxPauseSeconds))
+		}
+	case "resume", "trigger", "cancel":
+	case "rerun", "dismiss":
+		// Package jobs reads a zero bound as open, so a missing field would select more than the user has seen.
+		if (a.From.IsZero() || a.Through.Before(a.From)) && (a.Verb == "rerun" || !a.All) {
+			f.Add("from and through", a.From.Format(time.RFC3339)+" and "+a.Through.Format(time.RFC3339), "two times, the earlier one first")
+		}
+	default:
+		f.Add("action", a.Verb, "pause, resume, trigger, cancel, rerun or dismiss")
+	}
+	return errors.Join(f.Err(), lease.CheckName(a.Job))
+}
+
+// logAttrs returns the action as arguments of a log line.
+func (a action) logAttrs() []any {
+	attrs := []any{"action", a.Verb, "job", a.Job}
+	switch {
+	case a.Seconds != 0:
+		attrs = append(attrs, "for", time.Duration(a.Seconds)*time.Second)
+	case a.Token != 0:
+		attrs = append(attrs, "token", a.Token)
+	case !a.From.IsZero():
+		attrs = append(attrs, "from", a.From, "through", a.Through)
+	}
+	return attrs
+}
+
+// execute applies a valid action. It returns a sentence for the user, which holds only if the error is nil.
+func (a action) execute(ctx context.Context, store jobs.Store) (string, error) {
+	switch a.Verb {
+	case "pause":
+		return "The job is paused.", jobs.Pause(ctx, store, a.Job, time.Duration(a.Seconds)*time.Second)
+	case "resume":
+		return "The job is resumed.", jobs.Resume(ctx, store, a.Job)
+	case "trigger":
+		return "A run is requested.", jobs.Trigger(ctx, store, a.Job)
+	case "cancel":
+		return a.cancel(ctx, store)
+	case "rerun":
+		// Unlike Rerun, this never repeats a time that has succeeded since the page showed it.
+		n, err := jobs.RerunUnfinished(ctx, store, a.Job, a.From, a.Through)
+		return describeTimes(n, "will run again"), requireTimes(n, err)
+	default:
+		n, err := jobs.DismissUnfinished(ctx, store, a.Job, a.From, a.Through)
+		return describeTimes(n, "dismissed"), requireTimes(n, err)
+	}
+}
+
+// cancel cancels the run that the user has seen, and not one that has started while the question was open. A run can still
+// start between the two calls, as it can with "raftlease jobs cancel".
+func (a action) cancel(ctx context.Context, store jobs.Store) (string, error) {
+	job, err := jobs.Get(ctx, store, a.Job)
+	switch {
+	case err != nil:
+		return "", unchangedError{err}
+	case job.Current == nil && a.Token == 0:
+		return "The waiting runs are canceled.", jobs.Cancel(ctx, store, a.Job)
+	case job.Current != nil && job.Current.Token == a.Token:
+		return "The run has been asked to stop.", jobs.Cancel(ctx, store, a.Job)
+	case a.Token == 0:
+		return "", unchangedError{fmt.Errorf("cancel job %q: a run has started since the page showed the job", a.Job)}
+	default:
+		return "", unchangedError{fmt.Errorf("cancel job %q: that run has ended", a.Job)}
+	}
+}
+
+func describeTimes(n int, what string) string {
+	if n == 1 {
+		return "1 time " + what + "."
+	}
+	return fmt.Sprintf("%d times %s.", n, what)
+}
+
+func requireTimes(n int, err error) error {
+	if err == nil && n == 0 {
+		return unchangedError{errors.New("each of these times is running, has succeeded or was dismissed")}
+	}
+	return err
+}
+
+// unchangedError marks an error after which the job is known to be unchanged.
+type unchangedError struct{ error }
+
+// isNotExecuted reports whether err proves that an action had no effect. An error of an unexpected kind proves nothing.
+func isNotExecuted(err error) bool {
+	if errors.As(err, new(unchangedError)) {
+		return true
+	}
+	for _, refusal := range []error{
+		lease.ErrInvalid, lease.ErrNotFound, lease.ErrUnavailable, lease.ErrLost, lease.ErrClosed, errors.ErrUnsupported, jobrecord.ErrUnreadable,
+	} {
+		if errors.Is(err, refusal) {
+			return !errors.Is(err, lease.ErrUnknownOutcome)
+		}
+	}
+	return false
+}

@@ -1,0 +1,13 @@
+// Package jobspage serves a web page with the jobs of any [jobs.Store]: their states, errors, unfinished and owed times, and
+// their latest runs on a timeline. A service mounts it at any path, behind its own authentication:
+//
+//	mux.Handle("/admin/jobs", requireLogin(jobspage.New(store, jobspage.Config{})))
+//
+// The page is read-only unless [Config.Authorize] is set. It can then pause, resume, trigger, cancel, rerun and dismiss one
+// job at a time, and asks before each action. The command "raftlease jobs serve" serves the same page.
+//
+// # Security
+//
+// The handler authenticates nobody. Whoever can reach it sees the names, holders and errors of all jobs that the store may
+// read. It refuses actions from other origins, as [http.CrossOriginProtection] does, and no other page can frame it.
+package jobspage

@@ -1,0 +1,99 @@
+package jobspage
+
+import (
+	"cmp"
+	"embed"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+const defaultTimeout = 10 * time.Second
+
+// Config holds the settings of the page. The zero value gives a read-only page.
+type Config struct {
+	// Authorize decides each request for an action, which is "pause", "resume", "trigger", "cancel", "rerun" or "dismiss", on
+	// the named job. It returns the name of the user, for the log. If it returns an error, nothing happens, and the user sees
+	// the error's text. It must be safe for concurrent use, and is not called for requests that only read.
+	//
+	// If Authorize is nil, the page offers no actions, and the handler refuses them.
+	Authorize func(r *http.Request, action, job string) (user string, err error)
+
+	// Timeout limits each read of the jobs, and each action. Defaults to 10 s, unless it is positive.
+	Timeout time.Duration
+
+	// Logger receives each action, its outcome, and each refusal. Defaults to slog.Default().
+	Logger *slog.Logger
+}
+
+//go:embed page
+var pageFiles embed.FS
+
+var page = jobweb.NewPage(pageFiles, "'none'", "poll", "actions", "confirm", "input", "draw")
+
+type handler struct {
+	store   jobs.Store
+	config  Config
+	origins http.CrossOriginProtection
+	reader  reader
+	replies replyMemory
+}
+
+// New returns the handler of the page. The handler ignores the path of a request, so it works under any prefix, with or
+// without [http.StripPrefix]. Route both GET and POST to it.
+//
+// It reads the store only while a page is open, and all pages share those reads. It starts no goroutine, and needs no
+// Close. New panics if store is nil.
+func New(store jobs.Store, config Config) http.Handler {
+	if store == nil {
+		panic("jobspage: New: store is nil")
+	}
+	if config.Timeout <= 0 {
+		config.Timeout = defaultTimeout
+	}
+	config.Logger = cmp.Or(config.Logger, slog.Default())
+	return &handler{store: store, config: config, reader: reader{store: store, timeout: config.Timeout, created: time.Now()}}
+}
+
+// ServeHTTP implements http.Handler.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("X-Frame-Options", "DENY")
+	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
+	switch {
+	case r.Method == http.MethodPost:
+		h.serveAction(w, r)
+	case r.Method != http.MethodGet && r.Method != http.MethodHead:
+		w.Header().Set("Allow", "GET, HEAD, POST")
+		http.Error(w, "method not allowed: want GET, HEAD or POST", http.StatusMethodNotAllowed)
+	case r.URL.Query().Has("list"):
+		h.serveList(w, r)
+	default:
+		page.ServeHTTP(w, r)
+	}
+}
+
+// listResponse is the response to a poll. Its times are milliseconds since 1970 by the server's clock.
+type listResponse struct {
+	jobweb.List
+	Now      int64             `json:"now"`
+	ReadAt   int64             `json:"readAt"`
+	Actions  bool              `json:"actions"`
+	Warnings []cluster.Warning `json:"warnings,omitempty"`
+}
+
+// serveList serves the jobs that the parameters select, or the reason why the store cannot be read.
+func (h *handler) serveList(w http.ResponseWriter, r *http.Request) {
+	s := h.reader.get(r.Context())
+	if s.err != nil {
+		jobweb.WriteJSON(w, http.StatusServiceUnavailable, map[string]string{"storeError": s.err.Error()})
+		return
+	}
+	jobweb.WriteJSON(w, http.StatusOK, listResponse{
+		List: jobweb.Select(s.jobs, r.URL.Query()), Now: time.Now().UnixMilli(), ReadAt: s.readAt.UnixMilli(),
+		Actions: h.config.Authorize != nil, Warnings: s.warnings,
+	})
+}

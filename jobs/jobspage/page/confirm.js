@@ -1,0 +1,68 @@
+// ---- the dialog that asks before an action, sends it, and shows its outcome ----
+const dialog = $('#ask')
+const OUTCOMES = { // title, colour, advice
+  done: ['Done', 'ok', ''],
+  refused: ['Not done', 'bad', 'Nothing has changed.'],
+  unknown: ['Outcome unknown', 'warn', 'The action may have taken effect, or may still do so. Check the job before you repeat it.'],
+}
+let pending = null // the request that waits for confirmation
+let sending = false
+
+// ask fixes the request now, so that later polls cannot change what the user confirms.
+function ask(job, { title, times, effect, request }) {
+  if (sending) return dialog.showModal()
+  pending = { id: crypto.getRandomValues(new Uint32Array(4)).join('-'), job, ...request }
+  put($('#question'), `${title} ${plain(job)}?`)
+  put($('#subject'), `<dt>Action<dd>${request.action}<dt>Job<dd>${plain(job)}<dt>Time<dd>${times}`)
+  put($('#effect'), effect)
+  put($('#reply'), '')
+  $('#length').hidden = request.action !== 'pause'
+  $('#seconds').value = 0
+  $('#back').textContent = 'Back'
+  Object.assign($('#confirm'), { hidden: false, textContent: 'Yes, ' + request.action })
+  dialog.showModal()
+}
+
+// send returns {outcome, message}. Unless the handler itself has responded, only a status below 500 proves that the request
+// has not reached it: a proxy can fail after it has passed the request on.
+async function send(request) {
+  try {
+    const response = await fetch(endpoint, {
+      method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(request), signal: AbortSignal.timeout(6e4),
+      referrerPolicy: 'same-origin', // under the page's own policy, a browser may hide the origin that the server checks
+    })
+    const reply = await response.json().catch(() => null)
+    if (Object.hasOwn(OUTCOMES, reply?.outcome)) return reply
+    const refused = response.status >= 400 && response.status < 500
+    return { outcome: refused ? 'refused' : 'unknown', message: `The server has responded with status ${response.status}. If your login has expired, reload the page.` }
+  } catch {
+    return { outcome: 'unknown', message: 'The server has not responded.' }
+  }
+}
+
+$('#confirm').onclick = async () => {
+  const request = pending
+  if (!request) return
+  pending = null
+  if (request.action === 'pause') request.seconds = +$('#seconds').value
+  const busy = yes => { sending = $('#confirm').disabled = $('#back').disabled = yes }
+  busy(true)
+  put($('#reply'), 'Sending…')
+  const { outcome, message } = await send(request), [title, colour, advice] = OUTCOMES[outcome]
+  busy(false)
+  put($('#question'), `<span class=${colour}>${title}</span>`)
+  put($('#effect'), advice)
+  put($('#reply'), plain(message))
+  $('#confirm').hidden = $('#length').hidden = true
+  $('#back').textContent = 'Close'
+  if (!dialog.open) dialog.showModal() // Escape has closed it
+  $('#back').focus()
+  loadJobs()
+}
+$('#back').onclick = () => dialog.close()
+
+// The second click of a double click hits whatever the first has put under the pointer. It must neither confirm a question
+// nor close an outcome that the user has not read.
+dialog.addEventListener('click', e => { if (e.detail > 1) e.stopPropagation() }, true)
+dialog.addEventListener('mousedown', e => { if (e.detail > 1) e.preventDefault() }) // it would take the focus
+dialog.addEventListener('keydown', e => { if (e.repeat && e.key === 'Enter') e.preventDefault() })

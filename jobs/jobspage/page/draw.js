@@ -1,0 +1,57 @@
+// ---- drawing ----
+const ZOOM = [[3e5, '5 min'], [36e5, '1 h'], [DAY, '1 day'], [10 * DAY, '10 days']] // a record keeps 8 runs
+const longestSpan = () => 10 * DAY
+const story = t => moment(t)
+
+// verdict returns [icon, sentence, what else to know]. Only a store that has just responded can be healthy.
+function verdict() {
+  const old = S.heard ? ` The jobs below are those of ${bold(moment(jobList.readAt))}.` : ''
+  if (S.storeError) return ['bad', 'The store is unreachable', `${plain(S.storeError)}.${old}`]
+  if (S.serverError) return ['none', 'No data from the server', S.serverError + old]
+  if (!S.live) return ['none', 'Waiting for the store', old]
+  const { total, troubled, warnings } = jobList
+  if (!total) return ['none', 'No jobs', 'A job appears here when a replica registers it in this store.']
+  const all = bold(count(total)) + (total > 1 ? ' jobs' : ' job')
+  // As on a node's page, fewer than 1 in 100 are no headline.
+  if (troubled * 100 >= total) return ['warn', troubleHeadline(troubled), `The store has ${all}.`]
+  if (troubled) return ['ok', 'Healthy, with job warnings', `The store has ${all}. <span class=warn>${plain(troubleHeadline(troubled))}.</span>`]
+  return warnings ? ['warn', 'Serving, with warnings', `The store has ${all}.`] : ['ok', 'Healthy', `The store has ${all}, and none needs attention.`]
+}
+
+function filters() {
+  put($('#sets'), [['', 'All', jobList.total], ['failed', 'Need attention', jobList.troubled]].map(([set, name, n]) => {
+    const part = query && only === set ? count(countMatchingJobs()) + ' of ' : ''
+    return n || set && only === set ? `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>` : ''
+  }).join(''))
+  zoomButtons(ZOOM)
+}
+
+// unrecordedUntil returns the time before which the record of a job has forgotten its runs, or 0.
+function unrecordedUntil(j, runs) {
+  const outcomes = Object.values(j.counts).reduce((a, b) => a + b, 0), kept = (j.recent || []).reduce((n, r) => n + (r.times || 1), 0)
+  return j.shardsHeld ? shardsHeldSince.get(j.name) : outcomes > kept && runs.length ? min(...runs.map(r => r.a)) : 0
+}
+
+function draw() {
+  S.live = S.heard > 0 && !S.storeError && !S.serverError && performance.now() - S.heard < PATIENCE
+  frame()
+  const [sign, headline, why] = verdict()
+  drawHeader(sign, headline, why)
+  drawTab(sign, headline + ' · Jobs')
+  put($('#conn'), S.heard ? `<span>Read at ${clock(jobList.readAt)}</span><span>${jobList.actions ? '' : 'Read-only'}</span>` : '')
+  drawWarnings(jobList.warnings || [])
+  put($('#ticks'), ticks())
+  put($('#over'), presentMarks().join(''))
+  if (down) return
+  filters()
+  jobs(unrecordedUntil)
+  // On a phone the panel covers the headline.
+  const notice = !S.live ? `<p class=notice>${plain(headline)}. These details may be out of date.</p>` : openJob === missingJob ? '<p class=notice>The store no longer has this job.</p>' : ''
+  put($('#side'), openJob ? jobPanel(notice) : '<p class=m>Select a job to see its runs and errors.</p>')
+}
+
+V.span = 36e5
+allJobs = true
+Object.assign($('#over').style, { top: '32px', bottom: 0 })
+loadJobs()
+wake()

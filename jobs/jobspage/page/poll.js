@@ -1,0 +1,54 @@
+// ---- the server's list of jobs ----
+const POLL_INTERVAL = 2000 // as in reader.go
+const PATIENCE = 7000 // without a response for this long, the data counts as out of date
+const OWED_IS_ESTIMATED = false
+
+const S = {
+  live: false, heard: 0, offset: 0,
+  storeError: '', serverError: '', // why the last poll has failed
+}
+// Without the user and password of the page's URL, which fetch rejects.
+const endpoint = location.origin + location.pathname
+let requestsSent = 0, latestAnswered = 0, requestsInFlight = 0
+let missingJob = '' // the open job, if the store does not have it
+
+// The records keep no grants, so the page knows only since when it has seen the shards of a job held.
+const pastGrants = () => []
+const shardsHeldSince = new Map
+
+async function fetchJobs() {
+  try {
+    const response = await fetch(endpoint + '?' + new URLSearchParams({ list: '', q: query, open: openJob }), { signal: AbortSignal.timeout(6e4) })
+    const body = await response.json().catch(() => null)
+    return body?.jobs || body?.storeError ? body : { serverError: `It has responded with status ${response.status} and no jobs. If your login has expired, reload the page.` }
+  } catch {
+    return { serverError: 'It does not respond, or your login has expired.' }
+  }
+}
+
+async function loadJobs() {
+  const request = ++requestsSent, open = openJob
+  requestsInFlight++
+  const list = await fetchJobs()
+  requestsInFlight--
+  if (request < latestAnswered) return
+  latestAnswered = request
+  Object.assign(S, { storeError: list.storeError || '', serverError: list.serverError || '' })
+  if (list.jobs) {
+    jobList = list
+    missingJob = list.open ? '' : open
+    S.heard = performance.now()
+    S.offset = list.now - S.heard
+    for (const j of list.jobs) {
+      if (!j.shardsHeld) shardsHeldSince.delete(j.name)
+      else if (!shardsHeldSince.has(j.name)) shardsHeldSince.set(j.name, list.readAt)
+    }
+  }
+  wake()
+}
+
+setInterval(() => { if (!document.hidden && !requestsInFlight) loadJobs() }, POLL_INTERVAL)
+document.addEventListener('visibilitychange', () => {
+  // A hidden page neither polls nor draws, so its tab must not go on saying that all is well.
+  if (document.hidden) drawTab('none', 'Jobs'); else loadJobs()
+})
