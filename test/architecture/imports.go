@@ -106,7 +106,9 @@ var ImportRules = []ImportRule{
 	{Path: "boltstore", Forbidden: heavyDeps, Allowed: []string{".", "internal/disk/raftstore", raftBolt, bbolt}},
 	{Path: "internal/disk/legacy", Forbidden: heavyDeps, Allowed: []string{"internal/disk/raftstore", "internal/leases/state", raft, msgpack}},
 	{Path: "internal/node/backup", Forbidden: heavyDeps, Allowed: []string{"internal/membership", "internal/disk/raftstore", "internal/consensus/replica", "internal/leases/state", "internal/jobstate/jobrecord", raft}},
-	{Path: "internal/node/web", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/leases/history", "internal/jobstate/jobrecord", "cluster"}},
+	{Path: "internal/node/web", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/leases/history", "internal/jobstate/jobrecord", "internal/jobstate/jobweb", "cluster"}},
+	{Path: "internal/jobstate/jobweb", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/jobrecord"}},
+	{Path: "jobs/jobspage", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/jobrecord", "internal/jobstate/jobweb", "cluster", "jobs", "lease"}},
 	{Path: "internal/node/testhook", Forbidden: heavyDeps, Allowed: []string{
 		"internal/node/dispatch", "internal/membership", "internal/node/monitor", "internal/disk/raftstore", "internal/consensus/replica", "internal/node/service", "internal/leases/state",
 	}},
