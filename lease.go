@@ -28,8 +28,11 @@ func (n *Node) Acquire(ctx context.Context, name, owner string, ttl time.Duratio
 
 // AcquireWait implements [lease.Waiter]. It is [Node.Acquire], but waits while another owner holds the
 // name. Waiters are served in the order in which they reached the current leader, and queue again
-// after a leader change. If ctx ends while the name is being granted, the leader ends that grant at
-// once; if the leader is unreachable, the grant expires after its TTL.
+// after a leader change.
+//
+// If ctx ends while the name is being granted, the call returns, and the leader ends that grant at once.
+// The same holds for [Node.Acquire] and [Node.AcquireAll]. The grant stays if owner has also got it in
+// another call. It may last until its TTL expires if this node closes, or the leader is unreachable or changes.
 func (n *Node) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return n.acquire(ctx, granter.Request{Verb: granter.Acquire, Name: name, Owner: owner, TTL: ttl, Wait: true})
 }

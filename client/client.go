@@ -38,6 +38,9 @@ type Client struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 
+	abandonCtx     context.Context // ends at most abandonCloseDelay after ctx
+	cancelAbandons context.CancelFunc
+
 	writerID uint64        // identifies this client in its puts
 	putCount atomic.Uint64 // number of Put calls so far
 
@@ -86,6 +89,7 @@ func Open(cfg Config) (*Client, error) {
 		ctx:            ctx,
 		cancel:         cancel,
 	}
+	c.abandonCtx, c.cancelAbandons = context.WithCancel(context.Background())
 	c.rpc = rpc.NewClients(func(ctx context.Context, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.attemptTimeout/2)
 		defer cancel()
@@ -103,6 +107,7 @@ func Open(cfg Config) (*Client, error) {
 // Close cancels the calls in flight, waits for them to return and closes all connections. Those calls
 // and all later ones return [lease.ErrClosed]. The error of a call that may have taken effect also
 // matches [lease.ErrUnknownOutcome]. Close does not release grants: they last until their deadlines.
+// It waits up to 250 ms for the requests that end the grants of canceled acquires; see [Client.AcquireWait].
 //
 // Close is idempotent and always returns nil. It must not be called from the callback of
 // [Client.Watch].
@@ -118,7 +123,10 @@ func (c *Client) Close() error {
 		call.Cancel(lease.ErrClosed) // c.mu must not be held, because a canceled call locks it to unregister
 	}
 	c.cancel()
+	limit := time.AfterFunc(abandonCloseDelay, c.cancelAbandons)
 	c.callsInFlight.Wait()
+	limit.Stop()
+	c.cancelAbandons()
 	c.rpc.Close()
 	if c.dnsCache != nil {
 		c.dnsCache.Close()

@@ -49,6 +49,7 @@ type member struct {
 	server      *rpc.Server
 	serveErr    chan error
 	stopOnce    sync.Once
+	waits       sync.Map // the function that abandons a waiting acquire, by call ID
 }
 
 // trustedListener gives every connection the role of a member, which may make any call.
@@ -158,7 +159,7 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 		sentAt := lease.NewAnchor()
 		acquire := l.store.Acquire
 		if req.Wait {
-			acquire = l.store.AcquireWait
+			acquire = l.abandonableWait(req.CallId)
 		}
 		g, err := acquire(ctx, req.Name, req.Owner, ttl)
 		if err != nil {
@@ -170,6 +171,25 @@ func (l leaseService) Acquire(ctx context.Context, req *pb.AcquireRequest) (*pb.
 		}
 		return resp, nil
 	})
+}
+
+// abandonableWait returns an AcquireWait that a Release with callID cancels and undoes. Unlike a node, it assumes that
+// the owner makes no other call meanwhile.
+func (l leaseService) abandonableWait(callID uint64) func(context.Context, string, string, time.Duration) (lease.Grant, error) {
+	return func(ctx context.Context, name, owner string, ttl time.Duration) (g lease.Grant, err error) {
+		before, _ := l.store.Get(ctx, name)
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		result := make(chan lease.Grant, 1)
+		l.waits.Store(callID, func() {
+			cancel()
+			if g := <-result; g.Token != 0 && g.Token != before.Token {
+				_ = l.store.Release(bg, g)
+			}
+		})
+		defer func() { result <- g }()
+		return l.store.AcquireWait(ctx, name, owner, ttl)
+	}
 }
 
 func (l leaseService) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
@@ -203,6 +223,12 @@ func (leaseService) RenewMany(context.Context, *pb.RenewManyRequest) (*pb.RenewM
 }
 
 func (l leaseService) Release(ctx context.Context, req *pb.ReleaseRequest) (*pb.ReleaseResponse, error) {
+	if req.CallId != 0 {
+		if abandon, ok := l.waits.LoadAndDelete(req.CallId); ok {
+			abandon.(func())()
+		}
+		return &pb.ReleaseResponse{}, nil
+	}
 	return serveWithHooks(ctx, l.member, "release", func() (*pb.ReleaseResponse, error) {
 		return &pb.ReleaseResponse{}, l.store.Release(ctx, grantOf(req))
 	})

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -24,9 +25,11 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 // AcquireWait is like [Client.Acquire], but waits in a queue while another owner holds name. See
 // [lease.Waiter].
 //
-// If ctx ends while a grant is in flight to the caller, that grant stays unused until its TTL expires.
-// A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is certain that
-// nothing was granted.
+// If ctx ends while a grant is in flight to the caller, the call returns, and the client asks the leader
+// in the background to end that grant. The same holds for Acquire and AcquireAll. The grant stays if
+// owner has also got it in another call. It may last until its TTL expires if the leader is unreachable
+// or changes. A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is
+// certain that nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	return c.acquire(ctx, callSpec{isAcquire: true, blocking: true}, name, owner, ttl)
 }
@@ -36,9 +39,9 @@ func (c *Client) acquire(ctx context.Context, spec callSpec, name, owner string,
 		return lease.Grant{}, err
 	}
 	spec.operation, spec.name = "acquire lease", name
-	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: spec.blocking}
+	req := &pb.AcquireRequest{Name: name, Owner: owner, Ttl: durationpb.New(ttl), Wait: spec.blocking, CallId: rand.Uint64()}
 	var g lease.Grant
-	err := c.call(ctx, spec, func(ctx context.Context, m *member) error {
+	err := c.callAcquire(ctx, spec, []string{name}, owner, req.CallId, func(ctx context.Context, m *member) error {
 		sentAt := lease.NewAnchor()
 		resp, err := m.lease.Acquire(ctx, req)
 		if err != nil {
@@ -56,9 +59,10 @@ func (c *Client) AcquireAll(ctx context.Context, names []string, owner string, t
 	if err := lease.CheckAcquireAll(names, owner, ttl, c.limits); err != nil {
 		return nil, err
 	}
-	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl)}
+	req := &pb.AcquireAllRequest{Names: names, Owner: owner, Ttl: durationpb.New(ttl), CallId: rand.Uint64()}
 	grants := make([]lease.Grant, len(names))
-	err := c.call(ctx, callSpec{isAcquire: true, class: classAcquire, operation: fmt.Sprintf("acquire leases %q", names)}, func(ctx context.Context, m *member) error {
+	spec := callSpec{isAcquire: true, class: classAcquire, operation: fmt.Sprintf("acquire leases %q", names)}
+	err := c.callAcquire(ctx, spec, names, owner, req.CallId, func(ctx context.Context, m *member) error {
 		sentAt := lease.NewAnchor()
 		resp, err := m.lease.AcquireAll(ctx, req)
 		if err != nil {

@@ -23,7 +23,8 @@ const (
 	classAcquire
 	classWrite // releases and puts
 	classRenew
-	numClasses // number of classes
+	classAbandon // thousands of waiters may be canceled at once
+	numClasses   // number of classes
 )
 
 // member is the address of one member, and the state that the client keeps for it between calls.

@@ -58,8 +58,9 @@ type Waiter interface {
 	// lease is granted or ctx ends. Waiters for a lease are served in order of arrival, unless the
 	// cluster's leader changes. Time spent waiting does not count against ttl.
 	//
-	// A waiter whose ctx has ended is not granted the lease. If ctx ends while a grant is already
-	// in flight, that grant lasts at most until its ttl expires.
+	// A waiter whose ctx has ended is not left with the lease. If ctx ends while a grant is already
+	// in flight, the store ends that grant promptly, but never one that owner has also got in another
+	// call. If a failure keeps the store from doing so, the grant lasts until its ttl expires.
 	AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (Grant, error)
 }
 

@@ -50,6 +50,9 @@ type operation struct {
 	changeSignal    <-chan struct{} // the result of Replica.Change when the latest attempt began
 	retryPause      time.Duration   // how long to wait before the next attempt
 	failedAt        time.Time       // when an attempt last failed; zero if none has
+	sentTo          string          // the server of the latest attempt
+	unansweredBy    string          // the server of the latest forwarded attempt with an unknown outcome; empty if there is none
+	ownsCallID      bool            // this node chose req.CallID
 	forwarded       bool            // the latest attempt went to another server
 	outcomeUnknown  bool            // an attempt may have taken effect
 	leaderlessTimer *time.Timer     // cancels a Remote operation that began while there was no leader
@@ -64,6 +67,7 @@ type operation struct {
 // follows the rules of package async. A refusal is an error of package lease.
 func (r *Replica) Start(t *async.Task, req granter.Request, caller Caller, done func(Result, error)) {
 	o := &operation{r: r, task: t, req: req, caller: caller, done: done, retryPause: minRetryPause}
+	o.assignCallID()
 	if caller == Remote && req.Verb == granter.Acquire {
 		o.startedAt = r.cfg.Granter()
 	}
@@ -100,7 +104,7 @@ func (o *operation) startAttempt() {
 	case o.req.Verb == granter.Acquire && (o.req.Wait || !o.failedAt.IsZero()):
 		o.attemptDelay = r.cfg.Granter() - o.startedAt
 	}
-	o.forwarded = id != r.cfg.Self
+	o.sentTo, o.forwarded = id, id != r.cfg.Self
 	if o.forwarded && !o.req.Wait {
 		r.detector.RecordCallSent()
 	}
@@ -114,6 +118,9 @@ func (o *operation) handleAttemptResult(a granter.Response, err error) {
 		o.retry()
 	case errors.Is(err, lease.ErrUnknownOutcome) && verb != granter.Break: // a retry could break a new grant
 		o.outcomeUnknown = true
+		if o.forwarded { // the local granter sees a cancellation before it responds
+			o.unansweredBy = o.sentTo
+		}
 		o.retry()
 	case err != nil && o.outcomeUnknown && (verb == granter.Put || verb == granter.Handover || !verb.ReadOnly() && errors.Is(err, lease.ErrUnavailable)):
 		// The refusal does not prove that the operation had no effect (G6). An earlier attempt may have written the
@@ -169,6 +176,9 @@ func (o *operation) finish(result Result, err error) {
 	o.r.mu.Lock()
 	o.r.operations.Remove(o.operationsElement)
 	o.r.mu.Unlock()
+	if err != nil {
+		o.abandonAcquire()
+	}
 	o.done(result, err)
 }
 

@@ -20,9 +20,15 @@ type fakeLeader struct {
 	errs     []error
 	latency  time.Duration // how long each response takes
 	attempts int
+	abandons int
 }
 
 func (l *fakeLeader) Start(_ *async.Task, _ string, r granter.Request, done func(granter.Response, error)) {
+	if r.Verb == granter.Abandon {
+		l.abandons++
+		done(granter.Response{}, nil)
+		return
+	}
 	l.attempts++
 	time.AfterFunc(l.latency, func() {
 		if l.attempts <= len(l.errs) {
@@ -39,7 +45,7 @@ func (r *Replica) do(ctx context.Context, req granter.Request) (Result, error) {
 
 // newFollower returns a replica that knows its leader and runs no raft.
 func newFollower(leader *fakeLeader) *Replica {
-	r := &Replica{cfg: Config{Self: "a", Peers: leader, Holder: clock.System(), Operating: context.Background()}, changed: make(chan struct{})}
+	r := &Replica{cfg: Config{Self: "a", Peers: leader, Holder: clock.System(), Operating: context.Background()}, ctx: context.Background(), changed: make(chan struct{})}
 	r.detector = failover.New(failover.Config{})
 	r.leader = leaderState{id: "b", ctx: context.Background(), cancel: func() {}}
 	return r

@@ -45,7 +45,7 @@ func (g *Granter) refuseHeld(c *call, s *leaseState) {
 }
 
 // finishAcquire replies to c with the results of its Acquire commands, which all have the same code. If the caller
-// has canceled, it ends the new grants. g.mu is held.
+// has canceled or abandoned c, it ends the new grants. g.mu is held.
 func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 	switch first := rs[0]; {
 	case first.Code == state.Held:
@@ -57,13 +57,20 @@ func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 			g.abandonGrant(r.Lease)
 		}
 		c.fail(lease.ErrUnknownOutcome)
+	case g.abandonedCalls.contains(c.key()):
+		for _, r := range rs {
+			g.abandonGrant(r.Lease)
+		}
+		c.fail(abandonedError(c))
 	case c.Verb == AcquireAll:
 		all := Response{TTL: c.TTL}
 		for _, r := range rs {
+			g.recordOnlyCall(c, r.Lease)
 			all.Tokens = append(all.Tokens, r.Lease.Token)
 		}
 		c.reply(all, nil)
 	default:
+		g.recordOnlyCall(c, first.Lease)
 		c.replyGranted(first.Lease.Token)
 	}
 }
@@ -72,13 +79,4 @@ func (g *Granter) finishAcquire(c *call, rs []state.Result) {
 // the TTL.
 func (c *call) replyGranted(token uint64) {
 	c.reply(Response{Token: token, TTL: c.TTL, QueueTime: max(c.proposedAt-c.arrivedAt, 0)}, nil)
-}
-
-// abandonGrant ends a grant whose acquire was canceled, unless another call by the same owner relies on the grant. g.mu
-// is held.
-func (g *Granter) abandonGrant(l state.Lease) {
-	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.keepIfCanceled && !s.expiring {
-		g.expiries.remove(s)
-		g.proposeExpiry([]*leaseState{s})
-	}
 }

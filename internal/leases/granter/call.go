@@ -58,6 +58,10 @@ func (g *Granter) dispatch(c *call) {
 		c.fail(ErrNotExecuted)
 		return
 	}
+	if c.Verb != Abandon && g.abandonedCalls.contains(c.key()) {
+		c.fail(abandonedError(c))
+		return
+	}
 	switch c.Verb {
 	case Acquire:
 		g.acquire(c)
@@ -67,6 +71,8 @@ func (g *Granter) dispatch(c *call) {
 		g.renew(c)
 	case Release:
 		g.release(c)
+	case Abandon:
+		g.abandon(c)
 	case Put:
 		g.put(c)
 	case Break:

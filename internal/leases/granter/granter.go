@@ -55,6 +55,7 @@ type Granter struct {
 	waiterCount      int   // total of all queues
 	queuesLongerThan []int // element i counts the queues with more than i waiters; trailing zeros are removed
 
+	abandonedCalls recentCalls
 	calls          list.List  // of *call: the calls that have no response yet
 	awaitingQuorum []*call    // calls that wait for the next quorum check
 	undelivered    []delivery // responses that were decided under mu; see unlockAndDeliver
@@ -154,7 +155,9 @@ func (g *Granter) Applied(term uint64, e state.Entry, results []state.Result) {
 func (g *Granter) applyGrant(c state.Command, r state.Result, now time.Duration) {
 	s := g.findOrAddState(c.Name)
 	s.recordGrant(r.Lease, now, c.TTL)
-	s.keepIfCanceled = s.keepIfCanceled || !r.New
+	if !r.New {
+		s.shareWith(0)
+	}
 	g.scheduleExpiryCheck(s, s.deadline)
 	s.endHandovers(s.owner, s.token)
 	g.restartHolderWaiters(s)

@@ -26,6 +26,9 @@ type leaseState struct {
 	// keepIfCanceled means that another call by the same owner relies on the grant. The grant must then stay even if
 	// the acquire that created it was canceled.
 	keepIfCanceled bool
+	// onlyCall is the CallID of the acquire that created the grant, until another call gets or renews the grant.
+	// Otherwise it is 0, and Abandon does not end the grant.
+	onlyCall uint64
 	// expiring is set while an Expire of this grant at this revision is in flight. Renewals wait for its outcome,
 	// because the expiry could still commit after a renewal that succeeded now (rule 4).
 	expiring        bool
@@ -59,7 +62,7 @@ func (s *leaseState) extend(now, ttl time.Duration) {
 func (s *leaseState) recordGrant(l state.Lease, now, ttl time.Duration) {
 	if !s.live || s.token != l.Token {
 		s.live, s.owner, s.token = true, l.Owner, l.Token
-		s.deadline, s.keepIfCanceled = 0, false
+		s.deadline, s.keepIfCanceled, s.onlyCall = 0, false, 0
 	}
 	if s.revision != l.Revision {
 		s.resolveExpiry() // an Expire in flight names the previous revision, so it has no effect

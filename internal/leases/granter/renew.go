@@ -35,7 +35,7 @@ func (g *Granter) extend(c *call, s *leaseState, kind state.Kind) {
 	if c.TTL <= maxUnrecordedTTL {
 		s.extend(g.cfg.Clock(), c.TTL)
 	}
-	s.keepIfCanceled = true
+	s.shareWith(c.CallID)
 	if c.TTL > s.recordedTTL {
 		cmd := state.Command{Kind: kind, Name: c.Name, Owner: c.Owner, Token: c.Token, TTL: c.TTL}
 		g.propose(c, []state.Command{cmd}, nil, func(rs []state.Result) {

@@ -14,7 +14,7 @@ type Verb uint8
 // The comment on each verb lists the fields of Request that it reads and, after the colon, the fields of Response
 // that it sets.
 const (
-	Acquire    Verb = 1 + iota // Name, Owner, TTL, Wait: Token, TTL, QueueTime
+	Acquire    Verb = 1 + iota // Name, Owner, TTL, Wait, CallID: Token, TTL, QueueTime
 	Renew                      // Name, Owner, Token, TTL: WantedBy
 	Release                    // Name, Owner, Token, Data (a lease.Outcome); no error when that grant is not live
 	Put                        // Name, Owner, Token, Data, Order
@@ -23,7 +23,8 @@ const (
 	Break                      // Name, Token or 0 for any: the grant that ended in Records
 	Handover                   // Name, Owner: Token; returns when Owner has the lease
 	Waiters                    // Name: Waiting
-	AcquireAll                 // Names, Owner, TTL: Tokens, TTL
+	AcquireAll                 // Names, Owner, TTL, CallID: Tokens, TTL
+	Abandon                    // Name or Names, Owner, CallID; ends the grants that only that acquire has received
 )
 
 // ReadOnly reports whether v changes nothing.
@@ -33,7 +34,7 @@ func (v Verb) ReadOnly() bool { return v == Get || v == List || v == Waiters }
 type Request struct {
 	Verb  Verb
 	Name  string   // the lease's name; for List, a prefix
-	Names []string // AcquireAll: the names; List: optional prefixes to filter by, sorted and not overlapping
+	Names []string // AcquireAll, Abandon: the names; List: optional prefixes to filter by, sorted and not overlapping
 	After string   // List: only names after this one, in byte order
 	Owner string   // for Handover, the waiting owner that should get the lease
 	Token uint64
@@ -41,6 +42,10 @@ type Request struct {
 	Wait  bool // Acquire: wait in the queue while another owner has the lease
 	Data  []byte
 	Order Order // Put: orders the puts of one process; every attempt of a call has the same value
+
+	// CallID identifies an acquire among those of its owner, for Abandon. Every attempt of a call has the same value.
+	// It is 0 if the call has none.
+	CallID uint64
 }
 
 // Order is the sequence number of a Put among those of one process.

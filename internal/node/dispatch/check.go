@@ -17,6 +17,11 @@ func validateRequest(r granter.Request, limits lease.Limits) error {
 		return lease.CheckRenew(g, r.TTL, limits)
 	case granter.Release:
 		return lease.CheckGrant(g.WithOutcome(lease.Outcome(r.Data)))
+	case granter.Abandon:
+		var f lease.Faults
+		f.Name(r.Name)
+		f.Owner(r.Owner)
+		return f.Err()
 	case granter.Put:
 		return lease.CheckPut(g, r.Data)
 	case granter.List:

@@ -97,7 +97,7 @@ func ContextError(ctx context.Context) error {
 var operationNames = map[granter.Verb]string{
 	granter.Acquire: "acquire lease", granter.Renew: "renew lease", granter.Release: "release lease", granter.Put: "put data of lease",
 	granter.Get: "get lease", granter.List: "list leases with prefix", granter.Break: "break lease", granter.Handover: "hand over lease",
-	granter.Waiters: "list waiters for lease", granter.AcquireAll: "acquire leases",
+	granter.Waiters: "list waiters for lease", granter.AcquireAll: "acquire leases", granter.Abandon: "abandon acquire of lease",
 }
 
 // Do executes r for this process and waits for the result. The returned lease.Anchor is the send time of the attempt

@@ -24,7 +24,7 @@ func (s leaseService) do(ctx context.Context, r granter.Request) (granter.Respon
 }
 
 func (s leaseService) AcquireAll(ctx context.Context, req *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
-	a, err := s.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: req.Names, Owner: req.Owner, TTL: req.Ttl.AsDuration()})
+	a, err := s.do(ctx, granter.Request{Verb: granter.AcquireAll, Names: req.Names, Owner: req.Owner, TTL: req.Ttl.AsDuration(), CallID: req.CallId})
 	return &pb.AcquireAllResponse{Tokens: a.Tokens, Ttl: durationpb.New(a.TTL)}, err
 }
 

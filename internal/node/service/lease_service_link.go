@@ -42,7 +42,7 @@ func startAndWait[Response proto.Message](ctx context.Context, s leaseService, r
 func (s leaseService) start(t *async.Task, timeout time.Duration, request proto.Message, done func(proto.Message, error)) {
 	switch req := request.(type) {
 	case *pb.AcquireRequest:
-		r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait}
+		r := granter.Request{Verb: granter.Acquire, Name: req.Name, Owner: req.Owner, TTL: req.Ttl.AsDuration(), Wait: req.Wait, CallID: req.CallId}
 		start := s.startWithTimeout
 		if r.Wait {
 			start = s.startBlockingAcquire
@@ -54,6 +54,9 @@ func (s leaseService) start(t *async.Task, timeout time.Duration, request proto.
 		s.startRenew(t, timeout, req, done)
 	case *pb.ReleaseRequest:
 		r := granter.Request{Verb: granter.Release, Name: req.Name, Owner: req.Owner, Token: req.Token, Data: []byte(req.Outcome)}
+		if req.CallId != 0 && req.Token == 0 {
+			r = granter.Request{Verb: granter.Abandon, Name: req.Name, Owner: req.Owner, CallID: req.CallId}
+		}
 		s.startWithTimeout(t, timeout, r, func(_ granter.Response, err error) { done(&pb.ReleaseResponse{}, toRPCError(err)) })
 	default:
 		panic(fmt.Sprintf("service: a link carries no %T", request))

@@ -263,7 +263,10 @@ type AcquireRequest struct {
 	Owner string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"` // identifies the holder; use a unique value for each process
 	Ttl   *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`     // how long the grant lasts unless it is renewed
 	// Block while another owner holds the name, until the call's deadline.
-	Wait          bool `protobuf:"varint,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait bool `protobuf:"varint,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	// Optional. A number that this owner uses for no other call, and for every attempt of this one. A caller
+	// that gives up sends it to Release.
+	CallId        uint64 `protobuf:"fixed64,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +327,13 @@ func (x *AcquireRequest) GetWait() bool {
 		return x.Wait
 	}
 	return false
+}
+
+func (x *AcquireRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
 }
 
 type AcquireResponse struct {
@@ -395,6 +405,7 @@ type AcquireAllRequest struct {
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // no duplicates
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Ttl           *durationpb.Duration   `protobuf:"bytes,3,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	CallId        uint64                 `protobuf:"fixed64,4,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"` // as in AcquireRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,6 +459,13 @@ func (x *AcquireAllRequest) GetTtl() *durationpb.Duration {
 		return x.Ttl
 	}
 	return nil
+}
+
+func (x *AcquireAllRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
 }
 
 type AcquireAllResponse struct {
@@ -757,11 +775,14 @@ func (x *RenewResult) GetRenewed() *RenewResponse {
 }
 
 type ReleaseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Outcome       string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"` // optional result of the work, for the history: succeeded, failed or interrupted
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Owner   string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Token   uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Outcome string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"` // optional result of the work, for the history: succeeded, failed or interrupted
+	// In place of a token: the call_id of an acquire that the caller has given up without using its grant. The
+	// leader ends that grant, unless the owner has got or renewed it in another call. It is ignored with a token.
+	CallId        uint64 `protobuf:"fixed64,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -822,6 +843,13 @@ func (x *ReleaseRequest) GetOutcome() string {
 		return x.Outcome
 	}
 	return ""
+}
+
+func (x *ReleaseRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
 }
 
 type ReleaseResponse struct {
@@ -1872,20 +1900,22 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"data_token\x18\a \x01(\x04R\tdataToken\x12\x14\n" +
-	"\x05index\x18\b \x01(\x04R\x05index\"{\n" +
+	"\x05index\x18\b \x01(\x04R\x05index\"\x94\x01\n" +
 	"\x0eAcquireRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12+\n" +
 	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x12\n" +
-	"\x04wait\x18\x04 \x01(\bR\x04wait\"\x87\x01\n" +
+	"\x04wait\x18\x04 \x01(\bR\x04wait\x12\x17\n" +
+	"\acall_id\x18\x05 \x01(\x06R\x06callId\"\x87\x01\n" +
 	"\x0fAcquireResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x121\n" +
 	"\x06parked\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06parked\x12+\n" +
-	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"l\n" +
+	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"\x85\x01\n" +
 	"\x11AcquireAllRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12+\n" +
-	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"Y\n" +
+	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x17\n" +
+	"\acall_id\x18\x04 \x01(\x06R\x06callId\"Y\n" +
 	"\x12AcquireAllResponse\x12\x16\n" +
 	"\x06tokens\x18\x01 \x03(\x04R\x06tokens\x12+\n" +
 	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"{\n" +
@@ -1902,12 +1932,13 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.raftlease.v1.RenewResultR\aresults\"u\n" +
 	"\vRenewResult\x12/\n" +
 	"\x05error\x18\x01 \x01(\v2\x19.raftlease.v1.ErrorDetailR\x05error\x125\n" +
-	"\arenewed\x18\x02 \x01(\v2\x1b.raftlease.v1.RenewResponseR\arenewed\"j\n" +
+	"\arenewed\x18\x02 \x01(\v2\x1b.raftlease.v1.RenewResponseR\arenewed\"\x83\x01\n" +
 	"\x0eReleaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
-	"\aoutcome\x18\x04 \x01(\tR\aoutcome\"\x11\n" +
+	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x12\x17\n" +
+	"\acall_id\x18\x05 \x01(\x06R\x06callId\"\x11\n" +
 	"\x0fReleaseResponse\"6\n" +
 	"\n" +
 	"GetRequest\x12\x12\n" +

@@ -798,6 +798,7 @@ type Operation struct {
 	Writer        uint64                 `protobuf:"fixed64,9,opt,name=writer,proto3" json:"writer,omitempty"`
 	Number        uint64                 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
 	Names         []string               `protobuf:"bytes,11,rep,name=names,proto3" json:"names,omitempty"`
+	CallId        uint64                 `protobuf:"fixed64,12,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -907,6 +908,13 @@ func (x *Operation) GetNames() []string {
 		return x.Names
 	}
 	return nil
+}
+
+func (x *Operation) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
 }
 
 // Remove asks the leader to remove a node from the cluster.
@@ -1464,7 +1472,7 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\apicture\x18\x05 \x01(\v2\x15.raftlease.v1.PictureH\x00R\apicture\x125\n" +
 	"\x06record\x18\x06 \x01(\v2\x1b.raftlease.v1.ClusterRecordH\x00R\x06recordB\x06\n" +
 	"\x04call\"\t\n" +
-	"\aConfirm\"\xf5\x01\n" +
+	"\aConfirm\"\x8e\x02\n" +
 	"\tOperation\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\rR\x04verb\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1477,7 +1485,8 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x06writer\x18\t \x01(\x06R\x06writer\x12\x16\n" +
 	"\x06number\x18\n" +
 	" \x01(\x04R\x06number\x12\x14\n" +
-	"\x05names\x18\v \x03(\tR\x05names\"\x18\n" +
+	"\x05names\x18\v \x03(\tR\x05names\x12\x17\n" +
+	"\acall_id\x18\f \x01(\x06R\x06callId\"\x18\n" +
 	"\x06Remove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\x05Yield\x12\x12\n" +

@@ -1,0 +1,104 @@
+package granter
+
+import (
+	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// A caller can give up while its grant is on the way to it. It cannot release that grant, because it does not know the
+// token. Knowing the token would not help: every call of the same owner gets the same one, so the release could end a
+// grant on which another call relies. The caller therefore gives its acquire a CallID, and sends Abandon with that ID.
+//
+// Abandon ends a grant before its deadline, but only one on which nobody can rely (G3):
+//
+//   - Only the creator of a CallID abandons it, and only after the call has failed. So that call returns no grant,
+//     however many of its attempts were executed.
+//   - leaseState.onlyCall is set only by the acquire that created the grant. A grant that the owner held before, or
+//     that an earlier leader made, has none.
+//   - Any other call of the owner, through any node, gets or renews the grant at this granter: in extend, or by a
+//     command that passes applyGrant. Both clear onlyCall before that call has a response.
+//   - The grant ends by an Expire command, so the rules for expiries cover the calls that race with it. A renewal waits
+//     for the outcome (rule 4). An acquire precedes the Expire in the log and voids it (rule 10), or follows it and gets
+//     a new token. The Expire has no effect in a later term (rule 13).
+//
+// In every other case, and if Abandon is lost, the grant lasts until its deadline.
+
+// abandon ends the grants that only the call c.CallID has received, and those that it may still receive. It needs no
+// quorum check, because its response promises nothing.
+func (g *Granter) abandon(c *call) {
+	g.abandonedCalls.add(c.key())
+	names := c.Names
+	if len(names) == 0 {
+		names = []string{c.Name}
+	}
+	for _, name := range names {
+		if s := g.findState(name); s != nil && s.live && s.owner == c.Owner && c.CallID != 0 && s.onlyCall == c.CallID {
+			g.expireNow(s)
+		}
+	}
+	c.reply(Response{}, nil)
+}
+
+// abandonGrant ends a grant whose acquire was canceled, unless another call by the same owner relies on the grant. g.mu
+// is held.
+func (g *Granter) abandonGrant(l state.Lease) {
+	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.keepIfCanceled {
+		g.expireNow(s)
+	}
+}
+
+// expireNow proposes to end the live grant of s, unless its expiry is already in flight. g.mu is held.
+func (g *Granter) expireNow(s *leaseState) {
+	if !s.expiring {
+		g.expiries.remove(s)
+		g.proposeExpiry([]*leaseState{s})
+	}
+}
+
+// recordOnlyCall notes that c is about to receive the grant l. If c created l and no other request has used it since, c
+// may still abandon it. g.mu is held.
+func (g *Granter) recordOnlyCall(c *call, l state.Lease) {
+	if s := g.findState(l.Name); s.hasGrant(l.Owner, l.Token) && !s.keepIfCanceled {
+		s.onlyCall = c.CallID
+	}
+}
+
+// shareWith notes that a further request relies on the live grant of s. callID is 0 if the request has none.
+func (s *leaseState) shareWith(callID uint64) {
+	s.keepIfCanceled = true
+	if callID != s.onlyCall { // otherwise the request is another attempt of the same call
+		s.onlyCall = 0
+	}
+}
+
+// abandonedError returns the refusal of an acquire that its Abandon has overtaken. It is a refusal, so that no node
+// retries the acquire.
+func abandonedError(c *call) error {
+	var f lease.Faults
+	f.Add("callId", c.CallID, "an ID that this owner has not abandoned")
+	return f.Err()
+}
+
+// callKey identifies a call across its attempts.
+type callKey struct {
+	owner string
+	id    uint64
+}
+
+func (c *call) key() callKey { return callKey{c.Owner, c.CallID} }
+
+// abandonedCallsKept is the number of the latest abandoned calls that a granter remembers at least. A call matters only
+// until its cancellation arrives. If it is forgotten earlier, its grant lasts until the deadline.
+const abandonedCallsKept = 4096
+
+// recentCalls is a set that forgets its oldest elements (G8). The zero value is empty.
+type recentCalls struct{ newer, older map[callKey]bool }
+
+func (r *recentCalls) add(k callKey) {
+	if r.newer == nil || len(r.newer) == abandonedCallsKept {
+		r.newer, r.older = map[callKey]bool{}, r.newer
+	}
+	r.newer[k] = true
+}
+
+func (r *recentCalls) contains(k callKey) bool { return k.id != 0 && (r.newer[k] || r.older[k]) }
