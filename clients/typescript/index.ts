@@ -268,25 +268,35 @@ export class Client {
   }
 
   async #wait(name: string, owner: string, ttlMs: number, marginMs: number, wait: boolean, signal?: AbortSignal): Promise<Grant> {
-    for (let held = false, reported = ""; ; ) {
-      signal?.throwIfAborted();
-      try {
-        // It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
-        const patience = held ? { timeoutMs: ttlMs, attemptMs: ttlMs, signal } : { timeoutMs: this.#timeoutMs, signal };
-        const grant = await this.#acquire(name, owner, ttlMs, held, patience);
-        grant.marginMs = marginMs;
-        if (grant.remaining() > 0) return grant;
-        throw new PerhapsDoneError(`acquire "${name}": the grant expired before the response arrived`, {});
-      } catch (error) {
+    const callId = 1; // any ID is unique, because each run has an owner of its own
+    let mayBeGranted = false;
+    try {
+      for (let held = false, reported = ""; ; ) {
         signal?.throwIfAborted();
-        if (!wait || !(error instanceof LeaseError)) throw error;
-        held = error.code === "held";
-        if (error instanceof RefusedError && !held) throw error;
-        const kind = `${error.name} ${error.code}`;
-        if (!held && kind !== reported) this.#logger.warn(`raftlease: waiting for lease "${name}": ${error.message}`);
-        reported = kind;
-        if (error.detail.faults) await sleep(1_000, undefined, { signal }).catch(() => {}); // a limit or a rule of the cluster, which says so at once
+        try {
+          // It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
+          const patience = held ? { timeoutMs: ttlMs, attemptMs: ttlMs, signal } : { timeoutMs: this.#timeoutMs, signal };
+          const grant = await this.#acquire(name, owner, ttlMs, held, patience, callId);
+          grant.marginMs = marginMs;
+          if (grant.remaining() > 0) return grant;
+          throw new PerhapsDoneError(`acquire "${name}": the grant expired before the response arrived`, {});
+        } catch (error) {
+          mayBeGranted ||= held || error instanceof PerhapsDoneError; // a wait that times out can race with its grant
+          signal?.throwIfAborted();
+          if (!wait || !(error instanceof LeaseError)) throw error;
+          held = error.code === "held";
+          if (error instanceof RefusedError && !held) throw error;
+          const kind = `${error.name} ${error.code}`;
+          if (!held && kind !== reported) this.#logger.warn(`raftlease: waiting for lease "${name}": ${error.message}`);
+          reported = kind;
+          if (error.detail.faults) await sleep(1_000, undefined, { signal }).catch(() => {}); // a limit or a rule of the cluster, which says so at once
+        }
       }
+    } catch (error) {
+      // The leader ends a grant that it made for this call. After a failure, that grant expires. The call waits
+      // briefly for the response, because the process may be about to exit.
+      if (mayBeGranted) await this.#call("Release", { name, owner, callId }, { timeoutMs: 500, attemptMs: 250 }).catch(() => {});
+      throw error;
     }
   }
 
@@ -328,8 +338,8 @@ export class Client {
     return body;
   }
 
-  async #acquire(name: string, owner: string, ttl: number, wait: boolean, patience: Patience): Promise<Grant> {
-    const { body, clock } = await this.#call("Acquire", { name, owner, ttl: wholeMs(ttl), wait }, patience);
+  async #acquire(name: string, owner: string, ttl: number, wait: boolean, patience: Patience, callId?: number): Promise<Grant> {
+    const { body, clock } = await this.#call("Acquire", { name, owner, ttl: wholeMs(ttl), wait, callId }, patience);
     if (!Number.isSafeInteger(body.token) || body.token < 1) throw new PerhapsDoneError(`acquire "${name}": the response has no valid fencing token`, {});
     return new Grant(name, owner, body.token, body.ttl, clock, body.parked);
   }

@@ -5,6 +5,7 @@ Every call may be repeated after every error. Times are in milliseconds.
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import inspect
 import json
@@ -30,9 +31,11 @@ from ._once import NOTHING_RAN, Once
 from .errors import LeaseError, NotDoneError, PerhapsDoneError, RefusedError
 
 __all__ = ["Client", "Grant", "LeaseError", "NotDoneError", "PerhapsDoneError", "RefusedError", "Signal"]
-__version__ = "0.2.0"
+__version__ = "0.2.1"
 
 T = TypeVar("T")
+
+_WAIT_CALL_ID = 1  # any ID is unique, because each run has an owner of its own
 
 _log = logging.getLogger("raftlease")
 
@@ -353,26 +356,44 @@ class Client:
     def _wait(self, name: str, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> Grant:
         owner, held, stop = _new_owner(), False, stop or threading.Event()
         reported: object = None
-        while not stop.is_set():
-            try:
-                # It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
-                grant = self._acquire(name, owner, ttl_ms, held, ttl_ms if held else self._timeout_ms, stop)
-                grant._margin_ms = margin_ms
-                if grant.remaining() > 0:
-                    return grant
-                raise PerhapsDoneError(f'acquire "{name}": the grant expired before the response arrived', {})
-            except InheritedOwnerError:  # a forked child has a copy of this greenlet
-                owner, held = _new_owner(), False
-            except LeaseError as error:
-                held = error.code == "held"
-                if not wait or isinstance(error, RefusedError) and not held:
-                    raise
-                if not stop.is_set() and reported != (type(error), error.code):
-                    reported = type(error), error.code
-                    _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', name, error)
-                if "faults" in error.detail:
-                    stop.wait(1)  # a limit or a rule of the cluster, which says so at once
-        raise NotDoneError(f'run "{name}": the stop event was set before the job started', {})
+        unanswered = 0  # the acquires that may have been granted
+        try:
+            while not stop.is_set():
+                try:
+                    unanswered += 1
+                    # It gets in line at a member that has just answered. If that member hangs then, the delay is a ttl at most.
+                    grant = self._acquire(name, owner, ttl_ms, held, ttl_ms if held else self._timeout_ms, stop, callId=_WAIT_CALL_ID)
+                    grant._margin_ms = margin_ms
+                    if grant.remaining() > 0:
+                        return grant
+                    raise PerhapsDoneError(f'acquire "{name}": the grant expired before the response arrived', {})
+                except InheritedOwnerError:  # a forked child has a copy of this greenlet
+                    owner, held, unanswered = _new_owner(), False, 0
+                except LeaseError as error:
+                    if not held and not isinstance(error, PerhapsDoneError):  # a wait that times out can race with its grant
+                        unanswered -= 1
+                    held = error.code == "held"
+                    if not wait or isinstance(error, RefusedError) and not held:
+                        raise
+                    if not stop.is_set() and reported != (type(error), error.code):
+                        reported = type(error), error.code
+                        _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', name, error)
+                    if "faults" in error.detail:
+                        stop.wait(1)  # a limit or a rule of the cluster, which says so at once
+            raise NotDoneError(f'run "{name}": the stop event was set before the job started', {})
+        except BaseException:
+            if unanswered:
+                self._abandon(name, owner)
+            raise
+
+    def _abandon(self, name: str, owner: str) -> None:
+        """Asks the leader to end any grant that it made for _wait, which has given up. After a failure, that grant expires.
+
+        It waits briefly for the response, because the process may be about to exit. In a forked child, _call refuses the
+        owner of the parent, which may use the grant.
+        """
+        with contextlib.suppress(LeaseError):
+            self._call("Release", {"name": name, "owner": owner, "callId": _WAIT_CALL_ID}, 500, 250)
 
     def _keep(self, grant: Grant, signal: Signal, done: threading.Event) -> None:
         """Renews when a third of the grant is used up, or up to a fifth of that sooner, so that holders do not go in step."""
@@ -393,8 +414,9 @@ class Client:
                     _log.warning('lease "%s" was not renewed: %s', grant.name, error)
                 failing = True
 
-    def _acquire(self, name: str, owner: str, ttl_ms: int, wait: bool, timeout: float, stop: threading.Event | None = None) -> Grant:
-        request = {"name": name, "owner": owner, "ttl": ttl_ms, "wait": wait}
+    def _acquire(self, name: str, owner: str, ttl_ms: int, wait: bool, timeout: float, stop: threading.Event | None = None,
+                 **fields: int) -> Grant:
+        request = {"name": name, "owner": owner, "ttl": ttl_ms, "wait": wait, **fields}
         body, clock = self._call("Acquire", request, timeout, timeout if wait else 5_000, stop)
         token = body.get("token")
         if not isinstance(token, int) or not 0 < token < 2**53:
