@@ -118,6 +118,9 @@ func (n *Node) resourceUsage() []cluster.Limit {
 	}
 	names, data := n.machine.state.Size()
 	all = append(all, cluster.Limit{Of: limitNames, Used: names, Most: n.cfg.Quota.Names}, cluster.Limit{Of: limitData, Used: data, Most: n.cfg.Quota.Data})
+	if size, known := n.members.SavedSize(); known {
+		all = append(all, cluster.Limit{Of: "bytes of saved data", Used: size, Most: membership.MaxSavedBytes})
+	}
 	if use, leads := n.replica.Usage(); leads {
 		all = append(all, cluster.Limit{Of: "waiting acquires", Used: use.Waiters, Most: granter.Limits.Waiters},
 			cluster.Limit{Of: "waiting acquires for one name", Used: use.Queue, Most: granter.Limits.Queue},

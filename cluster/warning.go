@@ -20,11 +20,11 @@ const (
 	// WarningDataLost means that the cluster started without the lease data of its predecessor within the last 24 hours.
 	// The text gives the time.
 	WarningDataLost = "data-lost"
-	// WarningDataTooLarge means that the replicas have no persistent volumes, and that the lease data is too large to be
-	// saved in the cluster record when they all stop.
+	// WarningDataTooLarge means that the replicas have no persistent volumes, and that the lease data takes more than 80%
+	// of what can be saved in the cluster record when they all stop. The history of jobs does not count.
 	WarningDataTooLarge = "data-too-large"
-	// WarningNoSecret is like WarningDataTooLarge, but the cause is that the cluster has no shared secret to encrypt the
-	// data with. That follows from the configuration, so "raftlease cluster health --strict" does not fail because of it.
+	// WarningNoSecret means that such replicas cannot save the lease data, because they have no shared secret to encrypt
+	// it with. That follows from the configuration, so "raftlease cluster health --strict" does not fail because of it.
 	WarningNoSecret = "no-secret"
 	// WarningQuota means that more than 80% of the quota of names or of data is used.
 	WarningQuota = "quota"

@@ -88,7 +88,10 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 	defer ticker.Stop()
 	restart, polled := restartUnknown, false // polled means that a registry request has succeeded or failed
 	previous, lastVoted := r.Members(), time.Now()
-	canSave := sync.OnceValue(func() bool { return d.cfg.Data.Check() == nil })
+	canSave := sync.OnceValue(func() bool {
+		_, err := d.cfg.Data.Check()
+		return err == nil
+	})
 	for {
 		raftChanged := r.Change()
 		members := r.Members()

@@ -100,6 +100,6 @@ func (k *recordKeeper) prepareToResign(ctx context.Context, self cluster.Replica
 	if err := k.recordRetirement(ctx, *k.unsaved); err != nil {
 		return false, nil // retire has already logged the failure
 	}
-	k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(k.unsaved.savedData))
+	k.logSaved(k.unsaved.data)
 	return true, nil
 }

@@ -36,8 +36,8 @@ func (k *recordKeeper) retire(r *replica.Replica) (saved bool) {
 	var final finalState
 	final.longestTTL, final.nextToken, final.served = r.FinalState()
 	final.served = final.served && k.roster.allSupportLevel(raftstore.LevelRecord)
-	data, nextToken, saveErr := k.cfg.Data.Save(originOf(k.ids.identity()), k.cfg.Date())
-	final.savedData, final.nextToken = data, max(final.nextToken, nextToken)
+	data, saveErr := k.cfg.Data.Save(originOf(k.ids.identity()), k.cfg.Date())
+	final.data, final.nextToken = data, max(final.nextToken, data.NextToken)
 	deadline := k.local.graceDeadline()
 	if saveErr != nil {
 		deadline = time.Time{} // without a copy, the write only shortens the next cluster's wait
@@ -46,7 +46,7 @@ func (k *recordKeeper) retire(r *replica.Replica) (saved bool) {
 	if problem := errors.Join(saveErr, err); problem != nil {
 		k.cfg.Logger.Warn("the last voter stops without saving the lease data, which is lost with this data directory", "err", problem)
 	} else {
-		k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(data))
+		k.logSaved(data)
 	}
 	if err != nil && saveErr == nil {
 		k.unsaved = &final
@@ -54,9 +54,16 @@ func (k *recordKeeper) retire(r *replica.Replica) (saved bool) {
 	return err == nil && saveErr == nil
 }
 
+func (k *recordKeeper) logSaved(data DataCopy) {
+	k.cfg.Logger.Info("saved the lease data in the cluster record", "bytes", len(data.Text))
+	if data.Omitted != "" {
+		k.cfg.Logger.Warn(historyDropped, "dropped", data.Omitted)
+	}
+}
+
 // finalState is what the only voter knows about its cluster once Raft has stopped.
 type finalState struct {
-	savedData  string // "" if the data cannot be saved
+	data       DataCopy // zero if the data cannot be saved
 	longestTTL time.Duration
 	nextToken  uint64
 	// served means that longestTTL and nextToken cover all grants. A founder that has not served yet must leave the
@@ -96,7 +103,7 @@ func (k *recordKeeper) recordRetirement(ctx context.Context, state finalState) e
 		return permanentError{errors.New("the cluster record does not name this node as a required voter")}
 	}
 	final := record
-	final.SavedData = state.savedData
+	final.SavedData = state.data.Text
 	if state.served {
 		final.TTL, final.Token = state.longestTTL, state.nextToken
 	}

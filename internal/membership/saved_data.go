@@ -31,6 +31,9 @@ const (
 	savableCheckInterval = 15 * time.Second
 	// savableCheckPauseFactor, times the duration of a check, is the pause after it. Checks take 1% of a CPU at most.
 	savableCheckPauseFactor = 100
+
+	// historyDropped is logged by the voter that saves such a copy, and by the founder that starts with it.
+	historyDropped = "the saved lease data lacks some history of jobs, which did not fit into the cluster record"
 )
 
 // The reasons why lease data cannot be saved.
@@ -40,21 +43,55 @@ var (
 	ErrNoSecret = errors.New("the cluster has no shared secret to encrypt a copy with: use a secret or persistent volumes")
 )
 
+// savability is the result of DataKeeper.Check. The zero value means that this node does not check.
+type savability struct {
+	checked bool
+	size    int
+	err     error
+}
+
+// isNearLimit reports whether more than four fifths of the limit are used, as for the quotas.
+func (s savability) isNearLimit() bool { return s.size > MaxSavedBytes-MaxSavedBytes/5 }
+
+// warning returns the kind and text of the warning that s calls for, or "". The text omits the size, so that it does not
+// change at every check.
+func (s savability) warning() (kind, text string) {
+	const wouldBeLost = "lease data would be lost if all replicas stopped, because "
+	switch {
+	case errors.Is(s.err, ErrNoSecret):
+		return cluster.WarningNoSecret, wouldBeLost + s.err.Error()
+	case s.err != nil:
+		return cluster.WarningDataTooLarge, wouldBeLost + s.err.Error()
+	case s.isNearLimit():
+		return cluster.WarningDataTooLarge, fmt.Sprintf("lease data takes more than 80%% of the %d KiB that can be saved "+
+			"when all replicas stop, even without the history of jobs: delete unused data, or use persistent volumes", MaxSavedBytes>>10)
+	}
+	return "", ""
+}
+
 // DataKeeper converts between this server's lease data and cluster.Record.SavedData. origin is the service's origin.
 type DataKeeper interface {
-	// Check returns ErrTooLarge or ErrNoSecret if Save would do so for the current data.
-	Check() error
-	// Save returns a copy of the data after all entries of the log, and the token counter at that point. Raft must have
-	// stopped.
-	Save(origin string, now time.Time) (saved string, nextToken uint64, err error)
+	// Check returns ErrTooLarge or ErrNoSecret if Save would do so for the current data. size is how much of
+	// MaxSavedBytes a copy takes without the history of jobs; far beyond that limit, it is only a lower bound.
+	Check() (size int, err error)
+	// Save returns a copy of the data after all entries of the log. Raft must have stopped.
+	Save(origin string, now time.Time) (DataCopy, error)
 	// Open reads a copy. It returns nil if the cluster had no data.
 	Open(saved, origin string) (*SavedData, error)
 }
 
+// DataCopy is the lease data as a stopping voter writes it to the cluster record.
+type DataCopy struct {
+	Text      string // the value of Record.SavedData
+	NextToken uint64 // the token counter
+	Omitted   string // the history of jobs that was given up so that the rest fits; "" if none
+}
+
 // SavedData is a readable copy of the lease data of a stopped cluster.
 type SavedData struct {
-	At    time.Time // when it was saved
-	Index uint64    // the log index at which a new cluster starts with it
+	At      time.Time // when it was saved
+	Index   uint64    // the log index at which a new cluster starts with it
+	Omitted string    // as in DataCopy
 	// Install stores the identity of a founder and the data in the empty data directory, in one atomic write.
 	Install func(raftstore.Identity) error
 }
@@ -89,10 +126,13 @@ func (rs *clusterResolver) installSavedData(id *raftstore.Identity) error {
 	}
 	// The date exposes an old copy that a restore of the registry's storage has revived.
 	rs.cfg.Logger.Info("starting with the lease data that the previous cluster saved", "saved", saved.At.Format(time.RFC3339))
+	if saved.Omitted != "" {
+		rs.cfg.Logger.Warn(historyDropped, "dropped", saved.Omitted)
+	}
 	return nil
 }
 
-// WatchSavable keeps the warning up to date that the lease data could not be saved, until ctx ends. Only a leader whose
+// WatchSavable keeps SavedSize and the warnings about saving the lease data up to date, until ctx ends. Only a leader whose
 // volume ends with its replica checks.
 func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
 	if _, classifies := m.cfg.Cluster.Registry().(cluster.Classifier); !classifies && !m.cfg.Ephemeral {
@@ -102,14 +142,26 @@ func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
 		if !wait.Sleep(ctx, pause+clock.UntilTick(savableCheckInterval)) {
 			return
 		}
-		var err error
+		var now savability
 		began := time.Now()
 		if r.Serves() && m.local.isEphemeral() {
-			err = m.cfg.Data.Check()
+			now.size, now.err = m.cfg.Data.Check()
+			now.checked = true
 		}
 		pause = (time.Since(began) * savableCheckPauseFactor).Truncate(savableCheckInterval)
-		if previous := m.warnings.setUnsavable(err); err != nil && err != previous {
-			m.cfg.Logger.Warn("lease data would be lost if all replicas stopped", "why", err)
+		switch previous := m.warnings.setSavability(now); {
+		case now.err != nil && now.err != previous.err:
+			m.cfg.Logger.Warn("lease data would be lost if all replicas stopped", "why", now.err)
+		case now.err == nil && now.isNearLimit() && !previous.isNearLimit():
+			m.cfg.Logger.Warn("lease data is near the limit of what can be saved when all replicas stop",
+				"bytes", now.size, "limit", MaxSavedBytes)
 		}
 	}
+}
+
+// SavedSize returns how much of MaxSavedBytes the lease data took at the last check, without the history of jobs. known is
+// false unless this node is a leader that would save the data.
+func (m *Membership) SavedSize() (size int, known bool) {
+	s := m.warnings.lastSavability()
+	return s.size, s.checked && !errors.Is(s.err, ErrNoSecret)
 }

@@ -35,15 +35,21 @@ type warningReporter struct {
 	mu                sync.Mutex
 	settingsMismatch  condition // set while another member has different founders or Settings
 	certificateExpiry condition // set while the certificate has expired or is about to
-	unsavable         error     // why the lease data could not be saved; nil if it could, or if this node does not check
+	savability        savability
 }
 
-// setUnsavable records the result of DataKeeper.Check, and returns the previous one.
-func (w *warningReporter) setUnsavable(err error) (previous error) {
+// setSavability records the result of DataKeeper.Check, and returns the previous one.
+func (w *warningReporter) setSavability(s savability) (previous savability) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	previous, w.unsavable = w.unsavable, err
+	previous, w.savability = w.savability, s
 	return previous
+}
+
+func (w *warningReporter) lastSavability() savability {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.savability
 }
 
 // observe checks the members' settings and this node's certificate after a round of probes.
@@ -100,14 +106,8 @@ func (w *warningReporter) ownWarnings() (all []cluster.Warning) {
 		add(cluster.WarningDataLost, "lease data was lost at %s, when a new cluster replaced a lost one, "+
 			"so pauses, checkpoints and earlier outcomes of jobs are unknown: pause jobs again, or restore a backup", when)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.unsavable != nil {
-		kind := cluster.WarningDataTooLarge
-		if errors.Is(w.unsavable, ErrNoSecret) {
-			kind = cluster.WarningNoSecret
-		}
-		add(kind, "lease data would be lost if all replicas stopped, because %v", w.unsavable)
+	if kind, text := w.lastSavability().warning(); kind != "" {
+		add(kind, "%s", text)
 	}
 	return all
 }

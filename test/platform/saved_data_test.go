@@ -191,7 +191,17 @@ func TestSavedData_WithoutASecret(t *testing.T) {
 	})
 }
 
-// The limit applies after compression. Data above it is announced, and none of it is saved.
+// savedBytes returns the use of the limit on saved data in the status of a pod, or -1 if it shows no such limit.
+func savedBytes(one *pod) int {
+	for _, l := range one.Status().Limits {
+		if l.Of == "bytes of saved data" {
+			return l.Used
+		}
+	}
+	return -1
+}
+
+// The limit applies after compression. Data near it is announced, and none of the data above it is saved.
 func TestSavedData_TooLarge(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -206,9 +216,14 @@ func TestSavedData_TooLarge(t *testing.T) {
 	}
 	onPlatform(t, func(t *testing.T, p *platform) {
 		p.addPods(1, inDeployment)
-		fill(p, 168)
+		fill(p, 132)
 		time.Sleep(20 * time.Second)
 		p.assertNoWarnings()
+		if used := savedBytes(p.pods[0]); used < 528<<10 || used > 560<<10 {
+			t.Errorf("the status reports %d bytes of saved data", used)
+		}
+		fill(p, 168)
+		p.awaitWarning(p.pods[0], cluster.WarningDataTooLarge, "more than 80% of the 700 KiB")
 		p.removePods(atOnce, p.pods...)
 		if size := len(p.registry.Record().SavedData); size < 890<<10 || size > 934<<10 {
 			t.Errorf("the saved data has %d bytes", size)
@@ -218,7 +233,7 @@ func TestSavedData_TooLarge(t *testing.T) {
 
 		fill(p, 176)
 		for _, one := range p.pods {
-			p.awaitWarning(one, cluster.WarningDataTooLarge, "700 KiB")
+			p.awaitWarning(one, cluster.WarningDataTooLarge, "exceeds the 700 KiB")
 		}
 		p.assertWarningMetric(p.awaitVoters(1)[0], cluster.WarningDataTooLarge, 1)
 		began := time.Now()
@@ -236,6 +251,9 @@ func TestSavedData_NoWarningWithAVolume(t *testing.T) {
 		p.put("checkpoint", []byte("1"))
 		time.Sleep(20 * time.Second)
 		p.assertNoWarnings()
+		if used := savedBytes(p.pods[0]); used >= 0 {
+			t.Errorf("the status reports %d bytes of saved data", used)
+		}
 	})
 }
 

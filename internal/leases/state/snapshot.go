@@ -88,15 +88,19 @@ func (s *Snapshot) LongestTTL() (ttl time.Duration) {
 // the same hash.
 func (s *Snapshot) Hash() (sum [sha256.Size]byte) {
 	h := sha256.New()
-	_ = s.writeState(h) // writing to a hash cannot fail
+	_ = s.writeState(h, nil) // writing to a hash cannot fail
 	h.Sum(sum[:0])
 	return sum
 }
 
 // Write writes the state to w, followed by the Notes if there are any. Equal states produce equal bytes.
-func (s *Snapshot) Write(w io.Writer) error {
+func (s *Snapshot) Write(w io.Writer) error { return s.WriteEdited(w, nil) }
+
+// WriteEdited is like Write, but stores the result of edit, unless that is nil, in place of each record's data. It stops
+// calling edit when w fails.
+func (s *Snapshot) WriteEdited(w io.Writer, edit func(Lease) (data []byte)) error {
 	h := sha256.New()
-	err := s.writeState(io.MultiWriter(w, h))
+	err := s.writeState(io.MultiWriter(w, h), edit)
 	if err == nil {
 		_, err = w.Write(h.Sum(nil))
 	}
@@ -115,7 +119,7 @@ func (s *Snapshot) Write(w io.Writer) error {
 }
 
 // writeState writes the state without its hash and the notes.
-func (s *Snapshot) writeState(w io.Writer) error {
+func (s *Snapshot) writeState(w io.Writer, edit func(Lease) []byte) error {
 	b := bufio.NewWriterSize(w, 64<<10)
 	part := append([]byte(snapshotMagic), snapshotFormat)
 	part = appendString(part, s.clusterID, maxNameLen)
@@ -124,6 +128,11 @@ func (s *Snapshot) writeState(w io.Writer) error {
 	part = binary.AppendUvarint(part, uint64(s.leases.Len()))
 	b.Write(part) // b keeps the first error for Flush
 	s.leases.Ascend(func(l *Lease) bool {
+		if edit != nil {
+			edited := *l
+			edited.Data = edit(edited)
+			l = &edited
+		}
 		part = appendRecord(part[:0], l)
 		_, err := b.Write(part)
 		return err == nil

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/internal/membership"
 )
@@ -29,6 +31,8 @@ type Backup struct {
 	Node  string    // ID of the node that saved the state
 	membership.Ancestry
 	State *state.Snapshot
+
+	omitted jobrecord.Omission // the history of jobs that the file leaves out
 }
 
 // fileHeader is the JSON header of a backup file.
@@ -37,11 +41,15 @@ type fileHeader struct {
 	Node       string    `json:"Node"`
 	Clusters   []string  `json:"Clusters"`
 	Generation uint64    `json:"Generation"`
+
+	Omitted jobrecord.Omission `json:"Omitted,omitempty"`
 }
 
 // Write writes b to w, in chunks of at most 64 KiB.
 func (b Backup) Write(w io.Writer) error {
-	description, err := json.Marshal(fileHeader{Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation})
+	description, err := json.Marshal(fileHeader{
+		Saved: b.Saved, Node: b.Node, Clusters: b.Clusters, Generation: b.Generation, Omitted: b.omitted,
+	})
 	if err != nil {
 		return err
 	}
@@ -52,7 +60,15 @@ func (b Backup) Write(w io.Writer) error {
 	if _, err := w.Write(append(head, sum[:]...)); err != nil {
 		return fmt.Errorf("write backup: %w", err)
 	}
-	return b.State.Write(w)
+	return b.State.WriteEdited(w, b.dataToWrite)
+}
+
+// dataToWrite returns the data of l, without the omitted history if it is the record of a job.
+func (b Backup) dataToWrite(l state.Lease) []byte {
+	if !strings.HasSuffix(l.Name, jobrecord.Suffix) {
+		return l.Data
+	}
+	return jobrecord.DropHistory(l.Data, b.omitted)
 }
 
 // Read reads a backup from r up to EOF. It rejects a file that is truncated, damaged, not a backup, or of a later
@@ -83,6 +99,7 @@ func Read(r io.Reader) (b Backup, err error) {
 		return b, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	b = Backup{Saved: h.Saved, Node: h.Node, Ancestry: membership.Ancestry{Clusters: h.Clusters, Generation: h.Generation}}
+	b.omitted = h.Omitted
 	if len(b.Clusters) == 0 {
 		return b, fmt.Errorf("%w: its header names no cluster", errDamaged)
 	}

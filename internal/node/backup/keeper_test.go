@@ -44,11 +44,11 @@ func savedCheckpoint(t *testing.T) string {
 		}
 	}
 	k := Keeper{Store: store, State: state.New("cluster").Snapshot, Keys: func() [][keySize]byte { return testKeys }}
-	saved, nextToken, err := k.Save("origin", savedAt)
-	if err != nil || nextToken != 2 {
-		t.Fatalf("next token %d, error %v; want 2", nextToken, err)
+	saved, err := k.Save("origin", savedAt)
+	if err != nil || saved.NextToken != 2 {
+		t.Fatalf("next token %d, error %v; want 2", saved.NextToken, err)
 	}
-	return saved
+	return saved.Text
 }
 
 func TestGolden_SavedData(t *testing.T) {
