@@ -43,13 +43,13 @@
 // An [Exclusive] store, such as a Raft cluster, has at most one holder per lease at any time: it
 // does not grant a lease again before the holder's deadline, unless the holder releases it or an
 // operator breaks it. This holds through crashes and network partitions. Clocks need not be
-// synchronized, but their rates must agree within 0.1% ([MaxDrift]). [Grant.Check] detects the
-// deadline without contacting the store.
+// synchronized, but their rates must agree within 0.1% ([MaxDrift]). [Grant.Check] and the Err
+// method of a job's context detect the deadline without contacting the store.
 //
 // An [Eventual] store, such as a SQL table, can have two holders for a limited time after a clock
 // step or a database failover. Set [Job.Require] to reject such a store.
 //
-// No store can stop a process that pauses between Grant.Check and its next action, for example
+// No store can stop a process that pauses between that check and its next action, for example
 // because its virtual machine is frozen. If a late write can do damage, send [Grant.Token] with
 // each write and have the resource reject tokens lower than the highest it has seen. Package fence
 // implements that check.
