@@ -57,7 +57,7 @@ other commands need the right to hold it.`,
 	}
 	cmd.Flags().AddFlagSet(list.Flags())
 	cmd.AddCommand(list, c.jobsShowCommand(), c.jobsPauseCommand(), c.jobsResumeCommand(), c.jobsTriggerCommand(),
-		c.jobsCancelCommand(), c.jobsRerunCommand(), c.jobsDismissCommand(), c.jobsForgetCommand())
+		c.jobsCancelCommand(), c.jobsRerunCommand(), c.jobsDismissCommand(), c.jobsForgetCommand(), c.jobsServeCommand())
 	return cmd
 }
 
