@@ -42,7 +42,8 @@ type Config struct {
 	ShutdownTimeout time.Duration
 
 	// MaxRuns limits the runs of cron jobs that are in progress on this replica. Further runs go to other replicas, or
-	// wait, the oldest first. Defaults to no limit.
+	// wait, the oldest first; a job that has just run waits behind the others. A run keeps its place until its function
+	// returns, so set Options.Timeout too. Defaults to no limit.
 	MaxRuns int
 
 	// Require is the weakest guarantee that the jobs accept. The zero value accepts any store.
@@ -57,19 +58,29 @@ type Config struct {
 type Options struct {
 	// Attempts limits the runs that do not succeed, including interrupted and crashed ones:
 	//
-	//   - Cron: per scheduled time, in the whole cluster. The default, 1, means at most once.
+	//   - Cron: per scheduled time, trigger or rerun, in the whole cluster. The default, 1, means no further attempt.
 	//   - Startup: in the whole cluster, before Run returns the error. Defaults to no limit.
 	//   - Loop and Shards: only failed runs, in a row on one replica, before another goes first. Defaults to 3.
+	//
+	// An error marked with [Permanent] gives up the remaining attempts.
 	Attempts int
 
 	// Restartable makes a run of a cron job or a start-up task start again on another replica if an orderly shutdown
 	// interrupts it. The new run gets its checkpoint and uses up no attempt; crashes and failures still do. Set it only
-	// if the function can repeat or resume its work.
+	// if the function can repeat or resume its work. Without EveryTime, no other run comes before the restart, but the next
+	// scheduled time replaces the restart of an earlier one.
 	Restartable bool
 
-	// Backoff is the delay before the second attempt. Further delays double, up to a minute or
-	// Backoff, whichever is longer. Defaults to 1 s.
+	// Backoff is the delay before the second attempt. Further delays double, up to MaxBackoff. Defaults to 1 s.
 	Backoff time.Duration
+
+	// MaxBackoff is the longest delay between two attempts, and at least Backoff. Defaults to a minute or Backoff,
+	// whichever is longer. With a Backoff of a minute and a MaxBackoff of 15 minutes, ten attempts span 90 minutes.
+	//
+	//   - Cron: without EveryTime, the next scheduled time ends the attempts, however many are left.
+	//   - Startup: the replicas wait that long too, before they start their other jobs.
+	//   - Loop and Shards: it applies to the failures in a row on one replica. Another replica may take over sooner.
+	MaxBackoff time.Duration
 
 	// Timeout cancels the context of a run, which then counts as failed. The job stays on this replica
 	// until the function returns. Defaults to no limit.
@@ -85,7 +96,8 @@ type Options struct {
 
 	// EveryTime is for a cron job that owes work for each scheduled time, such as a night's invoices. Missed times run
 	// afterwards, the oldest first, and a later time ends no attempts. Each time and each trigger has its own checkpoint.
-	// A time that does not succeed stays in Status.Problems until it is rerun or dismissed. It requires CatchUp.
+	// A time that does not succeed stays in Status.Problems until it is rerun or dismissed. That includes the unfinished
+	// times from before the option was set, which are logged. It requires CatchUp.
 	EveryTime bool
 
 	// Jitter delays each run of a cron job by a fixed offset below Jitter, so that jobs with the same schedule do not all
@@ -142,6 +154,9 @@ func (o Options) validate(f *lease.Faults, cron bool) {
 		f.Add("Attempts", o.Attempts, "1 or more, or 0 for the default")
 	}
 	f.NotNegative("Backoff", o.Backoff)
+	if first := cmp.Or(o.Backoff, time.Second); o.MaxBackoff != 0 && o.MaxBackoff < first {
+		f.Add("MaxBackoff", o.MaxBackoff, fmt.Sprintf("at least Backoff (%v), or 0 for the default", first))
+	}
 	f.NotNegative("Timeout", o.Timeout)
 	if !cron && o.Zone != nil {
 		f.Add("Zone", o.Zone, "nil, because only a cron job has a schedule")

@@ -8,10 +8,14 @@
 //	r.Shards("mail", 16, consume)
 //	return r.Run(ctx)
 //
-// An error, a panic or a timeout is a failed run. It is logged and recorded, and never ends the runner
-// or the process. [List], [Get], [Pause], [Resume], [Trigger], [Cancel], [Rerun], [Dismiss], [Forget] and [HolderURL]
-// work from any process that can reach the store, as does the command "raftlease jobs". [Runner.SetCron] and
-// [Runner.Remove] change the jobs of a running service, and [Runner.Use] and [Runner.OnResult] observe them.
+// An error, a panic or a timeout is a failed run. It is logged and recorded, and the runner goes on. Only a
+// start-up task that has no attempt left makes [Runner.Run] return an error. [Options] has the attempts, the
+// backoff and the timeout, and [Permanent] marks an error that needs no further attempt.
+//
+// [List], [Get], [Pause], [Resume], [Trigger], [Cancel], [Rerun], [RerunRange], [Dismiss], [DismissRange], [Forget] and
+// [HolderURL] work from any process that can reach the store, as does the command "raftlease jobs". [Runner.SetCron]
+// and [Runner.Remove] change the jobs of a running service, and [Runner.Use] and [Runner.OnResult] observe them.
+// docs/guides/jobs.md is a guide to all of this.
 //
 // # Guarantees
 //
@@ -19,12 +23,13 @@
 // Run.Grant.Token with writes that a paused process must not make late.
 //
 // Every scheduled time ends in a recorded outcome: succeeded, failed, interrupted, crashed, canceled, or skipped
-// with the reason. Anything but success is logged and counted. A scheduled time starts at most
-// [Options.Attempts] times in the whole cluster, whatever crashes and whatever the clocks show. Outcomes
-// are recorded once a replica with the job can reach the store.
+// with the reason. Outcomes are recorded once a replica with the job can reach the store, and the replica logs all but
+// a success. Crashes and wrong clocks never make a time start more than [Options.Attempts] times in the whole cluster.
+// Restarts and reruns come on top of that, and so do runs whose record the store has lost, as in a database failover.
 //
-// A time that has an outcome but no success stays in Status.Unfinished until a rerun succeeds or it is dismissed. With
-// [Options.EveryTime], missed times also run by themselves, and each time has its own checkpoint.
+// A time that has an outcome but no success stays in Status.Unfinished until a rerun succeeds or it is dismissed, as
+// long as the record has room. With [Options.EveryTime], missed times also run by themselves, each time has its own
+// checkpoint, and the periods from Run.PeriodStart to Run.ScheduledAt have no gap and no overlap. Times can succeed out of order.
 //
 // With [Config.ShutdownTimeout] and [Options.Restartable], an orderly deployment costs no run: one that is in
 // progress finishes, or continues on another replica without using up an attempt. Without them, a shutdown

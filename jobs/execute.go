@@ -45,7 +45,8 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if p.kind == jobrecord.KindCron {
-		run.ScheduledAt = current.ScheduledAt.In(p.schedule.location)
+		start, _ := record.StoredPeriodStart(current.ScheduledAt)
+		run.PeriodStart, run.ScheduledAt = start.In(p.schedule.location), current.ScheduledAt.In(p.schedule.location)
 	}
 	if p.kind == jobrecord.KindCron && !current.Manual {
 		if err := p.writeMark(ctx, g, jobLease.Data, current.ScheduledAt); err != nil {
@@ -58,7 +59,9 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 		}
 	})
 	stopHeartbeat()
-	p.runner.health.observe(o.Outcome)
+	if o.cause != jobrules.Permanent { // such an error is not the replica's fault
+		p.runner.health.observe(o.Outcome)
+	}
 	p.turns.failure = Result{}
 	if isFailure(o.Result) {
 		p.turns.failure = o.Result

@@ -66,30 +66,30 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 		return lease.Spread(ctx, j.store, settings, shards,
 			func(ctx context.Context, name string, g lease.Grant) error {
 				shard, _ := strconv.Atoi(name)
-				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *Result { return j.runShard(ctx, g, shard, attempt) })
+				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *outcome { return j.runShard(ctx, g, shard, attempt) })
 			})
 	}
 	settings.MaxFailures = 1
 	settings.Retry = func(error) time.Duration { return j.rules.BackoffAfter(failures[0]) }
 	return lease.RunLoop(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
-		return j.runRepeatedly(ctx, &failures[0], func(attempt int) *Result { return j.runLoop(ctx, g, attempt) })
+		return j.runRepeatedly(ctx, &failures[0], func(attempt int) *outcome { return j.runLoop(ctx, g, attempt) })
 	})
 }
 
 // runRepeatedly calls run in a loop, with a backoff, until ctx ends. run returns nil if it did not start the
 // job's function. runRepeatedly returns an error when this replica has failed so often that another replica should take
 // over.
-func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt int) *Result) error {
+func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt int) *outcome) error {
 	attempts := cmp.Or(j.options.Attempts, defaultLoopAttempts)
 	for {
 		started, delay := time.Now(), j.config.pollInterval()
 		if result := run(*failures + 1); result != nil {
-			if result.Outcome == jobrecord.Succeeded || time.Since(started) > jobrules.MaxBackoff && j.options.Timeout == 0 {
+			if result.Outcome == jobrecord.Succeeded || time.Since(started) > jobrules.DefaultMaxBackoff && j.options.Timeout == 0 {
 				*failures = 0 // failures that are far apart do not count as consecutive
 			}
 			if result.Outcome == jobrecord.Failed {
 				*failures++
-				if *failures%attempts == 0 {
+				if *failures%attempts == 0 || result.cause == jobrules.Permanent {
 					return fmt.Errorf("giving way to other replicas after attempt %d: %s", *failures, result.Error)
 				}
 			}
@@ -103,7 +103,7 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 
 // runLoop calls a loop's function once and records the run. It returns nil if it did not call the function, for example
 // because the job is paused.
-func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
+func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *outcome {
 	record, jobLease := j.startRun(ctx, g, false, func(c *jobrules.Change, _ []byte) *jobrecord.Task {
 		if c.Record.Pause.Active(c.Now) {
 			return nil
@@ -115,12 +115,12 @@ func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *Result {
 	}
 	o := j.callFunction(ctx, j.newLoopRun(g, jobLease, attempt), *record.Current, nil)
 	j.finishRun(ctx, o)
-	return &o.Result
+	return &o
 }
 
 // runShard calls the job's function once for a shard, unless the job is paused. It records neither the start of the run
 // nor an interruption, because thousands of shards can move at once.
-func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *Result {
+func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *outcome {
 	var shardLease lease.Record
 	paused := false
 	err := j.retry(ctx, func() error {
@@ -150,7 +150,7 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 	if o.Outcome != jobrecord.Interrupted {
 		j.finishRun(ctx, o)
 	}
-	return &o.Result
+	return &o
 }
 
 // advertiseURL adds this replica's URL to the record of a sharded job. It also removes the URLs of replicas that hold

@@ -21,14 +21,16 @@ func Pause(ctx context.Context, store Store, name string, d time.Duration) error
 	return operate(ctx, store, "pause", name, func(c *jobrules.Change) error { return c.Pause(d) })
 }
 
-// Resume ends the pause of a job, if there is one. A cron job continues with its next scheduled time.
+// Resume ends the pause of a job, if there is one. A cron job then restarts a run that was interrupted. With
+// [Options.EveryTime] it runs the times of Status.Owed, and otherwise it waits for its next scheduled time.
 // The error is [lease.ErrNotFound] if no runner has registered the job.
 func Resume(ctx context.Context, store Store, name string) error {
 	return operate(ctx, store, "resume", name, (*jobrules.Change).Resume)
 }
 
 // Trigger requests one extra run of a cron job, and returns without waiting for it. The run starts as
-// soon as no other is in progress or about to restart, even during a pause. Requests that arrive before it
+// soon as no other is in progress or about to restart, even during a pause. Without [Options.EveryTime], a
+// restart that the pause has held back (Status.Restarting) then finishes first. Requests that arrive before the run
 // starts share it, and attempts that wait follow it. Its ScheduledAt is the time of the request; to repeat a scheduled
 // time, use [Rerun]. The error is [lease.ErrNotFound] if no runner has registered the job, and [lease.ErrInvalid] for
 // other kinds of job. A retry after [lease.ErrUnknownOutcome] can cause a second run.
@@ -38,7 +40,8 @@ func Trigger(ctx context.Context, store Store, name string) error {
 
 // Cancel ends the run in progress of a cron job or a start-up task, on whichever replica it runs. It does not wait for the
 // function to return. The outcome is "canceled", and no further attempt follows. If no run is in progress, Cancel drops the
-// attempts, the trigger and the reruns that wait. Either way, it withdraws the requests of [RerunUnfinished].
+// attempts, the trigger and the reruns that wait. Either way, it withdraws the requests of [RerunUnfinished]
+// and [RerunRange].
 // Replicas that wait for a canceled start-up task return an error from Run,
 // and a replica that starts later tries the task again, unless it is paused.
 //
@@ -66,6 +69,20 @@ func RerunUnfinished(ctx context.Context, store Store, name string, from, throug
 	return operateFor(ctx, store, "rerun", name, func(c *jobrules.Change) (int, error) { return c.RerunUnfinished(from, through) })
 }
 
+// RerunRange requests a backfill: a run for every time of the job's present schedule between from and through, inclusive,
+// even for times that have succeeded or precede the job. It returns their number, and does not wait for the runs.
+//
+// The times start one after another, the oldest first, as reruns do, and alternate with the times that become due. Until
+// then they are in Status.Owed. The request survives deployments, but only replicas whose version has this function obey it.
+// [Cancel] withdraws it, and [DismissRange] a part of it. Repeating the request, as after [lease.ErrUnknownOutcome], runs the
+// times again that have started in between.
+//
+// The error is [lease.ErrInvalid] if a bound is zero or in the future, or if the range has no time, more than 10,000, or one
+// that still waits for its first run. The other errors are those of [Rerun].
+func RerunRange(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
+	return operateFor(ctx, store, "rerun", name, func(c *jobrules.Change) (int, error) { return c.RerunRange(from, through) })
+}
+
 // Dismiss gives up an unfinished time of a cron job, or the latest one if at is zero, and returns it. The time leaves
 // Status.Unfinished and Status.Problems, and loses its waiting attempts and its own checkpoint.
 //
@@ -79,6 +96,13 @@ func Dismiss(ctx context.Context, store Store, name string, at time.Time) (time.
 // bounds, it includes those that Status.UnfinishedDropped counts. It is safe to retry.
 func DismissUnfinished(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
 	return operateFor(ctx, store, "dismiss", name, func(c *jobrules.Change) (int, error) { return c.DismissUnfinished(from, through) })
+}
+
+// DismissRange is [DismissUnfinished] that also gives up the times of Status.Owed between the bounds, and those that a job with
+// [Options.EveryTime] has missed for longer than its CatchUp. It returns the number of all of them. The history and the counts
+// show such times as skipped, but no replica logs them or calls [Runner.OnResult]. It is safe to retry if through is not zero.
+func DismissRange(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
+	return operateFor(ctx, store, "dismiss", name, func(c *jobrules.Change) (int, error) { return c.DismissRange(from, through) })
 }
 
 // operator applies the rules in a process that does not run the job.

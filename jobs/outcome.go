@@ -20,8 +20,8 @@ const shutdownGrace = 3 * time.Second
 // outcome is a result with what only the replica that produced it knows.
 type outcome struct {
 	Result
-	err        error // the value of Result.Error
-	byShutdown bool  // an orderly shutdown interrupted the run
+	err   error // the value of Result.Error
+	cause jobrules.Cause
 }
 
 // end completes an outcome.
@@ -30,8 +30,14 @@ func (j *job) end(ctx context.Context, result Result, verdict string, err error)
 	if err != nil {
 		result.Error = errorText(err)
 	}
-	runCtx := j.runner.runCtx
-	return outcome{result, err, verdict == jobrecord.Interrupted && runCtx.Err() != nil && errors.Is(err, context.Cause(runCtx))}
+	o, runCtx := outcome{Result: result, err: err}, j.runner.runCtx
+	switch {
+	case verdict == jobrecord.Interrupted && runCtx.Err() != nil && errors.Is(err, context.Cause(runCtx)):
+		o.cause = jobrules.ByShutdown
+	case verdict == jobrecord.Failed && isPermanent(err):
+		o.cause = jobrules.Permanent
+	}
+	return o
 }
 
 // startRun starts the task that choose returns, under the grant g. choose also receives the data of the job's lease, and is
@@ -120,7 +126,7 @@ func (j *job) finishRun(ctx context.Context, o outcome) {
 	err := j.retryEvery(ctx, j.config.pollInterval()/4, func() error {
 		return j.update(ctx, time.Now(), &o, func(c *jobrules.Change) error {
 			if o.Shard == "" {
-				c.End(o.Result, o.byShutdown)
+				c.End(o.Result, o.cause)
 			} else if !c.Record.Has(o.Result) { // an earlier attempt at this update may have been stored
 				c.EndShard(o.Result)
 			}
@@ -151,17 +157,17 @@ func (j *job) report(ctx context.Context, c *jobrules.Change, own *outcome) (out
 
 // logOutcome writes a line for an outcome that is not a success.
 func (j *job) logOutcome(ctx context.Context, o outcome) {
-	level, hint := slog.LevelWarn, ""
+	level, hint, byShutdown := slog.LevelWarn, "", o.cause == jobrules.ByShutdown
 	switch {
 	case o.Outcome == jobrecord.Succeeded:
 		return
 	case o.Outcome == jobrecord.Failed || o.Outcome == jobrecord.Crashed:
 		level = slog.LevelError
-	case j.kind == jobrecord.KindLoop || o.byShutdown && j.options.Restartable:
+	case j.kind == jobrecord.KindLoop || byShutdown && j.options.Restartable:
 		level = slog.LevelInfo // the work continues on another replica
-	case o.byShutdown && j.config.ShutdownTimeout == 0:
+	case byShutdown && j.config.ShutdownTimeout == 0:
 		hint = "set Config.ShutdownTimeout (--shutdown-timeout) to let a run finish, and Options.Restartable (--restartable) to continue it on another replica"
-	case o.byShutdown:
+	case byShutdown:
 		hint = "set Options.Restartable (--restartable) to continue a run on another replica, or raise Config.ShutdownTimeout (--shutdown-timeout)"
 	}
 	attrs := []any{"job", j.name}
@@ -177,6 +183,9 @@ func (j *job) logOutcome(ctx context.Context, o outcome) {
 		attrs = append(attrs, "attempt", o.Attempt, "replica", o.Replica, "token", o.Token)
 	}
 	attrs = append(attrs, "error", o.err)
+	if o.cause == jobrules.Permanent {
+		attrs = append(attrs, "permanent", true)
+	}
 	if hint != "" {
 		attrs = append(attrs, "hint", hint)
 	}

@@ -40,8 +40,9 @@ func (r *Runner) Shards(name string, n int, f func(context.Context, *Run) error,
 // "@every 90s". The times of @every are multiples of the interval in UTC, and the same on all replicas.
 // A time that daylight saving skips or repeats runs once, as [lease.InZone] describes.
 //
-// Runs of one job never overlap. They are spread over the replicas, and start within a second of their
-// time. After an outage or an overrun, only the latest missed time runs, unless [Options.EveryTime] is set.
+// Runs of one job never overlap, and are spread over the replicas. A run usually starts within a second
+// of its time; [Options.Jitter], [Config.MaxRuns] and thousands of jobs that are due together delay it.
+// After an outage or an overrun, only the latest missed time runs, unless [Options.EveryTime] is set.
 // A new or changed schedule starts with its next time. While replicas with different schedules are running,
 // each runs its own times.
 func (r *Runner) Cron(name, expression string, f func(context.Context, *Run) error, options ...Options) {
@@ -120,7 +121,8 @@ func (r *Runner) newJob(name, kind string, f func(context.Context, *Run) error, 
 	o.validate(faults, kind == jobrecord.KindCron)
 	j.rules = jobrules.Replica{
 		Job: name, Name: r.config.Replica, URL: r.config.URL, Parse: parseRange, Kind: kind, Offset: o.offset(name), TTL: r.config.TTL,
-		Backoff: o.Backoff, Timeout: o.Timeout, CatchUp: o.CatchUp, Attempts: o.Attempts, Restartable: o.Restartable, EveryTime: o.EveryTime,
+		Backoff: o.Backoff, MaxBackoff: o.MaxBackoff, Timeout: o.Timeout, CatchUp: o.CatchUp, Attempts: o.Attempts,
+		Restartable: o.Restartable, EveryTime: o.EveryTime,
 	}
 	return j, faults
 }

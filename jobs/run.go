@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -30,12 +31,21 @@ import (
 // A unit test can build a Run itself. Such a Run keeps its checkpoints in memory.
 type Run struct {
 	Name        string      // the job's name
-	Kind        string      // "loop", "shards", "cron" or "startup"
+	Kind        string      // KindCron, KindLoop, KindShards or KindStartup
 	Grant       lease.Grant // the job's lease, with the fencing token; it tracks the renewals
 	ScheduledAt time.Time   // in a cron job, the scheduled time in the job's zone, or the time of the Trigger
-	Manual      bool        // the run was requested with Trigger or Rerun
+	Manual      bool        // the run was requested with Trigger or one of the Rerun functions
 	Attempt     int         // 1, plus the preceding attempts that did not succeed
 	Shard       int         // from 0, in a job registered with Shards
+
+	// PeriodStart is, in a cron job, the scheduled time before this one, in the job's zone. The run covers the period
+	// from there up to ScheduledAt. Each period starts where the previous one ends, even if the schedule or the zone has
+	// changed. With [Options.EveryTime] every period gets a run; without it, a skipped time's period gets none.
+	//
+	// Every attempt, restart and rerun of an unfinished time has the same period. A job's first time gets the previous time
+	// of its schedule, as does the rerun of a time that has succeeded, was dismissed or precedes the job. A trigger's period
+	// is empty: PeriodStart equals ScheduledAt.
+	PeriodStart time.Time
 
 	saveCheckpoint func(context.Context, []byte) error
 	mu             sync.Mutex
@@ -48,7 +58,8 @@ type Run struct {
 //
 // Each shard, and each version of a start-up task, has its own checkpoint. That of a cron job carries
 // over to the next run, unless [Options.EveryTime] is set. Empty data deletes it. The size limit is 32 KiB,
-// or 64 KiB for loops and shards. The checkpoints that a job keeps for its unfinished runs share 36 KiB.
+// or 64 KiB for loops and shards. With EveryTime, the checkpoints of all unfinished times share 36 KiB with it,
+// so times that have failed can make Checkpoint return [lease.ErrInvalid] until they are rerun or dismissed.
 func (r *Run) Checkpoint(ctx context.Context, data []byte) error {
 	if r.saveCheckpoint != nil {
 		err := r.Grant.Check()
@@ -157,6 +168,9 @@ func (j *job) judge(ctx context.Context, run *Run, result Result, timeout, err e
 	if text := errorText(err); err != nil && !strings.Contains(o.Error, text) && text != errorText(ctx.Err()) {
 		o.err = fmt.Errorf("%w; the function returned: %w", cause, err)
 		o.Error = o.err.Error()
+	}
+	if verdict == jobrecord.Failed && isPermanent(err) {
+		o.cause = jobrules.Permanent
 	}
 	return o
 }

@@ -120,7 +120,7 @@ func (r *Runner) Interrupt() { r.interrupt() }
 //
 // Run returns an error only if a registration is invalid or the store rejects a setting
 // ([lease.ErrInvalid]), the store closes ([lease.ErrClosed]), or a start-up task has used up its
-// [Options.Attempts] or was canceled.
+// [Options.Attempts], has returned a [Permanent] error or was canceled.
 func (r *Runner) Run(ctx context.Context) error {
 	var faults lease.Faults
 	if r.store == nil {

@@ -13,33 +13,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Status is the state of a job, as "raftlease jobs -o json" prints it. Its main fields are:
-//
-//   - Name, and Kind: "loop", "shards", "cron" or "startup".
-//   - State: the first that applies of "unreadable", "hung", "paused", "crashed", "running", "unheld",
-//     "overdue", "retrying", "done", "skipped", "canceled", "failed" and "idle".
-//   - Problems: why the job needs attention; empty if it does not.
-//   - Holder and URL: the owner of the job's lease, and the URL that it advertises.
-//   - Schedule, Zone and Next: the cron expression and its next time, including the jitter.
-//   - Upcoming: the next three times, in a result of [Get].
-//   - Unfinished: the scheduled times that have an outcome but no success, as at most 100 ranges with From, Through
-//     and Times, the oldest first. UnfinishedDropped counts the times for which there was no room.
-//   - Conflict: another definition of the job, if replicas have disagreed for ten minutes or more.
-//   - PausedSince and PausedUntil: zero unless the job is paused.
-//   - Current, LastSuccess and LastFailure: each a *[Result], or nil.
-//   - Recent: the last 8 results, the newest first.
-//   - Counts: the totals Succeeded, Failed, Interrupted, Crashed, Skipped and Canceled.
-type Status = jobrecord.Status
-
-// Result describes one call of a job's function, or a series of skipped times. Its main fields are:
-//
-//   - Outcome: "succeeded", "failed", "interrupted", "crashed", "skipped" or "canceled"; empty while it runs.
-//   - Error: why the outcome is not success, cut at 512 bytes. It may contain control characters.
-//   - ScheduledAt, Manual, Attempt and Shard: as in [Run].
-//   - Through and Times: the last of the skipped times, and their number.
-//   - Replica, Token, Started and Ended: who ran it, under which fencing token, and when.
-type Result = jobrecord.Result
-
 // ErrNoHolder means that no replica that advertises a URL holds the job at the moment.
 var ErrNoHolder = errors.New("no holder with a URL")
 
@@ -84,12 +57,24 @@ func listStatuses(ctx context.Context, store Store, prefix string, wanted func(n
 		return nil, err
 	}
 	statuses := []Status{}
-	for _, s := range jobrules.StatusesWith(parseRange, leases, jobrecord.Now(ctx)) {
+	for _, s := range jobrules.StatusesWith(parseEachOnce(), leases, jobrecord.Now(ctx)) {
 		if wanted(s.Name) {
 			statuses = append(statuses, s)
 		}
 	}
 	return statuses, nil
+}
+
+// parseEachOnce returns a parseRange for one goroutine that remembers its results. Thousands of jobs can share a schedule.
+func parseEachOnce() jobrecord.Parser {
+	parsed := map[[2]string]lease.Schedule{}
+	return func(g Range) lease.Schedule {
+		key := [2]string{g.Schedule, g.Zone}
+		if _, ok := parsed[key]; !ok {
+			parsed[key] = parseRange(g)
+		}
+		return parsed[key]
+	}
 }
 
 // HolderURL returns the [Config.URL] of the replica that holds a job, or the given shard of a job

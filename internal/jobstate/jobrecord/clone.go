@@ -13,6 +13,7 @@ func (r *Record) Clone() *Record {
 	c.Current, c.LastSuccess, c.LastFailure = clonePointer(r.Current), clonePointer(r.LastSuccess), clonePointer(r.LastFailure)
 	c.Versions, c.Tasks, c.Unfinished, c.Parked = slices.Clone(r.Versions), slices.Clone(r.Tasks), slices.Clone(r.Unfinished), slices.Clone(r.Parked)
 	c.Checkpoint, c.URLs = slices.Clone(r.Checkpoint), maps.Clone(r.URLs)
+	c.Periods, c.Backfill, c.Deferred = slices.Clone(r.Periods), slices.Clone(r.Backfill), slices.Clone(r.Deferred)
 	return &c
 }
 

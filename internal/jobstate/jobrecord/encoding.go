@@ -92,12 +92,15 @@ func (r Record) Reserved() int {
 	for _, p := range r.Parked {
 		size += base64.StdEncoding.EncodedLen(p.Size())
 	}
+	for _, g := range slices.Concat(r.Backfill, r.Deferred) {
+		size += len(g.Schedule) + len(g.Zone) + 144
+	}
 	for _, g := range r.Unfinished {
 		if !r.isHistory(g) {
 			size += len(g.Schedule) + len(g.Zone) + 144
 		}
 	}
-	return size + 128*max(len(r.Tasks)-2, 0)
+	return size + 128*max(len(r.Tasks)-2, 0) + 32*max(len(r.Periods)-2, 0)
 }
 
 // Pad appends spaces to an encoded record until it has the given size. Every release ignores them.
@@ -147,10 +150,10 @@ func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 	}
 }
 
-// cut shortens text to length bytes, and marks the cut.
+// cut shortens text to length bytes, and marks the cut. It keeps both ends, because an error ends with its cause.
 func cut(text string, length int) string {
 	if len(text) <= length {
 		return text
 	}
-	return strings.ToValidUTF8(text[:length], "") + "…"
+	return strings.ToValidUTF8(text[:length/2]+"…"+text[len(text)-length/2:], "")
 }

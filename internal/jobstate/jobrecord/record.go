@@ -56,6 +56,9 @@ const ReasonLate = "it would have started more than "
 // ReasonOnce is the reason of a time that was skipped because its work was done outside package jobs.
 const ReasonOnce = "a caller of lease.Once or lease.RunSchedule has run this or a later time"
 
+// ReasonDismissed is the reason of an owed time that an operator has given up.
+const ReasonDismissed = "an operator dismissed it before it started"
+
 // Record is the stored state of a job. Its times come from the clocks of the writers.
 //
 // Replicas of earlier releases preserve unknown fields only at the top level, and do not update them. So state that they
@@ -105,6 +108,11 @@ type Record struct {
 
 	CatchUpMillis int64  `json:"catchUpMillis,omitempty"` // of a job with EveryTime
 	Private       uint64 `json:"private,omitempty"`       // the token of the latest run, if Checkpoint belongs to its time alone
+
+	PeriodEnd time.Time `json:"periodEnd,omitzero"` // the latest scheduled time that is closed
+	Periods   []Period  `json:"periods,omitempty"`  // of the runs and tasks, and of the ranges whose schedule does not tell them
+	Backfill  []Range   `json:"backfill,omitempty"` // the times that an operator has asked for, whatever their state, the oldest first
+	Deferred  []Range   `json:"deferred,omitempty"` // closed times that become tasks as soon as there is room, the oldest first
 
 	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep the owed times and
 	// leave this many bytes of the record free.
@@ -238,6 +246,7 @@ type Version struct {
 	Failures  int    `json:"failures,omitempty"`
 	Succeeded bool   `json:"succeeded,omitempty"`
 	Canceled  uint64 `json:"canceled,omitempty"` // the token of its latest run that an operator canceled
+	GaveUp    uint64 `json:"gaveUp,omitempty"`   // the token of its latest run that returned a permanent error
 }
 
 // ReplicaKey returns the part of an owner that is the same for all shards of one replica.
@@ -270,10 +279,10 @@ func (r *Record) Add(result Result) {
 		}
 	case Skipped:
 		r.Counts.Skipped += uint64(result.Times)
-		waits := slices.ContainsFunc(r.Tasks, func(t Task) bool { return t.Reason == Scheduled })
+		waits := len(r.Deferred) > 0 || slices.ContainsFunc(r.Tasks, func(t Task) bool { return t.Reason == Scheduled })
 		if len(r.Recent) > 0 && r.Current == nil && !waits { // do not merge skips from before and after a time without an outcome
 			last := r.Recent[0]
-			if last.Outcome == Skipped && last.Error == result.Error && last.Through.Before(result.ScheduledAt) {
+			if last.Outcome == Skipped && last.Error == result.Error && !last.Manual && !result.Manual && last.Through.Before(result.ScheduledAt) {
 				last.Through, last.Times, last.Ended = result.Through, last.Times+result.Times, result.Ended
 				r.Recent = slices.Concat([]Result{last}, r.Recent[1:])
 				return

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/golden"
@@ -20,17 +21,20 @@ func TestGolden_Record(t *testing.T) {
 		Outcome: Failed, Error: "gateway is down", ScheduledAt: timeAtHour(1), Manual: true, Through: timeAtHour(2), Times: 2,
 		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: timeAtHour(3), Ended: timeAtHour(4),
 	}
-	golden.JSON(t, "record-unfinished.json", stored{Record: Record{
+	golden.JSON(t, "record-periods.json", stored{Record: Record{
 		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5),
 		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z",
 		Pause: &Pause{Since: timeAtHour(8), Until: timeAtHour(9), Resumed: true}, Shards: 16,
-		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true, Canceled: 5}}, URLs: map[string]string{"a": "http://a:8080"},
+		Versions: []Version{{Version: "v7", Failures: 1, Succeeded: true, Canceled: 5, GaveUp: 14}}, URLs: map[string]string{"a": "http://a:8080"},
 		Current: &result, LastSuccess: &result, LastFailure: &result, Recent: []Result{result},
 		Counts: Counts{Succeeded: 1, Failed: 2, Interrupted: 3, Crashed: 4, Skipped: 5, Canceled: 6}, Checkpoint: []byte("row 17"),
 		OffsetMillis: 1500, DefinedAs: "16 shards", Conflict: &Conflict{Since: timeAtHour(10), Last: timeAtHour(11), Other: "loop"},
 		Removed: timeAtHour(12), Control: &Control{Token: 5, Deadline: timeAtHour(13), Canceled: true, Expires: timeAtHour(16)},
 		Abandoned: 8, HadShards: true, EveryTime: true, Dropped: 9, Failing: &Failing{timeAtHour(17), StateFailed}, CatchUpMillis: 60000, Private: 13,
 		Unfinished: []Range{{timeAtHour(18), timeAtHour(19), 2, "@hourly", "UTC", timeAtHour(20)}},
+		PeriodEnd:  timeAtHour(22), Periods: []Period{{timeAtHour(17), timeAtHour(18)}},
+		Backfill: []Range{{timeAtHour(0), timeAtHour(1), 2, "@hourly", "UTC", timeAtHour(20)}},
+		Deferred: []Range{{timeAtHour(21), timeAtHour(22), 2, "@hourly", "UTC", timeAtHour(23)}},
 	},
 		Retry: &storedRetry{At: timeAtHour(6)}, Trigger: timeAtHour(7), Restart: 7, Noted: Position{11, 12}, Borrowed: 10,
 		Waiting: []Task{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}},
@@ -38,14 +42,24 @@ func TestGolden_Record(t *testing.T) {
 	})
 }
 
-func TestGolden_RecordWithoutUnfinishedTimes(t *testing.T) {
-	data := golden.File(t, "record.json", nil)
-	var s stored
-	var got, want any
-	readErr := json.Unmarshal(data, &s)
-	written, err := json.Marshal(s)
-	if err := errors.Join(readErr, err, json.Unmarshal(written, &got), json.Unmarshal(data, &want)); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("this build writes %s (%v), want %s", written, err, data)
+func TestGolden_RecordsOfEarlierReleases(t *testing.T) {
+	for _, name := range []string{"record.json", "record-unfinished.json"} {
+		data := golden.File(t, name, nil)
+		var s stored
+		var got, want any
+		readErr := json.Unmarshal(data, &s)
+		written, err := json.Marshal(s)
+		if err := errors.Join(readErr, err, json.Unmarshal(written, &got), json.Unmarshal(data, &want)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("this build writes %s (%v), want %s", written, err, data)
+		}
+	}
+}
+
+func TestAdd_KeepsTheCauseOfALongError(t *testing.T) {
+	var r Record
+	r.Add(Result{Outcome: Failed, Error: "bill: " + strings.Repeat("ä", MaxError) + "x: connection refused"})
+	if text := r.LastFailure.Error; !strings.HasPrefix(text, "bill: ") || !strings.HasSuffix(text, "refused") || !utf8.ValidString(text) || len(text) > MaxError+len("…") {
+		t.Errorf("%q", text)
 	}
 }
 

@@ -74,6 +74,7 @@ type Status struct {
 	EveryTime         bool    `json:"everyTime,omitempty"`
 	Unfinished        []Range `json:"unfinished,omitempty"`        // the times that have an outcome but no success, the oldest first
 	UnfinishedDropped int     `json:"unfinishedDropped,omitempty"` // the number of such times for which the record had no room
+	Owed              []Range `json:"owed,omitempty"`              // the missed times that EveryTime will run, and those of backfills; the oldest first
 
 	Triggered   bool      `json:"triggered,omitempty"`  // a requested run has not started yet
 	Restarting  bool      `json:"restarting,omitempty"` // a run that a shutdown has interrupted waits for its restart

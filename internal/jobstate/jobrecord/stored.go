@@ -66,6 +66,9 @@ func (r *Record) toStored() *stored {
 		}
 		s.Parked = append(s.Parked, storedParked{p, same})
 	}
+	if o := r.LastSuccess; o != nil && !o.Manual && o.ScheduledAt.Equal(r.PeriodEnd) { // jobrules.Reconcile restores it
+		s.PeriodEnd = time.Time{}
+	}
 	if !r.IsHealthy() {
 		s.Noted = r.Noted
 	}

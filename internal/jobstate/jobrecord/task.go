@@ -42,6 +42,12 @@ func (r *Record) IsRunning(at time.Time) bool {
 	return r.Current != nil && r.Current.ScheduledAt.Equal(at)
 }
 
+// IsActive reports whether the given time is running, or has a task.
+func (r *Record) IsActive(at time.Time) bool {
+	_, waits := r.TaskFor(at)
+	return waits || r.IsRunning(at)
+}
+
 // Parked is a checkpoint that waits while other work runs. It belongs to a scheduled time, a trigger or a version. If it names
 // none, it is the one that the runs of a cron job without EveryTime share.
 type Parked struct {

@@ -4,63 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
-const (
-	// MaxRanges is the number of separate ranges of unfinished times that a record keeps.
-	MaxRanges = 100
-
-	// maxCounted limits how many times of a range are counted, because a wrong clock can cause billions of them.
-	maxCounted = 100_000
-)
-
-// Range is a series of consecutive times of one schedule.
-type Range struct {
-	From     time.Time `json:"from"`
-	Through  time.Time `json:"through"` // inclusive
-	Times    int       `json:"times"`   // their number
-	Schedule string    `json:"schedule,omitempty"`
-	Zone     string    `json:"zone,omitempty"`
-	Rerun    time.Time `json:"rerun,omitzero"` // when an operator asked to run all of them again; zero if none has
-}
-
-// Spans reports whether t lies within the bounds of g.
-func (g Range) Spans(t time.Time) bool { return !t.Before(g.From) && !t.After(g.Through) }
-
-// IsRequested reports whether an operator has asked to run the times of g.
-func (g Range) IsRequested() bool { return !g.Rerun.IsZero() }
-
-// CountTimes returns the number of times in ranges.
-func CountTimes(ranges []Range) (n int) {
-	for _, g := range ranges {
-		n += g.Times
-	}
-	return n
-}
-
-// Parser returns the schedule that a range names, or nil if this process cannot evaluate it.
-type Parser func(Range) lease.Schedule
-
-// IsTimeOf reports whether t is a time of s, which may be nil.
-func IsTimeOf(s lease.Schedule, t time.Time) bool { return s != nil && s(t.Add(-1)).Equal(t) }
-
-// LastTime returns the last time of s from first, which is one of its times, up to limit.
-func LastTime(s lease.Schedule, first, limit time.Time) time.Time {
-	if last := slotmark.LatestDue(s, first, limit); !last.IsZero() && !last.After(limit) {
-		return last.UTC()
-	}
-	return first.UTC()
-}
-
-// Count returns the number of times of s from first up to limit, but at most 100,000.
-func Count(s lease.Schedule, first, limit time.Time) (n int) {
-	for t := first; !t.IsZero() && !t.After(limit) && n < maxCounted; t = s(t) {
-		n++
-	}
-	return n
-}
+// MaxRanges is the number of separate ranges of unfinished times that a record keeps.
+const MaxRanges = 100
 
 // Failing is the latest scheduled time, if it has failed or was too late to run and no later work has succeeded.
 type Failing struct {
@@ -103,7 +51,7 @@ func (r *Record) Contains(g Range, t time.Time) bool {
 // AddUnfinished adds ranges to the unfinished times, and joins those that are adjacent. Beyond MaxRanges it drops the oldest.
 func (r *Record) AddUnfinished(ranges ...Range) {
 	for _, g := range ranges {
-		i, _ := slices.BinarySearchFunc(r.Unfinished, g, compareRanges)
+		i, _ := slices.BinarySearchFunc(r.Unfinished, g, CompareRanges)
 		r.Unfinished = slices.Insert(r.Unfinished, i, g)
 		r.joinWithNext(i)
 		r.joinWithNext(i - 1)
@@ -113,12 +61,15 @@ func (r *Record) AddUnfinished(ranges ...Range) {
 	}
 }
 
-func compareRanges(a, b Range) int { return a.From.Compare(b.From) }
+// CompareRanges orders ranges by their first times.
+func CompareRanges(a, b Range) int { return a.From.Compare(b.From) }
 
 // dropOldestRange gives up a range, if possible one that no operator has asked to run.
 func (r *Record) dropOldestRange() {
 	i := max(slices.IndexFunc(r.Unfinished, func(g Range) bool { return !g.IsRequested() }), 0)
-	r.Dropped, r.Unfinished = r.Dropped+r.Unfinished[i].Times, slices.Concat(r.Unfinished[:i], r.Unfinished[i+1:])
+	g := r.Unfinished[i]
+	r.Dropped, r.Unfinished = r.Dropped+g.Times, slices.Concat(r.Unfinished[:i], r.Unfinished[i+1:])
+	r.Periods = slices.DeleteFunc(slices.Clone(r.Periods), func(p Period) bool { return p.End.Equal(g.From) && !r.IsActive(p.End) })
 }
 
 // isHistory reports whether g only tells what has happened. Without EveryTime, a job does not owe its unfinished times.
@@ -141,17 +92,25 @@ func (r *Record) joinWithNext(i int) {
 	if a.Schedule != b.Schedule || a.Zone != b.Zone || !a.Rerun.Equal(b.Rerun) {
 		return
 	}
+	if start, stored := r.StoredPeriodStart(b.From); stored && !start.Equal(a.Through) {
+		return // only the first time of a range has a stored period, which keeps their number bounded
+	}
 	if s, _ := r.ScheduleOf(*a); s(a.Through).Equal(b.From) {
 		a.Through, a.Times = b.Through, a.Times+b.Times
 		r.Unfinished = slices.Delete(r.Unfinished, i+1, i+2)
 	}
 }
 
-// TakeUnfinished removes the unfinished times between the given bounds, inclusive, and returns them. If it must split a
+// TakeUnfinished is Take for the unfinished times.
+func (r *Record) TakeUnfinished(from, through time.Time) []Range {
+	return r.Take(&r.Unfinished, from, through)
+}
+
+// Take removes the times between the given bounds, inclusive, from a list of ranges, and returns them. If it must split a
 // range whose schedule it cannot evaluate, the inner times of that range count as dropped.
-func (r *Record) TakeUnfinished(from, through time.Time) (taken []Range) {
+func (r *Record) Take(list *[]Range, from, through time.Time) (taken []Range) {
 	var kept []Range
-	for _, g := range r.Unfinished {
+	for _, g := range *list {
 		switch {
 		case g.Through.Before(from) || g.From.After(through):
 			kept = append(kept, g)
@@ -177,8 +136,8 @@ func (r *Record) TakeUnfinished(from, through time.Time) (taken []Range) {
 		}
 		taken = append(taken, g)
 	}
-	slices.SortStableFunc(kept, compareRanges)
-	r.Unfinished = kept
+	slices.SortStableFunc(kept, CompareRanges)
+	*list = kept
 	return taken
 }
 

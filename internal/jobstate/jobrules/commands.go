@@ -55,7 +55,7 @@ func (c *Change) Trigger() error {
 func (c *Change) Cancel() error {
 	r := c.Record
 	cancelable := func(t jobrecord.Task) bool { return !isScheduled(t) }
-	_, hasRangeRequest := c.nextOfRanges()
+	hasRangeRequest := len(r.Backfill) > 0 || slices.ContainsFunc(r.Unfinished, jobrecord.Range.IsRequested)
 	switch control := r.CurrentControl(); {
 	case r.Kind != jobrecord.KindCron && r.Kind != jobrecord.KindStartup:
 		return invalid("kind", r.Kind, "a cron job or a start-up task; pause a loop or shards instead")
@@ -75,5 +75,7 @@ func (c *Change) Cancel() error {
 		g.Rerun = time.Time{}
 		r.AddUnfinished(g)
 	}
+	r.Backfill = nil
+	c.prunePeriods()
 	return nil
 }

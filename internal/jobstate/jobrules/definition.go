@@ -75,17 +75,23 @@ func (c *Change) define(start time.Time) {
 	r, p := c.Record, c.replica
 	if r.Kind != p.Kind {
 		c.dropTasks(reasonReplaced, func(jobrecord.Task) bool { return true })
+		for _, g := range r.Take(&r.Deferred, time.Time{}, endOfTime) {
+			c.skipRange(g, reasonReplaced)
+		}
+		r.Backfill = nil
 		r.HadShards = r.HadShards || r.Kind == jobrecord.KindShards
 	}
 	if r.Kind == jobrecord.KindStartup && p.Kind != jobrecord.KindStartup {
 		r.Versions, r.Checkpoint = nil, nil
 	}
 	if !p.HasSchedule(r) {
+		c.admitDeferredTimes()
 		c.replaceSchedule(start)
 	}
 	r.Kind, r.Shards, r.OffsetMillis, r.TTLMillis = p.Kind, p.Shards, p.Offset.Milliseconds(), p.TTL.Milliseconds()
 	c.markFormerCheckpoint()
 	r.EveryTime, r.CatchUpMillis, r.DefinedAs, c.plan.Changed = p.EveryTime, p.owedFor().Milliseconds(), r.Definition(), true
+	c.prunePeriods()
 }
 
 // Rival names what in the record does not describe this replica's release, and returns how long to tolerate it. The key is

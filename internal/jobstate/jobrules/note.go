@@ -19,6 +19,9 @@ func note(r *jobrecord.Record, o jobrecord.Result) {
 		return
 	}
 	r.Noted = jobrecord.Position{Token: max(r.Noted.Token, o.Token), Skipped: r.Counts.Skipped}
+	if isSkip(o, jobrecord.ReasonDismissed) {
+		return
+	}
 	g := rangeOf(r, o)
 	r.Failing = failingAfter(r, o, g)
 	var listed []jobrecord.Range
@@ -80,6 +83,7 @@ func rangeOf(r *jobrecord.Record, o jobrecord.Result) jobrecord.Range {
 // replicas keep the unfinished times, but do not update them. Call it before you use or change those times.
 func Reconcile(r *jobrecord.Record, parse jobrecord.Parser) {
 	r.Parse = parse
+	reconcilePeriodEnd(r)
 	lastWasCron := r.LastSuccess != nil && jobrecord.KindOf(*r.LastSuccess) == jobrecord.KindCron
 	if lastWasCron && r.IsHealthy() && len(r.Parked) == 0 {
 		r.Noted = jobrecord.Position{Token: r.LastSuccess.Token, Skipped: r.Counts.Skipped}

@@ -48,8 +48,8 @@ func (c *Change) candidates(due time.Time) (order []jobrecord.Task) {
 	if attemptsFirst {
 		order = append(order, filter(tasks, func(t jobrecord.Task) bool { return !t.IsRequest() })...)
 	}
-	if t, requested := c.nextOfRanges(); requested && requestsFirst && len(r.Tasks) < MaxTasks {
-		order = append(order, t)
+	if requestsFirst {
+		order = append(order, c.nextOfRanges()...)
 	}
 	if !due.IsZero() {
 		order = append(order, c.replica.scheduled(due))
@@ -93,13 +93,19 @@ func (c *Change) lastRestart(tasks []jobrecord.Task) (jobrecord.Task, bool) {
 	return jobrecord.Task{}, false
 }
 
-// nextOfRanges returns the rerun of the oldest time of the ranges that an operator has asked for.
-func (c *Change) nextOfRanges() (jobrecord.Task, bool) {
-	requested := filter(c.Record.Unfinished, jobrecord.Range.IsRequested)
-	if len(requested) == 0 {
-		return jobrecord.Task{}, false
+// nextOfRanges returns the rerun of the oldest time of the ranges that an operator has asked for, if there is one, and room
+// for its attempts.
+func (c *Change) nextOfRanges() []jobrecord.Task {
+	r := c.Record
+	requested := filter(r.Unfinished, jobrecord.Range.IsRequested)
+	if len(r.Tasks) < maxBackfillTasks {
+		requested = append(requested, r.Backfill...)
 	}
-	return rerunOf(requested[0].From, requested[0].Rerun), true
+	if len(requested) == 0 || len(r.Tasks) >= MaxTasks {
+		return nil
+	}
+	oldest := slices.MinFunc(requested, jobrecord.CompareRanges)
+	return []jobrecord.Task{rerunOf(oldest.From, oldest.Rerun)}
 }
 
 // dueSince returns since when the job has waited to start t. A time inherits the wait of those that it replaces. A job that

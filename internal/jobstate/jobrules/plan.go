@@ -30,6 +30,7 @@ func (c *Change) Plan(turn Turn, once slotmark.Mark) Plan {
 		c.planStartup()
 	} else {
 		c.planCron(once)
+		c.prunePeriods()
 	}
 	return c.plan
 }
@@ -38,6 +39,7 @@ func (c *Change) planCron(once slotmark.Mark) {
 	if c.isPaused() {
 		c.wakeIn(c.Record.Pause.Until.Sub(c.Now))
 	}
+	c.admitDeferredTimes()
 	mayClose := c.shareSchedule()
 	var due time.Time
 	if mayClose && !c.postponesTimes() {

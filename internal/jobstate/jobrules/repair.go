@@ -15,7 +15,14 @@ func rerunOf(at, requested time.Time) jobrecord.Task {
 	return jobrecord.Task{Reason: jobrecord.Rerun, ScheduledAt: at, Manual: true, Attempt: 1, At: requested}
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+// formatTime prints a time in the job's zone, in which operators type it.
+func (c *Change) formatTime(t time.Time) string {
+	zone, err := time.LoadLocation(c.Record.Zone)
+	if err != nil {
+		zone = time.UTC
+	}
+	return t.In(zone).Format(time.RFC3339Nano)
+}
 
 // present returns the time up to which outcomes are plausible. A replica with a fast clock can record later ones.
 func (c *Change) present() time.Time { return c.Now.Add(time.Minute) }
@@ -39,7 +46,7 @@ func (c *Change) chooseTime(at time.Time) (time.Time, error) {
 	case at.IsZero():
 		return at, invalid("time", "missing", "a scheduled time, because the job lists no unfinished one")
 	case c.StateOf(at) == Running:
-		return at, invalid("time", formatTime(at), "a time that is not running; cancel that run first")
+		return at, invalid("time", c.formatTime(at), "a time that is not running; cancel that run first")
 	}
 	return at.UTC(), nil
 }
@@ -61,9 +68,9 @@ func (c *Change) Rerun(at time.Time) (time.Time, error) {
 	_, replacesTask := r.TaskFor(at)
 	switch {
 	case c.StateOf(at) == None && !jobrecord.IsTimeOf(c.replica.RecordedSchedule(r), at):
-		return at, invalid("time", formatTime(at), c.describeSchedule(at))
+		return at, invalid("time", c.formatTime(at), c.describeSchedule(at))
 	case !c.hasOutcome(at):
-		return at, invalid("time", formatTime(at), "a time that has passed and has an outcome")
+		return at, invalid("time", c.formatTime(at), "a time that has passed and has an outcome")
 	case !replacesTask && !c.hasRoomForRerun():
 		return at, invalid("waiting runs", len(r.Tasks), fmt.Sprintf("fewer than %d; wait for them, or cancel them", MaxReruns))
 	}
@@ -90,7 +97,7 @@ func (c *Change) describeSchedule(at time.Time) string {
 	if !exists || r.IsRunning(example) || !c.hasOutcome(example) {
 		return text
 	}
-	return text + ", such as " + formatTime(example)
+	return text + ", such as " + c.formatTime(example)
 }
 
 // takeUnfinished removes and returns the unfinished times between the bounds, apart from the one that is running.
@@ -111,9 +118,9 @@ func (c *Change) takeUnfinished(from, through time.Time) (taken []jobrecord.Rang
 	return taken, nil
 }
 
-func checkBounds(from, through time.Time) error {
+func (c *Change) checkBounds(from, through time.Time) error {
 	if through.Before(from) {
-		return invalid("through", formatTime(through), "zero, or "+formatTime(from)+" or later")
+		return invalid("through", c.formatTime(through), "zero, or "+c.formatTime(from)+" or later")
 	}
 	return nil
 }
@@ -129,7 +136,7 @@ func (c *Change) RerunUnfinished(from, through time.Time) (int, error) {
 		g.Rerun = cmp.Or(g.Rerun, c.Now)
 		c.Record.AddUnfinished(g)
 	}
-	return jobrecord.CountTimes(taken), cmp.Or(c.requireReruns(), checkBounds(from, through), err)
+	return jobrecord.CountTimes(taken), cmp.Or(c.requireReruns(), c.checkBounds(from, through), err)
 }
 
 // Dismiss gives up an unfinished time, or the latest one if at is zero. It returns the time.
@@ -144,9 +151,9 @@ func (c *Change) Dismiss(at time.Time) (time.Time, error) {
 		return at, err
 	}
 	if latest := c.latestUnfinished(); !latest.IsZero() {
-		return at, invalid("time", formatTime(at), "an unfinished time, such as "+formatTime(latest))
+		return at, invalid("time", c.formatTime(at), "an unfinished time, such as "+c.formatTime(latest))
 	}
-	return at, invalid("time", formatTime(at), "an unfinished time, but the job lists none")
+	return at, invalid("time", c.formatTime(at), "an unfinished time, but the job lists none")
 }
 
 // DismissUnfinished gives up the unfinished times between the bounds, with their tasks and checkpoints, and returns their
@@ -175,5 +182,6 @@ func (c *Change) DismissUnfinished(from, through time.Time) (n int, err error) {
 		}
 		r.Abandoned = r.LastFailure.Token
 	}
-	return n + jobrecord.CountTimes(taken), cmp.Or(c.requireCron(), checkBounds(from, bounds.Through), err)
+	c.prunePeriods()
+	return n + jobrecord.CountTimes(taken), cmp.Or(c.requireCron(), c.checkBounds(from, bounds.Through), err)
 }

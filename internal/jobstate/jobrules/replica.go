@@ -21,9 +21,10 @@ type Replica struct {
 	Shards         int
 	Version        string
 
-	TTL, Backoff, Timeout, CatchUp time.Duration
-	Attempts                       int
-	Restartable, EveryTime         bool
+	TTL, Timeout, CatchUp  time.Duration
+	Backoff, MaxBackoff    time.Duration
+	Attempts               int
+	Restartable, EveryTime bool
 
 	// Join sets the following.
 	JoinedAt    time.Time
@@ -46,12 +47,12 @@ func (p *Replica) Join(r *jobrecord.Record, now time.Time) {
 
 // BackoffAfter returns the delay after the given number of failures in a row.
 func (p *Replica) BackoffAfter(failures int) time.Duration {
-	first := cmp.Or(p.Backoff, time.Second)
-	delay := first
-	for ; failures > 1 && delay < MaxBackoff; failures-- {
-		delay *= 2
+	delay := cmp.Or(p.Backoff, time.Second)
+	limit := cmp.Or(p.MaxBackoff, max(delay, DefaultMaxBackoff))
+	for ; failures > 1 && delay < limit; failures-- {
+		delay += min(delay, limit-delay)
 	}
-	return min(delay, max(first, MaxBackoff))
+	return delay
 }
 
 func (p *Replica) parse(g jobrecord.Range) lease.Schedule {

@@ -42,7 +42,7 @@ func (c *Change) settleFormerTimes(start time.Time) (last time.Time) {
 			break
 		}
 		former.settleThrough(own.Add(-1))
-		c.carry(own, p.Offset)
+		c.carry(p.Next, own, p.Offset)
 		former.passOver(own)
 	}
 	former.settleThrough(last)
@@ -61,7 +61,7 @@ type formerTimes struct {
 func (f *formerTimes) settleThrough(limit time.Time) {
 	f.skipThrough(earlier(f.expired, limit))
 	for isBy(f.next, limit) && f.canCarry() {
-		f.carry(f.next, f.Record.Offset())
+		f.carry(f.schedule, f.next, f.Record.Offset())
 		f.passOver(f.next)
 	}
 	f.skipThrough(limit)
@@ -78,13 +78,16 @@ func (f *formerTimes) passOver(limit time.Time) {
 	}
 }
 
-func (c *Change) canCarry() bool { return c.replica.Next != nil && len(c.Record.Tasks) < MaxTasks }
+func (c *Change) canCarry() bool {
+	return c.replica.Next != nil && len(c.Record.Tasks) < MaxTasks && len(c.Record.Deferred) == 0
+}
 
-// carry turns an open time into a task, so that it still runs after it is closed.
-func (c *Change) carry(at time.Time, offset time.Duration) {
+// carry turns an open time of s into a task, so that it still runs after it is closed.
+func (c *Change) carry(s lease.Schedule, at time.Time, offset time.Duration) {
 	r, t := c.Record, c.replica.scheduled(at)
 	t.At = t.ScheduledAt.Add(offset)
 	if c.closedTimes().IsOpen(at, c.Now) && !slices.ContainsFunc(r.Tasks, isFor(at)) {
+		c.assignPeriods(s, at, at)
 		r.Tasks = append(r.Tasks, t)
 	}
 }

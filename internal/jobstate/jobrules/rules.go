@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// MaxBackoff is the delay at which the doubling of a backoff ends.
-	MaxBackoff = time.Minute
+	// DefaultMaxBackoff is the delay at which the doubling of a backoff ends, unless a job sets another.
+	DefaultMaxBackoff = time.Minute
 
 	// MaxTurn is above the time that any replica lets pass before it competes for a scheduled time.
 	MaxTurn = time.Second

@@ -35,13 +35,19 @@ func (c *Change) Start(t jobrecord.Task, owner string, token uint64) {
 		r.URLs = map[string]string{jobrecord.ReplicaKey(owner): p.URL}
 	}
 	c.Heartbeat(token)
+	c.prunePeriods()
 }
 
 // startTime uses up the permission to run the scheduled time or trigger of t.
 func (c *Change) startTime(t jobrecord.Task) {
 	r := c.Record
 	wasClosed := slices.Contains(c.removeTasks(isFor(t.ScheduledAt)), t)
+	if wasClosed || t.Manual {
+		c.keepPeriod(t)
+	}
 	switch {
+	case t.Reason == jobrecord.Rerun:
+		c.advanceBackfill(t.ScheduledAt)
 	case isScheduled(t) && wasClosed:
 		c.supersede(t.ScheduledAt)
 	case isScheduled(t):
@@ -76,10 +82,20 @@ func (c *Change) IsCurrent(token uint64) bool {
 	return c.Record.Current != nil && c.Record.Current.Token == token
 }
 
-// End records the outcome of a run, unless it has one. byShutdown means that an orderly shutdown interrupted it.
-func (c *Change) End(result jobrecord.Result, byShutdown bool) {
+// Cause is what only the replica of a run knows about its end.
+type Cause int
+
+// The causes of a run's end.
+const (
+	Ordinary   Cause = iota
+	ByShutdown       // an orderly shutdown interrupted the run
+	Permanent        // the function failed with an error that no further attempt can fix
+)
+
+// End records the outcome of a run, unless it has one.
+func (c *Change) End(result jobrecord.Result, cause Cause) {
 	if c.IsCurrent(result.Token) {
-		c.end(ending{Result: result, at: result.Ended, restarts: byShutdown && c.replica.Restartable})
+		c.end(ending{Result: result, at: result.Ended, restarts: cause == ByShutdown && c.replica.Restartable, permanent: cause == Permanent})
 	}
 }
 
@@ -96,8 +112,8 @@ func (c *Change) Crash(ended time.Time) {
 // ending is an outcome with the facts that decide what follows it.
 type ending struct {
 	jobrecord.Result
-	at                 time.Time // from when the backoff counts
-	restarts, canceled bool
+	at                            time.Time // from when the backoff counts
+	restarts, permanent, canceled bool
 }
 
 // end replaces the current run by its outcome, and decides whether its work runs again.
@@ -113,13 +129,14 @@ func (c *Change) end(e ending) {
 	case kind != r.Kind || kind == jobrecord.KindLoop:
 	case e.Outcome == jobrecord.Succeeded:
 		c.finishCheckpoint(e.Result)
-	case e.canceled:
+	case e.canceled, e.permanent:
 	case e.restarts:
 		r.Tasks = append(r.Tasks, c.restartAfter(e))
 	case c.hasAttemptAfter(e):
 		r.Tasks = append(r.Tasks, c.attemptAfter(e))
 	}
 	c.add(e.Result)
+	c.prunePeriods()
 }
 
 func (c *Change) hasAttemptAfter(e ending) bool {

@@ -47,8 +47,12 @@ func (c *Change) StateOf(at time.Time) State {
 // IsQueued reports whether the record has a task or an operator's request for the given time.
 func (c *Change) IsQueued(at time.Time) bool {
 	r := c.Record
-	isRequested := func(g jobrecord.Range) bool { return g.IsRequested() && r.Contains(g, at) }
-	return slices.ContainsFunc(r.Tasks, isFor(at)) || slices.ContainsFunc(r.Unfinished, isRequested)
+	requested := filter(r.Unfinished, jobrecord.Range.IsRequested)
+	return slices.ContainsFunc(r.Tasks, isFor(at)) || c.isAmong(slices.Concat(requested, r.Backfill, r.Deferred), at)
+}
+
+func (c *Change) isAmong(ranges []jobrecord.Range, at time.Time) bool {
+	return slices.ContainsFunc(ranges, func(g jobrecord.Range) bool { return c.Record.Contains(g, at) })
 }
 
 // isOpen reports whether a time of the record's schedule has yet to be closed.
@@ -63,7 +67,7 @@ func (c *Change) hasOutcome(at time.Time) bool {
 		return false
 	case Waiting:
 		t, _ := c.Record.TaskFor(at)
-		awaitsFirstRun := isScheduled(t) || t.Reason == jobrecord.Triggered
+		awaitsFirstRun := isScheduled(t) || t.Reason == jobrecord.Triggered || c.isAmong(c.Record.Deferred, at)
 		return c.IsQueued(at) && !awaitsFirstRun
 	}
 	return true
@@ -74,5 +78,9 @@ func hasSucceeded(r *jobrecord.Record, at time.Time) bool {
 }
 
 func isInHistory(r *jobrecord.Record, at time.Time) bool {
-	return slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return o.ScheduledAt.Equal(at) || o.Through.Equal(at) })
+	return slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return isBoundOf(o, at) })
+}
+
+func isBoundOf(o jobrecord.Result, at time.Time) bool {
+	return o.ScheduledAt.Equal(at) || o.Through.Equal(at)
 }

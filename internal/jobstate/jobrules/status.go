@@ -19,8 +19,8 @@ func Statuses(leases []lease.Record, now time.Time) []jobrecord.Status {
 	return StatusesWith(assumeEvenSpacing, leases, now)
 }
 
-// assumeEvenSpacing is the Parser of a reader that has no cron parser. A reader needs one only to split a range of which
-// an earlier release has rerun a time.
+// assumeEvenSpacing is the Parser of a reader that has no cron parser. A reader needs one only to count the owed times,
+// and to split a range of which an earlier release has rerun a time.
 func assumeEvenSpacing(g jobrecord.Range) lease.Schedule {
 	step := g.Through.Sub(g.From) / time.Duration(max(g.Times-1, 1))
 	if step <= 0 {
@@ -32,6 +32,7 @@ func assumeEvenSpacing(g jobrecord.Range) lease.Schedule {
 // StatusesWith is Statuses for a reader that can evaluate schedules.
 func StatusesWith(parse jobrecord.Parser, leases []lease.Record, now time.Time) []jobrecord.Status {
 	var statuses []jobrecord.Status
+	d := &reader{leases: leases, now: now, counts: map[jobrecord.Range]int{}}
 	for _, companion := range leases {
 		name, ok := strings.CutSuffix(companion.Name, jobrecord.Suffix)
 		if !ok || len(companion.Data) == 0 {
@@ -46,12 +47,19 @@ func StatusesWith(parse jobrecord.Parser, leases []lease.Record, now time.Time) 
 			continue
 		}
 		Reconcile(r, parse)
-		if s := deriveStatus(name, r, leases, now); r.Removed.IsZero() || s.Current != nil {
+		if s := d.deriveStatus(name, r); r.Removed.IsZero() || s.Current != nil {
 			statuses = append(statuses, s)
 		}
 	}
 	slices.SortFunc(statuses, func(a, b jobrecord.Status) int { return strings.Compare(a.Name, b.Name) })
 	return statuses
+}
+
+// reader derives the statuses of many jobs.
+type reader struct {
+	leases []lease.Record
+	now    time.Time
+	counts map[jobrecord.Range]int // thousands of paused jobs often owe the same times, and counting them is slow
 }
 
 // view is a job as a reader sees it.
@@ -62,7 +70,8 @@ type view struct {
 	crashed bool // the current run has lost its lease
 }
 
-func deriveStatus(name string, r *jobrecord.Record, leases []lease.Record, now time.Time) jobrecord.Status {
+func (d *reader) deriveStatus(name string, r *jobrecord.Record) jobrecord.Status {
+	leases, now := d.leases, d.now
 	var jobLease lease.Record
 	if rest := leasesFrom(leases, name); len(rest) > 0 && rest[0].Name == name {
 		jobLease = rest[0]
@@ -88,7 +97,7 @@ func deriveStatus(name string, r *jobrecord.Record, leases []lease.Record, now t
 	case jobrecord.KindShards:
 		v.ShardsHeld = countHeld(leases, jobrecord.ShardPrefix(name))
 	case jobrecord.KindCron:
-		v.EveryTime, v.Unfinished, v.UnfinishedDropped = r.EveryTime, r.Unfinished, r.Dropped
+		v.EveryTime, v.Unfinished, v.UnfinishedDropped, v.Owed = r.EveryTime, r.Unfinished, r.Dropped, d.owedTimes(r)
 	}
 	v.addWaitingRuns()
 	v.State = v.state()
@@ -107,7 +116,7 @@ func (v *view) addWaitingRuns() {
 	if !r.Next.IsZero() {
 		v.Next = r.Next.Add(r.Offset())
 	}
-	v.Triggered = slices.ContainsFunc(v.Unfinished, jobrecord.Range.IsRequested)
+	v.Triggered = len(v.requestedRanges()) > 0
 	for _, t := range r.Tasks {
 		switch {
 		case isScheduled(t):
@@ -155,8 +164,13 @@ func (v *view) isLate(t time.Time) bool { return !t.IsZero() && v.now.Sub(t) > j
 
 func (v *view) isOverdue() bool {
 	hasLateTask := v.Kind == jobrecord.KindCron && slices.ContainsFunc(v.record.Tasks, func(t jobrecord.Task) bool { return v.isLate(t.At) })
-	hasLateRange := slices.ContainsFunc(v.Unfinished, func(g jobrecord.Range) bool { return v.isLate(g.Rerun) })
-	return v.isLate(v.Next) || hasLateTask || hasLateRange
+	isStalled := func(g jobrecord.Range) bool { return v.isLate(later(g.Rerun, lastRunEnded(v.record))) }
+	awaitsAttempts := len(v.record.Tasks) >= maxBackfillTasks
+	return v.isLate(v.Next) || hasLateTask || !awaitsAttempts && slices.ContainsFunc(v.requestedRanges(), isStalled)
+}
+
+func (v *view) requestedRanges() []jobrecord.Range {
+	return filter(slices.Concat(v.Unfinished, v.Owed), jobrecord.Range.IsRequested)
 }
 
 // isDone reports whether the latest version of a start-up task has succeeded, or no replica has it any more.

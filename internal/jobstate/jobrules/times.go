@@ -21,8 +21,10 @@ const (
 )
 
 // LateReason says that a run was given up because of CatchUp.
-func (p *Replica) LateReason() string {
-	return fmt.Sprintf("%s%v late", jobrecord.ReasonLate, p.CatchUp)
+func (p *Replica) LateReason() string { return lateReason(p.CatchUp) }
+
+func lateReason(catchUp time.Duration) string {
+	return fmt.Sprintf("%s%v late", jobrecord.ReasonLate, catchUp)
 }
 
 // scheduled returns the first attempt at a time.
@@ -99,6 +101,7 @@ func (c *Change) closeTime(due time.Time, reason string) {
 		first := p.scheduled(p.Next(previous))
 		c.skip(p.Next, first.ScheduledAt, due.Add(-1), c.missedReason(first, reason))
 	}
+	c.assignPeriods(p.Next, due, due)
 	if reason != "" {
 		c.skipOne(due, reason)
 	}
@@ -131,18 +134,23 @@ func (c *Change) supersede(at time.Time) {
 	})
 }
 
-// skip records the times of s from first up to limit as skipped.
+// skip records the open times of s, the record's schedule, from first up to limit as skipped.
 func (c *Change) skip(s lease.Schedule, first, limit time.Time, reason string) {
-	if !first.IsZero() && !first.After(limit) {
-		c.add(jobrecord.Result{
-			Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now,
-			ScheduledAt: first.UTC(), Through: jobrecord.LastTime(s, first, limit), Times: jobrecord.Count(s, first, limit),
-		})
+	if isBy(first, limit) {
+		g := c.rangeBetween(s, first, limit)
+		c.assignPeriods(s, g.From, g.Through)
+		c.skipRange(g, reason)
 	}
 }
 
 func (c *Change) skipOne(at time.Time, reason string) {
-	c.add(jobrecord.Result{Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now, ScheduledAt: at, Through: at, Times: 1})
+	c.skipRange(jobrecord.Range{From: at, Through: at, Times: 1}, reason)
+}
+
+func (c *Change) skipRange(g jobrecord.Range, reason string) {
+	c.add(jobrecord.Result{
+		Outcome: jobrecord.Skipped, Error: reason, Ended: c.Now, ScheduledAt: g.From, Through: g.Through, Times: g.Times, Manual: g.IsRequested(),
+	})
 }
 
 // nextOpenTime returns the first time of s after t that may still run. It passes over times that a replica with a fast

@@ -17,6 +17,7 @@ type user struct {
 	paused    bool
 	switched  bool      // EveryTime was turned on or off
 	canceled  bool      // the current run
+	permanent bool      // the current run has returned a permanent error
 	resumed   bool      // the current run is past its first step
 	endedAt   time.Time // when the function last ended
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended

@@ -120,7 +120,13 @@ func (w *world) compete(i int) bool {
 func (w *world) end(outcome string) bool {
 	o, p := *w.record.Current, w.replicas[w.holder]
 	o.Outcome, o.Ended, w.holder, w.endedAt = outcome, w.now, -1, w.now
-	w.apply(p, func(c *Change) { c.End(o, outcome == jobrecord.Interrupted) })
+	cause := Ordinary
+	if outcome == jobrecord.Interrupted {
+		cause = ByShutdown
+	} else if w.permanent {
+		cause = Permanent
+	}
+	w.apply(p, func(c *Change) { c.End(o, cause) })
 	return true
 }
 

@@ -1,0 +1,67 @@
+package jobrecord
+
+import (
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// maxCounted limits how many times of a range are counted, because a wrong clock can cause billions of them.
+const maxCounted = 100_000
+
+// Range is a series of consecutive times of one schedule.
+type Range struct {
+	From     time.Time `json:"from"`
+	Through  time.Time `json:"through"` // inclusive
+	Times    int       `json:"times"`   // their number
+	Schedule string    `json:"schedule,omitempty"`
+	Zone     string    `json:"zone,omitempty"`
+	Rerun    time.Time `json:"rerun,omitzero"` // when an operator asked to run all of them again; zero if none has
+}
+
+// Spans reports whether t lies within the bounds of g.
+func (g Range) Spans(t time.Time) bool { return !t.Before(g.From) && !t.After(g.Through) }
+
+// IsRequested reports whether an operator has asked to run the times of g.
+func (g Range) IsRequested() bool { return !g.Rerun.IsZero() }
+
+// CountTimes returns the number of times in ranges.
+func CountTimes(ranges []Range) (n int) {
+	for _, g := range ranges {
+		n += g.Times
+	}
+	return n
+}
+
+// Parser returns the schedule that a range names, or nil if this process cannot evaluate it.
+type Parser func(Range) lease.Schedule
+
+// IsTimeOf reports whether t is a time of s, which may be nil.
+func IsTimeOf(s lease.Schedule, t time.Time) bool { return s != nil && s(t.Add(-1)).Equal(t) }
+
+// LastTime returns the last time of s from first, which is one of its times, up to limit.
+func LastTime(s lease.Schedule, first, limit time.Time) time.Time {
+	if last := slotmark.LatestDue(s, first, limit); !last.IsZero() && !last.After(limit) {
+		return last.UTC()
+	}
+	return first.UTC()
+}
+
+// Count returns the number of times of s from first up to limit, but at most 100,000.
+func Count(s lease.Schedule, first, limit time.Time) (n int) {
+	for t := first; !t.IsZero() && !t.After(limit) && n < maxCounted; t = s(t) {
+		n++
+	}
+	return n
+}
+
+// PreviousTime returns the last time of s before t, or t if there is none within 60 years.
+func PreviousTime(s lease.Schedule, t time.Time) time.Time {
+	for back := time.Second; back < 100*365*24*time.Hour; back *= 2 {
+		if first := s(t.Add(-back - 1)); !first.IsZero() && first.Before(t) {
+			return LastTime(s, first, t.Add(-1))
+		}
+	}
+	return t
+}

@@ -1,0 +1,113 @@
+package jobrules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// The periods of a job have no gap and no overlap, whichever schedules its times come from. Times are closed in order, each
+// by one atomic change, and that change gives the time the period from Record.PeriodEnd and then advances that field.
+//
+// A period never changes while the job owes its time. The record stores it for the current run and for each task. A range
+// tells it by its schedule, and where that would give another result, the stored period stays.
+
+// assignPeriods gives periods to the times of s from first through last, which are being closed.
+func (c *Change) assignPeriods(s lease.Schedule, first, last time.Time) {
+	r := c.Record
+	start := r.PeriodEnd
+	if isInOrder := !start.IsZero() && start.Before(first); !isInOrder { // the job's first time, or a fast clock has closed a later one
+		start = jobrecord.PreviousTime(s, first)
+	}
+	c.storePeriod(start, first)
+	r.PeriodEnd = later(r.PeriodEnd, last.UTC())
+}
+
+// storePeriod stores a period, unless its time has one.
+func (c *Change) storePeriod(start, end time.Time) {
+	if _, stored := c.Record.StoredPeriodStart(end); !stored {
+		c.Record.Periods = append(c.Record.Periods, jobrecord.Period{Start: start.UTC(), End: end.UTC()})
+	}
+}
+
+// keepPeriod stores the period of a closed time or a trigger, before it leaves the range that tells that period.
+func (c *Change) keepPeriod(t jobrecord.Task) {
+	if _, stored := c.Record.StoredPeriodStart(t.ScheduledAt); !stored {
+		c.storePeriod(c.derivePeriodStart(t), t.ScheduledAt)
+	}
+}
+
+func (c *Change) derivePeriodStart(t jobrecord.Task) time.Time {
+	r, at := c.Record, t.ScheduledAt
+	if t.Reason == jobrecord.Triggered {
+		return at
+	}
+	if s := c.scheduleOfRangeWith(at, slices.Concat(r.Unfinished, r.Deferred, r.Backfill)); s != nil {
+		return jobrecord.PreviousTime(s, at)
+	}
+	if s := c.replica.RecordedSchedule(r); jobrecord.IsTimeOf(s, at) {
+		return jobrecord.PreviousTime(s, at)
+	}
+	if t.Manual && c.wasTrigger(at) {
+		return at
+	}
+	return jobrecord.PreviousTime(c.replica.Next, at)
+}
+
+// wasTrigger tells a trigger from a time of a former schedule. Without a history, a trigger's time shows by its milliseconds.
+func (c *Change) wasTrigger(at time.Time) bool {
+	if !isInHistory(c.Record, at) {
+		return at.Nanosecond() != 0
+	}
+	return !slices.ContainsFunc(c.Record.Recent, func(o jobrecord.Result) bool { return !o.Manual && isBoundOf(o, at) })
+}
+
+// scheduleOfRangeWith returns the schedule of the first range that has the given time, or nil if no schedule is known for it.
+func (c *Change) scheduleOfRangeWith(at time.Time, ranges []jobrecord.Range) lease.Schedule {
+	for _, g := range ranges {
+		if !g.Spans(at) {
+			continue
+		}
+		if s, known := c.Record.ScheduleOf(g); known && jobrecord.IsTimeOf(s, at) {
+			return s
+		}
+	}
+	return nil
+}
+
+// prunePeriods forgets the stored periods that are no longer needed. Call it last in an event, because a time that is moving
+// from one state to another appears to have none.
+func (c *Change) prunePeriods() {
+	r := c.Record
+	r.Periods = slices.DeleteFunc(r.Periods, func(p jobrecord.Period) bool { return !r.IsActive(p.End) && !c.isIrregular(p) })
+}
+
+// isIrregular reports whether p belongs to a time in a range whose schedule would give it another period.
+func (c *Change) isIrregular(p jobrecord.Period) bool {
+	r := c.Record
+	ranges := filter(slices.Concat(r.Unfinished, r.Deferred), func(g jobrecord.Range) bool { return r.Contains(g, p.End) })
+	s := c.scheduleOfRangeWith(p.End, ranges)
+	followsSchedule := jobrecord.IsTimeOf(s, p.Start) && s(p.Start).Equal(p.End)
+	return len(ranges) > 0 && !followsSchedule
+}
+
+// reconcilePeriodEnd advances Record.PeriodEnd to the latest scheduled time that the record shows. Earlier releases close
+// times without it, and a healthy record leaves it to its last success.
+func reconcilePeriodEnd(r *jobrecord.Record) {
+	see := func(o *jobrecord.Result) {
+		if o != nil && !o.Manual {
+			r.PeriodEnd = later(r.PeriodEnd, later(o.ScheduledAt, o.Through))
+		}
+	}
+	see(r.Current)
+	see(r.LastSuccess)
+	see(r.LastFailure)
+	for i := range r.Recent {
+		see(&r.Recent[i])
+	}
+	for _, t := range r.Tasks {
+		see(&jobrecord.Result{ScheduledAt: t.ScheduledAt, Manual: t.Manual})
+	}
+}

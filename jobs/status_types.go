@@ -1,0 +1,112 @@
+package jobs
+
+import "github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+
+// Status is the state of a job, as "raftlease jobs -o json" prints it. Its times are in UTC, and come from the clocks of
+// the replicas. A field that does not apply is zero. The fields are:
+//
+//	Name     string
+//	Kind     string   // one of the Kind constants
+//	State    string   // the first of the State constants that applies
+//	Problems []string // why the job needs attention: a State constant, ProblemConflict or ProblemUnfinished
+//	Holder   string   // the owner of the job's lease; empty for shards
+//	URL      string   // the holder's Config.URL
+//	Conflict string   // another definition of the job, if replicas have disagreed for ten minutes or more
+//
+//	Schedule     string      // the cron expression
+//	Zone         string      // its time zone
+//	OffsetMillis int64       // the delay that Options.Jitter adds to each time
+//	EveryTime    bool        // as in Options
+//	Next         time.Time   // the next time, including that delay; in the past if it is late
+//	Upcoming     []time.Time // Next and the two times after it; only in a result of Get
+//	RetryAt      time.Time   // when the next attempt or restart is due
+//	Triggered    bool        // a run that an operator has requested has not started yet
+//	Restarting   bool        // a run that a shutdown has interrupted waits for its restart
+//	PausedSince  time.Time
+//	PausedUntil  time.Time   // zero if the pause has no limit
+//
+//	Owed              []Range // the missed times that EveryTime will run, and the rest of each backfill; the oldest first
+//	Unfinished        []Range // the times that have an outcome but no success; at most 100 ranges, the oldest first
+//	UnfinishedDropped int     // the number of such times for which the record had no room
+//
+//	Shards     int
+//	ShardsHeld int
+//
+//	Current     *Result  // the run in progress; nil for shards
+//	LastSuccess *Result
+//	LastFailure *Result  // failed, crashed, canceled or, except in a loop, interrupted
+//	Recent      []Result // up to 8, the newest first
+//	Counts      Counts
+type Status = jobrecord.Status
+
+// Result describes one call of a job's function, or a series of skipped times. The fields are:
+//
+//	Outcome     string    // one of the Outcome constants; empty while the function runs
+//	Error       string    // why the outcome is not success; cut in the middle to 512 bytes; may contain control characters
+//	ScheduledAt time.Time // as in Run, but in UTC; for a skip, the first time
+//	Through     time.Time // for a skip, the last time
+//	Times       int       // for a skip, the number of times
+//	Manual      bool      // as in Run
+//	Attempt     int       // as in Run
+//	Shard       string    // the number of the shard
+//	Version     string    // of a start-up task
+//	Replica     string    // the Config.Replica that ran it
+//	Token       uint64    // the fencing token of the run
+//	Started     time.Time
+//	Ended       time.Time // for a crash or a skip, when it was recorded
+type Result = jobrecord.Result
+
+// Range is a series of consecutive times of one schedule. The fields are:
+//
+//	From     time.Time // the first time
+//	Through  time.Time // the last time
+//	Times    int       // their number, counted up to 100,000
+//	Schedule string    // the cron expression that has these times
+//	Zone     string
+//	Rerun    time.Time // when an operator asked to run them; zero if none has
+type Range = jobrecord.Range
+
+// Counts holds the number of each outcome since the job was registered, in the uint64 fields Succeeded, Failed, Interrupted,
+// Crashed, Skipped and Canceled. Each attempt and each skipped time counts once.
+type Counts = jobrecord.Counts
+
+// The kinds of job, in Status.Kind and Run.Kind.
+const (
+	KindCron    = jobrecord.KindCron
+	KindLoop    = jobrecord.KindLoop
+	KindShards  = jobrecord.KindShards
+	KindStartup = jobrecord.KindStartup
+)
+
+// The states of a job. If several apply, Status.State is the first.
+const (
+	StateUnreadable = jobrecord.StateUnreadable // the record is damaged or from a newer version; LastFailure has the reason
+	StateHung       = jobrecord.StateHung       // a run has not ended a minute after its timeout or cancellation
+	StatePaused     = jobrecord.StatePaused
+	StateCrashed    = jobrecord.StateCrashed // a run has lost its lease, and no replica has taken over yet
+	StateRunning    = jobrecord.StateRunning
+	StateUnheld     = jobrecord.StateUnheld   // a loop, or at least one shard, has no holder
+	StateOverdue    = jobrecord.StateOverdue  // a run that is due has waited for over a minute
+	StateRetrying   = jobrecord.StateRetrying // another attempt or a restart will follow
+	StateDone       = jobrecord.StateDone     // the latest version of a start-up task has succeeded
+	StateSkipped    = jobrecord.StateSkipped  // the latest scheduled time was later than Options.CatchUp
+	StateCanceled   = jobrecord.StateCanceled // an operator ended the last run
+	StateFailed     = jobrecord.StateFailed   // the last run, or the latest scheduled time, did not succeed
+	StateIdle       = jobrecord.StateIdle
+)
+
+// The entries of Status.Problems that are not states.
+const (
+	ProblemConflict   = jobrecord.ProblemConflict   // the replicas disagree about the job's definition
+	ProblemUnfinished = jobrecord.ProblemUnfinished // a job with Options.EveryTime has a time that only a rerun can finish
+)
+
+// The outcomes in Result.Outcome.
+const (
+	OutcomeSucceeded   = jobrecord.Succeeded   // the function returned nil before its context ended
+	OutcomeFailed      = jobrecord.Failed      // the function returned an error, panicked or exceeded its timeout
+	OutcomeInterrupted = jobrecord.Interrupted // a shutdown, handover, pause or lost lease ended the function's context
+	OutcomeCrashed     = jobrecord.Crashed     // the lease ended before the replica recorded an outcome
+	OutcomeSkipped     = jobrecord.Skipped     // the function was not called; Result.Error is the reason
+	OutcomeCanceled    = jobrecord.Canceled    // an operator ended the run
+)
