@@ -114,8 +114,9 @@ func expandPlaceholders(text string, args []any) (string, []any) {
 	parts := strings.Split(text, "?")
 	used := make([]any, 0, len(parts)-1)
 	for i, part := range parts[1:] {
-		used = append(used, args[part[0]-'1'])
-		parts[i+1] = part[1:]
+		parts[i+1] = strings.TrimLeft(part, "0123456789")
+		position, _ := strconv.Atoi(strings.TrimSuffix(part, parts[i+1]))
+		used = append(used, args[position-1])
 	}
 	return strings.Join(parts, "?"), used
 }
