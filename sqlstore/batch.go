@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -16,7 +17,7 @@ import (
 // rowdata.WithBatching take part.
 //
 // A batch changes no rule: each of its rows is written under the conditions of the single statement, which make a write
-// harmless if it is executed late or twice. So a batch is only a first try. If it fails in any way, each call sends its single
+// harmless if it is executed late or twice. So a batch is only a first try. If it fails, each call sends its single
 // statement, and gets an error of its own.
 const (
 	// maxBatchRows and maxBatchBytes bound a batch, and with it the time for which its rows are locked.
@@ -31,14 +32,18 @@ const (
 	batchLinger = 3 * time.Millisecond
 
 	// batchTimeout is how long the calls of a batch wait for its response. It is short, because a dead connection or a slow
-	// trigger on one row delays them all.
+	// trigger on one row delays them all. The cause may also be an overload, which single statements would make worse. So
+	// the calls first join another batch, which gets twice the time.
 	batchTimeout = 2 * time.Second
 
 	// maxSingles bounds the statements that follow failed batches, which leaves connections for renewals.
 	maxSingles = 8
 )
 
-var errRowLocked = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
+var (
+	errBatchTimeout = errors.New("the batch has timed out")
+	errRowLocked    = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
+)
 
 // batchKind is one kind of statement, with the calls that wait for it.
 type batchKind struct {
@@ -53,6 +58,7 @@ type batchRequest struct {
 	ctx     context.Context
 	args    []any // those of the single statement; the first is the lease's name
 	queued  time.Time
+	timeout time.Duration // its batch gets at least this long
 	done    chan struct{} // closed when the batch has ended
 	sent    bool          // guarded by batcher.mu
 	err     error         // of the whole batch
@@ -85,8 +91,8 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 	if kind == nil || !rowdata.IsBatching(ctx) {
 		return nil, single()
 	}
-	for delay := (backoff{}); ; {
-		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{})}
+	for delay, timeout := (backoff{}), batchTimeout; ; {
+		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), timeout: timeout, done: make(chan struct{})}
 		if err := c.batcher.await(kind, r); err != nil {
 			return nil, err
 		}
@@ -95,7 +101,11 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 			if errors.Is(r.err, lease.ErrClosed) {
 				return nil, r.err
 			}
-			break
+			if timeout > batchTimeout || !errors.Is(r.err, errBatchTimeout) {
+				break
+			}
+			timeout *= 2
+			continue
 		}
 		if !r.locked {
 			return r, nil
@@ -171,8 +181,15 @@ func (b *batcher) send() {
 		if kind == nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), batchTimeout)
+		var timeout time.Duration
+		for _, r := range requests {
+			timeout = max(timeout, r.timeout)
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		err := b.store.runAttempt(ctx, func(ctx context.Context) error { return kind.execute(ctx, requests) })
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", errBatchTimeout, err)
+		}
 		cancel()
 		for _, r := range requests {
 			r.err = err

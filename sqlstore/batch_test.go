@@ -86,7 +86,7 @@ func TestBatch_BurstSharesFewStatementsAndConnections(t *testing.T) {
 	})
 }
 
-// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own continue alone.
+// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own join another one.
 func TestBatch_WithoutAResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := new(batchDB)
@@ -103,10 +103,23 @@ func TestBatch_WithoutAResponse(t *testing.T) {
 		if took := releaseMany(t, s, 10); took > batchLinger {
 			t.Errorf("later calls took %v", took)
 		}
-		if took := <-first; took != batchTimeout+time.Millisecond {
+		if took := <-first; took != batchTimeout {
 			t.Errorf("the call of the batch took %v", took)
 		}
 	})
+}
+
+// A slow server gets no more statements. If one row makes every batch hang, the calls continue alone.
+func TestBatch_Slow(t *testing.T) {
+	for duration, wantSingles := range map[time.Duration]int64{3 * batchTimeout / 2: 0, time.Hour: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &batchDB{onBatch: respondAfter(duration, noRows)}
+			releaseMany(t, db.newStore(t), 1)
+			if db.batches.Load() != 2 || db.singles.Load() != wantSingles {
+				t.Errorf("batches of %v: %d batches and %d single statements", duration, db.batches.Load(), db.singles.Load())
+			}
+		})
+	}
 }
 
 func TestBatch_FailureIsFollowedByBoundedSingleStatements(t *testing.T) {
