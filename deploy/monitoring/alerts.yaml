@@ -65,8 +65,8 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.job }}: lease data would be lost if all replicas stopped"
-      description: The data is too large to be saved in the cluster record. Delete unused data, or use persistent volumes.
+      summary: "{{ $labels.job }}: lease data is near or above the limit of what is saved when all replicas stop"
+      description: Above the limit, a stop of all replicas loses the data. Delete unused data, or use persistent volumes.
   - alert: RaftleaseSettingsDiffer
     expr: max by (job) (raftlease_warning{kind="settings"}) > 0
     for: 15m
