@@ -2,6 +2,7 @@ package jobs_test
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func nightly(ctx context.Context, store jobs.Store, report func(context.Context,
 	r.Cron("nightly-report", "CRON_TZ=Europe/Berlin 30 2 * * *", func(ctx context.Context, run *jobs.Run) error {
 		return report(ctx, run.ScheduledAt)
 	}, jobs.Options{
-		Attempts: 8, Backoff: time.Minute, Timeout: time.Hour,
+		Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute, Timeout: time.Hour,
 		Restartable: true,
 	})
 	return r.Run(ctx)
@@ -58,7 +59,7 @@ func TestNightly_SurvivesDeployments(t *testing.T) {
 			return ctx.Err()
 		}
 		time.Sleep(89 * time.Minute) // until 02:29 in Berlin
-		for _, minutes := range []time.Duration{2, 2, 2, 2, 2, 2, 2, 2, 2, 60} {
+		for _, minutes := range []time.Duration{2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 60} {
 			ctx, stop := context.WithTimeout(t.Context(), minutes*time.Minute)
 			s.must(nightly(ctx, s.store, report))
 			if deadline, _ := ctx.Deadline(); time.Since(deadline) > 30*time.Second {
@@ -67,8 +68,25 @@ func TestNightly_SurvivesDeployments(t *testing.T) {
 			stop()
 		}
 		s.wantEvents("reported")
-		s.wantStatus("nightly-report", "idle {1 0 9 0 0}")
+		s.wantStatus("nightly-report", "idle {1 0 11 0 0}")
 	})
+}
+
+func TestNightly_OutlastsAnOutageOfAnHour(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		ctx, stop := context.WithTimeout(t.Context(), day)
+		defer stop()
+		s.must(nightly(ctx, s.store, func(_ context.Context, at time.Time) error { return providerDownFor(time.Hour+time.Minute, at) }))
+		s.wantStatus("nightly-report", "idle {1 8 0 0 0}")
+	})
+}
+
+// providerDownFor returns an error until d has passed since start.
+func providerDownFor(d time.Duration, start time.Time) error {
+	if time.Since(start) < d {
+		return errors.New("503 Service Unavailable")
+	}
+	return nil
 }
 
 func exporter(exportBatch func(ctx context.Context, cursor []byte) ([]byte, error)) jobFunc {
@@ -104,5 +122,35 @@ func TestExport_RepeatsNoBatchAfterADeployment(t *testing.T) {
 		sleepUntil(150 * time.Minute)
 		s.wantEvents("batch 1", "batch 2", "batch 3", "batch 4")
 		s.wantStatus("export", "idle {2 0 1 0 0}")
+	})
+}
+
+func invoices(r *jobs.Runner, bill func(ctx context.Context, start, end time.Time) error) {
+	r.Cron("invoices", "0 3 * * *", func(ctx context.Context, run *jobs.Run) error {
+		return bill(ctx, run.PeriodStart, run.ScheduledAt) // the orders with start <= created < end
+	}, jobs.Options{
+		EveryTime: true, CatchUp: 72 * time.Hour,
+		Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute, Restartable: true,
+	})
+}
+
+func backfill(ctx context.Context, store jobs.Store) (int, error) {
+	times, err := jobs.RerunRange(ctx, store, "invoices", time.Now().AddDate(0, 0, -7), time.Now())
+	return times, err
+}
+
+func TestInvoices_BackfillBillsLastWeek(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(2, func(r *jobs.Runner, _ string) {
+			invoices(r, func(_ context.Context, start, end time.Time) error {
+				s.recordEvent("%d-%d", start.Day(), end.Day())
+				return nil
+			})
+		})
+		if times, err := backfill(t.Context(), s.store); times != 7 || err != nil {
+			t.Fatalf("the backfill has %d times and the error %v, want 7", times, err)
+		}
+		sleepUntil(day)
+		s.wantEvents("24-25", "25-26", "26-27", "27-28", "28-29", "29-30", "30-31", "31-1")
 	})
 }

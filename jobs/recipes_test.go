@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -75,8 +76,13 @@ func TestNightly_ReportsOnceANight(t *testing.T) {
 	})
 }
 
+type billFunc = func(ctx context.Context, tenant string, start, end time.Time) error
+
 // tenantUpdater returns the function that makes r follow a table of tenants.
-func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Context) (map[string]string, error), invoice jobFunc) func(context.Context) error {
+func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Context) (map[string]string, error), bill billFunc) func(context.Context) error {
+	invoice := func(ctx context.Context, run *jobs.Run) error {
+		return bill(ctx, strings.TrimPrefix(run.Name, "invoices/"), run.PeriodStart, run.ScheduledAt)
+	}
 	var known map[string]string // the expression of each job that may exist, by name
 	update := func(ctx context.Context) error {
 		if known == nil { // finds the tenants that were deleted while no replica ran
@@ -100,7 +106,7 @@ func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Cont
 			}
 			options := jobs.Options{
 				EveryTime: true, CatchUp: 72 * time.Hour, Jitter: 10 * time.Minute,
-				Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Restartable: true,
+				Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute, Timeout: time.Hour, Restartable: true,
 			}
 			if err := r.SetCron(name, expression, invoice, options); err != nil {
 				errs = append(errs, err) // one bad expression must not stop the other tenants
@@ -127,15 +133,15 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		var table map[string]string
 		readTable := func(context.Context) (map[string]string, error) { return table, nil }
-		invoice := func(_ context.Context, run *jobs.Run) error {
-			s.recordEvent("%s %s", run.ScheduledAt.Format("15:04"), run.Name)
+		bill := func(_ context.Context, tenant string, start, end time.Time) error {
+			s.recordEvent("%s-%s %s", start.Format("15:04"), end.Format("15:04"), tenant)
 			return nil
 		}
 		var updates []func(context.Context) error
 		start := func() {
 			updates = nil
 			s.startReplicas(2, func(r *jobs.Runner, _ string) {
-				updates = append(updates, tenantUpdater(s.store, r, readTable, invoice))
+				updates = append(updates, tenantUpdater(s.store, r, readTable, bill))
 			})
 		}
 		// followForAnHour lets the replicas read the table 30 s apart. It then checks which jobs exist.
@@ -158,25 +164,25 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 		start()
 		table = map[string]string{"invoices/acme": "15 * * * *", "invoices/bolt": "30 * * * *"}
 		followForAnHour(nil, "invoices/acme", "invoices/bolt")
-		s.wantEvents("00:15 invoices/acme", "00:30 invoices/bolt")
+		s.wantEvents("23:15-00:15 acme", "23:30-00:30 bolt")
 
 		table = map[string]string{"invoices/acme": "45 * * * *", "invoices/core": "15 * * * *", "invoices/typo": "61 * * * *"}
 		followForAnHour(lease.ErrInvalid, "invoices/acme", "invoices/core")
-		s.wantEvents("01:15 invoices/core", "01:45 invoices/acme")
+		s.wantEvents("00:15-01:15 core", "00:15-01:45 acme")
 
 		s.stopAll()
 		table = map[string]string{"invoices/core": "15 * * * *"}
 		start()
 		followForAnHour(nil, "invoices/core")
-		s.wantEvents("02:15 invoices/core")
+		s.wantEvents("01:15-02:15 core")
 
 		// An empty expression is an error, both for a new tenant and for one that keeps its previous schedule.
 		table = map[string]string{"invoices/core": "15 * * * *", "invoices/blank": ""}
 		followForAnHour(lease.ErrInvalid, "invoices/core")
-		s.wantEvents("03:15 invoices/core")
+		s.wantEvents("02:15-03:15 core")
 		table = map[string]string{"invoices/core": ""}
 		followForAnHour(lease.ErrInvalid, "invoices/core")
-		s.wantEvents("04:15 invoices/core")
+		s.wantEvents("03:15-04:15 core")
 	})
 }
 
@@ -185,17 +191,31 @@ func TestTenants_MissedNightsRunAfterAnOutage(t *testing.T) {
 		readTable := func(context.Context) (map[string]string, error) {
 			return map[string]string{"invoices/acme": "0 3 * * *"}, nil
 		}
-		invoice := func(_ context.Context, run *jobs.Run) error {
-			s.recordEvent("%s", run.ScheduledAt.Format("Jan 2"))
+		bill := func(_ context.Context, _ string, _, end time.Time) error {
+			s.recordEvent("%s", end.Format("Jan 2"))
 			return nil
 		}
 		for range 2 {
-			s.startReplicas(2, func(r *jobs.Runner, _ string) { s.must(tenantUpdater(s.store, r, readTable, invoice)(t.Context())) })
+			s.startReplicas(2, func(r *jobs.Runner, _ string) { s.must(tenantUpdater(s.store, r, readTable, bill)(t.Context())) })
 			time.Sleep(time.Minute)
 			s.stopAll()
 			time.Sleep(72 * time.Hour)
 		}
 		s.wantEvents("Jan 1", "Jan 2", "Jan 3")
+	})
+}
+
+func TestTenants_OutlastAnOutageOfAnHour(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		readTable := func(context.Context) (map[string]string, error) {
+			return map[string]string{"invoices/acme": "0 3 * * *"}, nil
+		}
+		bill := func(_ context.Context, _ string, _, end time.Time) error { return providerDownFor(75*time.Minute, end) }
+		s.startReplicas(2, func(r *jobs.Runner, _ string) { s.must(tenantUpdater(s.store, r, readTable, bill)(t.Context())) })
+		sleepUntil(day)
+		if status := s.status("invoices/acme"); status.Counts.Succeeded != 1 || len(status.Problems) > 0 {
+			t.Errorf("the job has the counts %+v and the problems %q, want a success", status.Counts, status.Problems)
+		}
 	})
 }
 
