@@ -1,5 +1,5 @@
-// Package jobrecord defines the record that package jobs stores for each job, and derives a job's
-// status from it. It does not import the cron parser, so a node can show jobs without compiling it.
+// Package jobrecord defines the record that package jobs stores for each job, and the status that operators
+// see. It does not import the cron parser, so a node can show jobs without compiling it.
 //
 // The record is JSON, stored as the data of a companion lease: the job's name followed by [Suffix].
 // Package jobrules decides how it changes.

@@ -34,7 +34,10 @@ func (c *Change) RerunRange(from, through time.Time) (int, error) {
 		return 0, err
 	}
 	g, open := c.rangeBetween(s, s(from.Add(-1)), through), c.firstTimeWithoutOutcome()
-	r.Take(&r.Backfill, from, through)
+	replaced := filter(r.Backfill, func(old jobrecord.Range) bool { return old.Schedule == g.Schedule && old.Zone == g.Zone })
+	r.Backfill = filter(r.Backfill, func(old jobrecord.Range) bool { return !slices.Contains(replaced, old) })
+	r.Take(&replaced, from, through) // g has these times again, but not those of a former schedule
+	r.Backfill = append(r.Backfill, replaced...)
 	switch {
 	case g.Times == 0:
 		return 0, invalid("range", c.formatTime(from)+" through "+c.formatTime(through), "one with "+c.describeSchedule(through))
@@ -65,13 +68,14 @@ func (c *Change) checkBackfillBounds(from, through time.Time) error {
 	return nil
 }
 
-// requireSchedule returns the record's schedule, or an error if this process cannot evaluate it.
+// requireSchedule returns the record's schedule, or an error if this process cannot evaluate it. It can also get other times
+// than the replicas do, if the job's zone is their local one.
 func (c *Change) requireSchedule() (lease.Schedule, error) {
 	r := c.Record
-	if s := c.replica.parse(jobrecord.Range{Schedule: r.Schedule, Zone: r.Zone}); s != nil {
+	if s := c.replica.parse(jobrecord.Range{Schedule: r.Schedule, Zone: r.Zone}); jobrecord.IsTimeOf(s, r.Next) {
 		return s, nil
 	}
-	return nil, invalid("zone", r.Zone, "one that this process has too, to find the times of the schedule")
+	return nil, invalid("zone", r.Zone, "one in which this process gets the same times as the replicas; set TZ to theirs, or install tzdata")
 }
 
 // rangeBetween returns the times of s, the record's schedule, from first up to limit.

@@ -75,10 +75,7 @@ func (c *Change) define(start time.Time) {
 	r, p := c.Record, c.replica
 	if r.Kind != p.Kind {
 		c.dropTasks(reasonReplaced, func(jobrecord.Task) bool { return true })
-		for _, g := range r.Take(&r.Deferred, time.Time{}, endOfTime) {
-			c.skipRange(g, reasonReplaced)
-		}
-		r.Backfill = nil
+		c.dropRanges()
 		r.HadShards = r.HadShards || r.Kind == jobrecord.KindShards
 	}
 	if r.Kind == jobrecord.KindStartup && p.Kind != jobrecord.KindStartup {
@@ -94,6 +91,15 @@ func (c *Change) define(start time.Time) {
 	c.prunePeriods()
 }
 
+// dropRanges gives up the times that wait in ranges.
+func (c *Change) dropRanges() {
+	r := c.Record
+	for _, g := range r.Take(&r.Deferred, time.Time{}, endOfTime) {
+		c.skipRange(g, reasonReplaced)
+	}
+	r.Backfill = nil
+}
+
 // Rival names what in the record does not describe this replica's release, and returns how long to tolerate it. The key is
 // empty if there is nothing, and changes when the rival's writer shows that it still runs.
 func (p *Replica) Rival(r *jobrecord.Record, now time.Time) (key string, patience time.Duration) {
@@ -105,10 +111,10 @@ func (p *Replica) Rival(r *jobrecord.Record, now time.Time) (key string, patienc
 		if r.IsMaintained() {
 			return Describe(r), RivalPatience
 		}
-	case p.Kind == jobrecord.KindCron || p.Kind == jobrecord.KindLoop || p.Kind == jobrecord.KindStartup && !p.HasSucceeded(r):
+	case p.competes(r):
 	case r.Current != nil: // this replica does not compete for the lease, but may have to record a crash
 		return fmt.Sprint("running ", r.Current.Token), RivalPatience
-	case p.Kind == jobrecord.KindStartup && r.LastRunFailed() && r.LastFailure.Version != p.Version:
+	case p.otherVersionFailedLast(r):
 		if t, waits := r.TaskFor(time.Time{}); waits {
 			patience = max(later(t.At, t.RetryAt).Sub(now), 0)
 		}
@@ -117,11 +123,21 @@ func (p *Replica) Rival(r *jobrecord.Record, now time.Time) (key string, patienc
 	return "", 0
 }
 
+// competes reports whether the replica competes for the job's own lease.
+func (p *Replica) competes(r *jobrecord.Record) bool {
+	if p.Kind == jobrecord.KindStartup {
+		return !p.HasSucceeded(r)
+	}
+	return p.Kind == jobrecord.KindCron || p.Kind == jobrecord.KindLoop
+}
+
+func (p *Replica) otherVersionFailedLast(r *jobrecord.Record) bool {
+	return p.Kind == jobrecord.KindStartup && r.LastRunFailed() && r.LastFailure.Version != p.Version
+}
+
 // Displace removes a rival that has stood for long enough, unless its replicas are at work.
 func (c *Change) Displace() {
 	r, p := c.Record, c.replica
-	dueAt := r.Next.Add(r.Offset())
-	isDue := !r.Next.IsZero() && !dueAt.After(c.Now) && !p.HasSchedule(r)
 	switch {
 	case !r.Removed.IsZero():
 		r.Removed = time.Time{}
@@ -129,13 +145,23 @@ func (c *Change) Displace() {
 		if p.Kind == jobrecord.KindStartup && r.Current == nil && r.LastRunFailed() {
 			r.Abandoned, r.Tasks = r.LastFailure.Token, nil
 		}
-	case r.Current != nil && r.Current.Replica == p.Name:
-		c.takeOver()
-	case r.Current != nil && r.Kind != p.Kind:
-	case isDue && (p.Kind == jobrecord.KindCron || c.Now.Sub(dueAt) < p.TTL): // for a cron job, shareSchedule decides
-	default:
+	case !c.isRivalAtWork():
 		c.takeOver()
 	}
+}
+
+// isRivalAtWork reports whether a replica with the record's definition runs another kind of job, or is about to start a time.
+func (c *Change) isRivalAtWork() bool {
+	r, p := c.Record, c.replica
+	dueAt := r.Next.Add(r.Offset())
+	isDue := !r.Next.IsZero() && !dueAt.After(c.Now) && !p.HasSchedule(r)
+	switch {
+	case r.Current != nil && r.Current.Replica == p.Name:
+		return false
+	case r.Current != nil && r.Kind != p.Kind:
+		return true
+	}
+	return isDue && (p.Kind == jobrecord.KindCron || c.Now.Sub(dueAt) < p.TTL) // for a cron job, shareSchedule decides
 }
 
 // shareSchedule reports whether the replica may close a time of its own schedule. When a time of another schedule in the
@@ -153,7 +179,7 @@ func (c *Change) shareSchedule() bool {
 		}
 		return true
 	}
-	if len(r.Recent) > 0 && !r.Recent[0].Ended.After(c.Now) && r.Recent[0].Replica != p.Name {
+	if otherRanLast := len(r.Recent) > 0 && r.Recent[0].Replica != p.Name; otherRanLast && !r.Recent[0].Ended.After(c.Now) {
 		idleSince = later(idleSince, r.Recent[0].Ended)
 	}
 	if left := idleSince.Add(max(p.TTL, MaxTurn)).Sub(c.Now); left > 0 {

@@ -106,7 +106,7 @@ func (d *reader) openTimes(r *jobrecord.Record, expired, now time.Time) jobrecor
 	}
 	g := rangeOf(r, jobrecord.Result{ScheduledAt: r.Next})
 	s := r.Parse(jobrecord.Range{From: cmp.Or(r.PeriodEnd, r.Next), Through: r.Next, Times: 2, Schedule: r.Schedule, Zone: r.Zone})
-	if s == nil {
+	if !jobrecord.IsTimeOf(s, r.Next) {
 		return g
 	}
 	if !g.From.After(expired) {

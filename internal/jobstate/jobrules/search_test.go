@@ -165,7 +165,7 @@ func (w *world) appendKey(key []byte) []byte {
 	var replicas []string
 	for i, p := range w.replicas {
 		key = key[:0]
-		add(w.isChanged(i), w.holder == i, w.sawCancel[i], p.maxFailures, p.version(r).Canceled > p.knownToken)
+		add(w.isChanged(i), w.holder == i, w.sawCancel[i], p.maxFailures, max(p.version(r).Canceled, p.version(r).GaveUp) > p.knownToken)
 		if p.Next != nil {
 			add(p.Next(later(p.JoinedAt, closed)), !p.HasSchedule(r) && len(r.Recent) > 0 && r.Recent[0].Replica != p.Name && r.Recent[0].Ended.Equal(w.now))
 		}
@@ -176,10 +176,11 @@ func (w *world) appendKey(key []byte) []byte {
 	add(r.Schedule, r.Next, closed, r.Current == nil && len(r.Recent) > 0 && r.Recent[0].Manual, w.options.EveryTime)
 	add(len(r.Checkpoint) == 0, string(r.Checkpoint) == w.shared, w.shared == "", w.lastFailed, w.private, w.switched)
 	for _, k := range w.works {
-		if k.version == "" && !k.owed && !k.unfinished && !k.requested && k.attempt == 0 && !r.IsRunning(k.at) {
+		if k.version == "" && !k.owed && !k.unfinished && !k.requested && !k.backfilled && k.attempt == 0 && !r.IsRunning(k.at) {
 			continue
 		}
-		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.restartsFromStep, k.requested, k.marked, k.sawPause)
+		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.restartsFromStep, k.requested, k.marked, k.sawPause, k.backfilled)
+		add(k.periodStart, w.periodStartOf(k))
 		if !k.succeeded {
 			add(string(r.Checkpoint) == k.step(), w.shared == k.step(), k.own == k.step(), k.own == "")
 		}
@@ -191,8 +192,15 @@ func (w *world) appendKey(key []byte) []byte {
 		add(t.Reason, t.ScheduledAt, t.Manual, t.Attempt, t.At)
 	}
 	for _, g := range r.Unfinished {
-		add("range", g.From, g.Through, g.IsRequested())
+		add("range", g.From, g.Through, g.Schedule, g.IsRequested())
 	}
+	for _, g := range r.Backfill {
+		add("backfill", g.From, g.Through, g.Schedule)
+	}
+	for _, p := range r.Periods {
+		add("period", p.Start, p.End)
+	}
+	add(r.PeriodEnd, w.periodStartOf(work{at: endOfTime}))
 	for _, k := range r.Parked {
 		add("parked", k.ScheduledAt, string(k.Data), k.Lasting)
 	}

@@ -7,11 +7,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
-	"github.com/raftlease/raftlease/lease"
 )
 
-// user is what the manual lets a user expect, given the calls of the function, the outcomes and the commands so far. It does
-// not read the record's tasks or parked checkpoints.
+// user is what the manual lets a user expect, given the calls of the function, the outcomes and the commands so far. Apart from
+// seeCarriedTimes, it does not read the record's tasks or parked checkpoints.
 type user struct {
 	works     []work
 	paused    bool
@@ -22,6 +21,8 @@ type user struct {
 	endedAt   time.Time // when the function last ended
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
+
+	dismissing func(time.Time) bool // the range of a dismissal that is being applied
 
 	// A function can use its checkpoint as one cursor for all runs, as a cursor that is tagged with its time, or with
 	// EveryTime as a plain offset. The first needs the shared checkpoint, the second a restart that comes before other
@@ -44,6 +45,13 @@ type work struct {
 	own                   string // its private checkpoint
 	requested, marked     bool   // an operator wants a run of it; of all unfinished times
 
+	mayBeListed bool // as unfinished, after a backfill has failed at it
+	backfilled  bool // a backfill has yet to start it
+
+	// The period that it has had since its first run or skip. It is zero if that is not known, or need not be kept.
+	periodStart time.Time
+	isInChain   bool // it is a scheduled time with a run or a skip, so the next one's period starts here
+
 	// The attempt that may follow, if not 0.
 	attempt                   int
 	dueAt                     time.Time
@@ -58,17 +66,7 @@ func (w *world) seeDismissal(k *work) {
 		w.settleLastFailure()
 		w.lastFailed = time.Time{}
 	}
-	*k = work{at: k.at, isTrigger: k.isTrigger, closed: true}
-}
-
-// settleLastFailure gives the shared checkpoint to the time that has failed last, if EveryTime was turned on since.
-func (w *world) settleLastFailure() {
-	if !w.options.EveryTime || w.private || w.lastFailed.IsZero() || w.isRunning() {
-		return
-	}
-	if k := w.work(w.lastFailed, ""); k.unfinished || k.attempt > 0 {
-		k.own, w.shared = cmp.Or(w.shared, k.own), ""
-	}
+	*k = work{at: k.at, isTrigger: k.isTrigger, closed: true, backfilled: k.backfilled, isInChain: k.isInChain}
 }
 
 // seeSwitch notes that a deployment has turned EveryTime on or off.
@@ -76,31 +74,6 @@ func (w *world) seeSwitch() bool {
 	w.switched = true
 	w.excuseLateOrPaused()
 	return true
-}
-
-// seeCheckpointAtStart checks what a run of a cron job finds.
-func (w *world) seeCheckpointAtStart(k *work) {
-	holder := w.holder
-	w.holder = -1
-	w.settleLastFailure()
-	w.holder, w.lastFailed, w.private = holder, time.Time{}, w.options.EveryTime || k.own != ""
-	if w.options.EveryTime {
-		w.shared = ""
-	}
-	if found := string(w.record.Checkpoint); w.private {
-		w.expect(found == k.own, "a run does not find its own checkpoint")
-	} else {
-		w.expect(found == w.shared, "a run does not find the shared checkpoint")
-	}
-}
-
-func (w *world) seeStep(k *work) {
-	k.restartsFromStep, w.resumed = true, true
-	if w.private || k.version != "" {
-		k.own = k.step()
-	} else {
-		w.shared = k.step()
-	}
 }
 
 func (u *user) expect(ok bool, violation string) {
@@ -171,7 +144,7 @@ func (w *world) seeCancel() bool {
 	w.canceled = run != nil
 	for i := range w.works {
 		k := &w.works[i]
-		k.marked = false
+		k.marked, k.backfilled = false, false
 		if run == nil {
 			k.unfinished = k.unfinished || k.attempt > 0 && w.options.EveryTime
 			k.attempt, k.requested, k.restartsFromStep = 0, false, false
@@ -194,6 +167,7 @@ func (w *world) seeChoice(at time.Time, err error) *work {
 
 func (w *world) seeStart() {
 	run, o := *w.record.Current, w.options
+	w.seeCarriedTimes()
 	k := w.workOf(run)
 	continues := k.attempt == run.Attempt && k.manual == run.Manual
 	w.resumed = string(w.record.Checkpoint) == k.step()
@@ -201,7 +175,8 @@ func (w *world) seeStart() {
 	awaitsRestart := func(other work) bool {
 		return other.attempt > 0 && other.restart && !other.optional && !other.at.Equal(k.at)
 	}
-	w.expect(!k.succeeded, "work runs again after its success")
+	w.checkPeriod(k)
+	w.expect(!k.succeeded || k.backfilled, "work runs again after its success")
 	w.expect(run.Manual || !w.paused || restarts && !o.EveryTime && w.hasManualWork(), "a run starts during a pause")
 	w.expect(!w.sawCancel[w.holder], "a waiting replica runs a canceled task")
 	w.expect(w.resumed || !(k.restartsFromStep && restarts), "a checkpointed step is repeated")
@@ -217,10 +192,12 @@ func (w *world) seeStart() {
 	case run.Version != "":
 		w.expect(continues || !k.restart, "a restart uses up an attempt")
 	case continues:
-		w.expect(o.CatchUp == 0 || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
+		w.expect(o.CatchUp == 0 || w.isHeld(*k) || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
 		w.expect(!w.now.Before(k.dueAt) || o.EveryTime && k.optional, "an attempt starts before its backoff has passed")
 	case run.Manual:
-		w.expect((k.requested || k.marked) && run.Attempt == 1, "a run starts unasked")
+		w.expect((k.requested || k.marked || k.backfilled) && run.Attempt == 1, "a run starts unasked")
+		w.expect(k.requested || !slices.ContainsFunc(w.works, func(old work) bool { return old.backfilled && old.at.Before(k.at) }),
+			"a backfill does not start its oldest time first")
 	default:
 		w.expect(!k.closed && run.Attempt == 1, "a time starts more often than Attempts allows")
 		w.expect(o.CatchUp == 0 || w.now.Sub(k.at) <= o.Offset+o.CatchUp, "a time starts later than CatchUp")
@@ -232,13 +209,18 @@ func (w *world) seeStart() {
 	}
 	*k = work{
 		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, own: k.own,
-		restartsFromStep: k.restartsFromStep && continues,
+		restartsFromStep: k.restartsFromStep && continues, periodStart: k.periodStart, isInChain: k.isInChain || !run.Manual,
+		backfilled: k.backfilled && (continues || !run.Manual || !w.isNextOfBackfill(*k)),
 	}
+}
+
+func (u *user) isNextOfBackfill(k work) bool {
+	return !slices.ContainsFunc(u.works, func(old work) bool { return old.backfilled && old.at.Before(k.at) })
 }
 
 // hasManualWork reports whether an operator's request, or a further attempt at one, waits.
 func (u *user) hasManualWork() bool {
-	return slices.ContainsFunc(u.works, func(k work) bool { return k.requested || k.marked || k.attempt > 0 && k.manual })
+	return slices.ContainsFunc(u.works, func(k work) bool { return k.requested || k.marked || k.backfilled || k.attempt > 0 && k.manual })
 }
 
 func (w *world) seeOutcome(result jobrecord.Result) {
@@ -249,7 +231,7 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	k, o := w.workOf(result), w.options
 	k.succeeded = result.Outcome == jobrecord.Succeeded
 	switch {
-	case k.succeeded || w.canceled:
+	case k.succeeded || w.canceled || w.permanent:
 	case result.Outcome == jobrecord.Interrupted && o.Restartable:
 		k.attempt, k.dueAt, k.manual, k.restart = result.Attempt, w.now, result.Manual, true
 	case result.Attempt < o.Attempts:
@@ -261,23 +243,45 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	} else {
 		w.lastFailed = k.at
 	}
-	k.unfinished = !k.succeeded && k.version == "" && (k.unfinished || !k.isTrigger || o.EveryTime && k.attempt == 0)
+	isListed := k.unfinished || !result.Manual || k.attempt == 0 && o.EveryTime
+	k.mayBeListed = !k.isTrigger && !k.succeeded // it depends on what the history still shows
+	k.unfinished = !k.succeeded && k.version == "" && isListed
+	w.expect(k.version != "" || !w.permanent || !w.record.IsActive(k.at), "an attempt follows a permanent error")
 	for i, p := range w.replicas {
-		w.sawCancel[i] = w.sawCancel[i] || w.canceled && p.Version != "" && p.Version == k.version
+		w.sawCancel[i] = w.sawCancel[i] || (w.canceled || w.permanent) && p.Version != "" && p.Version == k.version
 	}
-	w.canceled, w.resumed = false, false
+	w.canceled, w.resumed, w.permanent = false, false, false
 	w.excuseLateOrPaused()
 }
 
 func (w *world) seeSkip(result jobrecord.Result) {
-	step := max(result.Through.Sub(result.ScheduledAt)/time.Duration(max(result.Times-1, 1)), tick)
-	for at := result.ScheduledAt; !at.After(result.Through); at = at.Add(step) {
+	isDismissal := result.Error == jobrecord.ReasonDismissed
+	for _, at := range timesOf(result) {
 		k := w.work(at, "")
+		w.expect(!isDismissal || w.dismissing(at), "a time outside the range is dismissed")
+		if result.Manual {
+			k.backfilled = false
+			continue
+		}
 		w.expect(!k.closed, "a time has two outcomes")
-		w.expect(w.maySkip(*k, result.Error), "a time is skipped without cause")
-		k.owed, k.closed, k.unfinished = false, true, true
+		w.expect(isDismissal || w.maySkip(*k, result.Error), "a time is skipped without cause")
+		k.owed, k.closed, k.unfinished, k.isInChain = false, true, !isDismissal, true
 	}
 	w.excuse(func(k work) bool { return !k.manual && !w.options.EveryTime && result.Error == w.options.LateReason() })
+}
+
+// timesOf returns the times of a skip, from the schedule that has as many.
+func timesOf(skip jobrecord.Result) (times []time.Time) {
+	for _, s := range schedules {
+		times = nil
+		for at := skip.ScheduledAt; !at.After(skip.Through); at = s(at) {
+			times = append(times, at)
+		}
+		if len(times) == skip.Times && times[len(times)-1].Equal(skip.Through) && (skip.Times == 1 || jobrecord.IsTimeOf(s, skip.ScheduledAt)) {
+			break
+		}
+	}
+	return times
 }
 
 // maySkip reports whether the manual lets the rules skip k.
@@ -295,8 +299,9 @@ func (w *world) checkList() {
 	for i := range w.works {
 		k := &w.works[i]
 		listed := w.record.IsUnfinished(k.at)
-		k.unfinished = k.unfinished || listed && k.optional && w.options.EveryTime // a trigger whose attempt was too late
+		k.unfinished = k.unfinished || listed && (k.mayBeListed || k.optional && w.options.EveryTime) // a trigger whose attempt was too late
 		w.expect(listed == k.unfinished, "the list of unfinished times is wrong")
+		k.mayBeListed = false
 		if listed {
 			want++
 		}
@@ -313,12 +318,15 @@ func (w *world) checkIdle() {
 		waits := k.attempt > 0 && !k.optional && !w.isHeld(k) && deployed && !usedUp
 		w.expect(!waits || !k.restart, "G11: a restart is lost")
 		w.expect(!waits || !atEnd || !k.dueAt.Before(w.now.Add(-tick)), "an attempt is lost")
-		w.expect(!k.requested && !k.marked, "a request is lost")
+		w.expect(!k.requested && !k.marked && !k.backfilled, "a request is lost")
 		w.expect(!k.owed || !atEnd, "G10: a time has no outcome")
 	}
+	if w.paused && w.options.EveryTime {
+		w.checkOwed()
+	}
 	if atEnd && len(w.record.Tasks) == 0 && w.options.EveryTime {
-		data, _ := w.record.Encode(nil)
-		status := Statuses([]lease.Record{{Name: jobrecord.Suffix, Data: data}}, w.now)[0]
+		status := w.status()
+		w.expect(len(status.Owed) == 0 && len(w.record.Periods) <= len(status.Unfinished), "finished work is owed, or keeps its period")
 		unfinished := slices.ContainsFunc(w.works, func(k work) bool { return k.unfinished })
 		w.expect(slices.Contains(status.Problems, jobrecord.ProblemUnfinished) == unfinished, "an unfinished time is no problem")
 		if !unfinished && !w.switched { // without EveryTime, a trigger can fail for good

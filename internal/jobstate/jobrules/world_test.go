@@ -11,7 +11,7 @@ import (
 )
 
 // The world of the search has two replicas and an operator. Its clock moves in half hours from 00:30. The job is scheduled
-// at 01:00, 02:00 and 03:00, or after a change at 01:30 and 02:00. Disturbances end at 03:00, and the world at 04:30.
+// at 00:00, 01:00, 02:00 and 03:00, or after a change at 00:00, 01:30 and 02:00. Disturbances end at 03:00, and the world at 04:30.
 const tick = 30 * time.Minute
 
 func clock(hour, minute int) time.Time { return time.Date(2000, 1, 1, hour, minute, 0, 0, time.UTC) }
@@ -19,8 +19,11 @@ func clock(hour, minute int) time.Time { return time.Date(2000, 1, 1, hour, minu
 var (
 	lastDisturbance, endOfWorld = clock(3, 0), clock(4, 30)
 
-	schedules = map[string]lease.Schedule{"usual": listed(clock(1, 0), clock(2, 0), clock(3, 0)), "changed": listed(clock(1, 30), clock(2, 0))}
-	operator  = &Replica{Parse: func(g jobrecord.Range) lease.Schedule { return schedules[g.Schedule] }}
+	schedules = map[string]lease.Schedule{
+		"usual":   listed(clock(-1, 0), clock(0, 0), clock(1, 0), clock(2, 0), clock(3, 0)),
+		"changed": listed(clock(-1, 0), clock(0, 0), clock(1, 30), clock(2, 0)),
+	}
+	operator = &Replica{Parse: func(g jobrecord.Range) lease.Schedule { return schedules[g.Schedule] }}
 )
 
 func listed(times ...time.Time) lease.Schedule {
@@ -200,6 +203,12 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 	{"resume", false, func(w *world) bool { return w.paused }, func(w *world) bool { return w.command((*Change).Resume) && w.seeResume() }},
 
 	{"the run fails", true, (*world).isRunning, func(w *world) bool { return w.end(jobrecord.Failed) }},
+	{"the run fails for good", true, func(w *world) bool {
+		return w.isRunning() && (w.options.Attempts > 1 || w.options.Kind != jobrecord.KindCron)
+	}, func(w *world) bool {
+		w.permanent = true
+		return w.end(jobrecord.Failed)
+	}},
 	{"an outage or overrun of half an hour", true, nil, (*world).advance},
 	{"an outage or overrun of an hour", true, nil, func(w *world) bool {
 		w.advance()
@@ -246,7 +255,55 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 		return w.forAll((*Change).RerunUnfinished, func(k *work) { k.marked = true })
 	}},
 	{"dismiss all", true, nil, func(w *world) bool { return w.forAll((*Change).DismissUnfinished, w.seeDismissal) }},
+	{"backfill", true, (*world).isCron, func(w *world) bool { return w.backfill(clock(0, 0), earlier(w.now, clock(1, 30))) }},
+	{"dismiss a range", true, (*world).isCron, func(w *world) bool { return w.dismissRange(time.Time{}, clock(1, 30)) }},
+	{"dismiss a later range", true, (*world).isCron, func(w *world) bool { return w.dismissRange(clock(2, 0), clock(2, 0)) }},
 })
+
+func (w *world) isCron() bool { return w.options.Kind == jobrecord.KindCron }
+
+func (w *world) backfill(from, through time.Time) bool {
+	w.seeCarriedTimes()
+	var times []time.Time
+	s := schedules[w.record.Schedule]
+	for at := s(from.Add(-1)); !at.After(through); at = s(at) {
+		times = append(times, at)
+	}
+	isOwed := slices.ContainsFunc(times, func(at time.Time) bool { return w.work(at, "").owed })
+	mayBeOwed := slices.ContainsFunc(w.works, func(k work) bool { return !k.closed && k.at.After(from) && !k.at.After(through) })
+	return w.command(func(c *Change) error {
+		n, err := c.RerunRange(from, through)
+		w.expect(err != nil || n == len(times) && !isOwed, "a backfill does not have the times of its range")
+		w.expect(err == nil || mayBeOwed, "a backfill is refused")
+		for _, at := range times {
+			w.work(at, "").backfilled = true
+		}
+		return err
+	}) || w.violation != ""
+}
+
+func (w *world) dismissRange(from, through time.Time) bool {
+	within, want := jobrecord.Range{From: from, Through: through}.Spans, 0
+	for i, k := range w.works {
+		if within(k.at) && k.unfinished && !w.record.IsRunning(k.at) {
+			want++
+			w.seeDismissal(&w.works[i])
+		}
+	}
+	w.dismissing = within
+	n := 0
+	w.command(func(c *Change) (err error) {
+		n, err = c.DismissRange(from, through)
+		w.expect(err == nil && n >= want, "a command misses unfinished times")
+		return err
+	})
+	w.dismissing = nil
+	for _, k := range w.works {
+		isDue := !k.at.Add(w.options.Offset).After(w.now)
+		w.expect(!within(k.at) || !k.backfilled && !(k.owed && isDue && w.options.EveryTime), "a dismissed time is still owed")
+	}
+	return n > 0 || w.violation != ""
+}
 
 func (w *world) forAll(command func(*Change, time.Time, time.Time) (int, error), see func(*work)) bool {
 	want := 0
