@@ -83,7 +83,7 @@ func (h history) runsFor(t time.Time) []jobrecord.Result {
 // addSkip replaces that version.
 func (h *history) addSkip(result jobrecord.Result) {
 	i := slices.IndexFunc(h.skips, func(s jobrecord.Result) bool {
-		return s.ScheduledAt.Equal(result.ScheduledAt) && s.Error == result.Error
+		return s.ScheduledAt.Equal(result.ScheduledAt) && s.Error == result.Error && s.Manual == result.Manual && (!s.Manual || s.Ended.Equal(result.Ended))
 	})
 	if i < 0 {
 		h.skips = append(h.skips, result)
@@ -102,7 +102,7 @@ func (h history) countOutcomes(t time.Time) (runs, skips int) {
 		}
 	}
 	for _, s := range h.skips {
-		if within(t, s.ScheduledAt, s.Through) {
+		if !s.Manual && within(t, s.ScheduledAt, s.Through) {
 			skips++
 		}
 	}
@@ -131,6 +131,8 @@ func (w *world) check() {
 	w.checkCancels(h)
 	w.checkAttempts(h)
 	w.checkCheckpoints(h)
+	w.checkBackfills(h)
+	w.checkPeriods(h)
 	w.checkReports(h)
 	w.checkHook(h)
 	for _, e := range h.epochs {
@@ -184,7 +186,7 @@ func (w *world) checkScheduledTime(h history, t time.Time, period time.Duration)
 		return !c.scheduledAt.Equal(t) && c.start.Before(due.Add(ttl)) && c.end.Add(w.longestTurn()).After(due)
 	})
 	punctual := slices.ContainsFunc(w.calls, func(c *call) bool { return c.scheduledAt.Equal(t) && within(c.start, due, due.Add(ttl)) })
-	if !punctual && !busy && period == w.periodAt(t) && !w.faultOverlaps(t, due.Add(ttl)) {
+	if !punctual && !busy && !covered(w.dismissals, t, due, due.Add(ttl)) && period == w.periodAt(t) && !w.faultOverlaps(t, due.Add(ttl)) {
 		w.t.Errorf("the scheduled time %v did not run on time, although nothing prevented it", t)
 	}
 }
@@ -217,11 +219,13 @@ func (w *world) checkStart(h history, r jobrecord.Result) {
 		return slices.ContainsFunc(w.pauses, func(p interval) bool { return within(t, p.from, p.until) })
 	}
 	due, isFirst := r.ScheduledAt.Add(h.finalRecord.Offset()), h.runsFor(r.ScheduledAt)[0] == r
-	if paused(r.Started) || isFirst && paused(due) && !w.everyTime {
+	previous := h.runsFor(r.ScheduledAt)[max(slices.Index(h.runsFor(r.ScheduledAt), r)-1, 0)]
+	goesBeforeRequest := !isFirst && w.restarts(previous) && overlapsAny(slices.Concat(w.triggers, w.reruns), time.Time{}, r.Started)
+	if paused(r.Started) && !goesBeforeRequest || isFirst && paused(due) && !w.mayHaveEveryTime(due, r.Started) {
 		w.t.Errorf("%+v ignores a pause", r)
 	}
 	inTime := slices.ContainsFunc(h.epochs, func(e epoch) bool {
-		isLatest := w.everyTime || r.Started.Sub(due) < e.period || e.until.Before(r.Started)
+		isLatest := w.mayHaveEveryTime(due, r.Started) || r.Started.Sub(due) < e.period || e.until.Before(r.Started)
 		return isLatest && e.from.Before(due) && r.ScheduledAt.Truncate(e.period).Equal(r.ScheduledAt)
 	})
 	if late := r.Started.Sub(due); isFirst && (!inTime || late < 0 || w.options.CatchUp > 0 && late > w.options.CatchUp+reactionTime) {
@@ -278,6 +282,9 @@ func (w *world) checkReports(h history) {
 	}
 	for _, s := range h.skips {
 		counts[s.Outcome] += uint64(s.Times)
+		if s.Error == jobrecord.ReasonDismissed { // an operator records it
+			continue
+		}
 		for _, t := range []time.Time{s.ScheduledAt, s.Through} {
 			if !slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == s.Outcome && within(t, l.scheduled, l.through) }) {
 				w.t.Errorf("%+v was not logged", s)

@@ -17,10 +17,15 @@ type command struct {
 	accepted    bool      // the last try returned nil
 	named       bool      // it was given a time
 	scheduledAt time.Time // the time that it returned; zero if it is for all times
+	bounds      interval  // of a command for a range; otherwise zero
+	times       int       // of a backfill
 }
 
 // covers reports whether c may have applied to the scheduled time.
 func (c command) covers(t time.Time) bool {
+	if !c.bounds.from.IsZero() && !within(t, c.bounds.from, c.bounds.until) {
+		return false
+	}
 	return c.tries > 1 || c.accepted && (c.scheduledAt.IsZero() || c.scheduledAt.Equal(t))
 }
 

@@ -132,14 +132,15 @@ func (w *world) restarts(r jobrecord.Result) bool {
 // checkAttempts checks what follows each run: its restart or next attempt in time, a rerun that was asked for, or nothing.
 func (w *world) checkAttempts(h history) {
 	for _, r := range h.ordered {
-		at, want, due := r.ScheduledAt, r.Attempt+1, r.Ended.Add(w.options.Backoff<<(r.Attempt-1))
+		at, want, due := r.ScheduledAt, r.Attempt+1, r.Ended.Add(min(w.options.Backoff<<(r.Attempt-1), cmp.Or(w.options.MaxBackoff, time.Minute)))
 		if w.restarts(r) {
 			want, due = r.Attempt, r.Ended
 		}
-		owed := r.Outcome != jobrecord.Succeeded && r.Outcome != jobrecord.Canceled && want <= w.options.Attempts
+		owed := r.Outcome != jobrecord.Succeeded && r.Outcome != jobrecord.Canceled && want <= w.options.Attempts && r.Error != errPermanent.Error()
 		next, followed := h.nextOfSameTime(r)
 		isRerun := next.Manual && next.Attempt == 1 && slices.ContainsFunc(w.reruns, func(c command) bool {
-			return c.covers(at) && (w.wrongClocks || c.until.After(r.Ended) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded))
+			isBackfill := !c.bounds.from.IsZero() // it runs the time again, whatever has run since the request
+			return c.covers(at) && (w.wrongClocks || (isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded))
 		})
 		skippedEarly := w.wrongClocks && r.Manual && !next.Manual
 		if followed && !isRerun && !skippedEarly && (!owed || next.Attempt != want || next.Manual != r.Manual) {
@@ -154,36 +155,9 @@ func (w *world) checkAttempts(h history) {
 		})
 		paused := !w.restarts(r) && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.overlaps(r.Started, deadline) })
 		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute)
-		excused := late || (superseded || paused) && !r.Manual && !w.everyTime || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
+		excused := late || (superseded || paused) && !r.Manual && !w.hasEveryTime(r.Started, deadline) || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
 		if followed && next.Started.After(deadline) && !isRerun || (!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end) {
 			w.t.Errorf("%+v got no further attempt by %v", r, deadline)
-		}
-	}
-}
-
-// checkCheckpoints checks that no checkpointed step is repeated where the manual promises that, and that none is lost to the
-// checkpoint of other work.
-func (w *world) checkCheckpoints(h history) {
-	for i, c := range w.calls {
-		if w.everyTime && c.found.work != 0 && c.found.work != uint64(c.scheduledAt.UnixMilli()) {
-			w.t.Errorf("the call %+v finds the checkpoint of other work", *c)
-		}
-		for _, earlier := range w.calls[:i] {
-			r := h.runs[earlier.token]
-			promised := !w.everyTime && !w.options.Restartable // the checkpoint carries over
-			if !promised && earlier.scheduledAt.Equal(c.scheduledAt) && earlier.saved.steps > 0 {
-				next, _ := h.nextOfSameTime(r)
-				finished := covered(w.dismissals, c.scheduledAt, earlier.start, c.start) || slices.ContainsFunc(h.runsFor(c.scheduledAt), func(o jobrecord.Result) bool {
-					return o.Outcome == jobrecord.Succeeded && o.Token >= r.Token && o.Token < c.token
-				})
-				isRestart := w.restarts(r) && next.Token == c.token && !(c.manual && covered(w.reruns, c.scheduledAt, earlier.end, c.start))
-				if (w.everyTime && !finished || isRestart) && (c.found.work != earlier.saved.work || c.found.steps < earlier.saved.steps) {
-					w.t.Errorf("the call %+v repeats steps of %+v", *c, *earlier)
-				}
-			}
-			if promised && c.found.token < earlier.saved.token {
-				w.t.Errorf("the call %+v lacks the checkpoint of %+v", *c, *earlier)
-			}
 		}
 	}
 }

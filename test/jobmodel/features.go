@@ -16,6 +16,7 @@ type feature struct {
 var options = []feature{
 	{"Attempts", func(w *world) { w.options.Attempts = 2 + w.random.IntN(2) }},
 	{"Backoff", func(w *world) { w.options.Backoff = 15 * time.Second }},
+	{"MaxBackoff", func(w *world) { w.options.MaxBackoff = w.options.Backoff * 3 / 2 }},
 	{"Timeout", func(w *world) { w.options.Timeout = 35 * time.Second }},
 	{"Restartable", func(w *world) { w.options.Restartable = true }},
 	{"Jitter", func(w *world) { w.options.Jitter = 30 * time.Second }},
@@ -33,6 +34,9 @@ var events = []feature{
 	{"rerun", (*world).rerun},
 	{"rerun all", (*world).rerunAll},
 	{"dismiss", (*world).dismiss},
+	{"backfill", (*world).backfill},
+	{"dismiss a range", (*world).dismissRange},
+	fault(deployment+"switch of EveryTime", func(w *world, _ int, d time.Duration) { w.switchEveryTime(d / 4) }),
 	{"failures", func(w *world) { w.withLock(func() { w.behavior = failing }) }},
 	{"broken replica", func(w *world) {
 		r := w.replicas[w.pickReplica()]

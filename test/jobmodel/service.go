@@ -14,7 +14,10 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-var errShutdown = errors.New("the replica was told to stop")
+var (
+	errShutdown  = errors.New("the replica was told to stop")
+	errPermanent = jobs.Permanent(errors.New("the account is closed"))
+)
 
 // release is one version of the service.
 type release struct {
@@ -29,6 +32,7 @@ type release struct {
 type replica struct {
 	*link
 	release
+	everyTime bool
 	broken    atomic.Bool // every run fails at once
 	stoppedAt time.Time   // guarded by world.mu
 	stop      context.CancelFunc
@@ -53,7 +57,9 @@ type progress struct{ work, steps, token uint64 }
 type call struct {
 	replica      *replica
 	token        uint64
+	periodStart  time.Time
 	scheduledAt  time.Time
+	everyTime    bool // the option of its replica
 	manual       bool
 	attempt      int
 	start, end   time.Time
@@ -131,7 +137,7 @@ func (w *world) checkPrompt(r *replica, what string, limit time.Duration) {
 }
 
 func (w *world) start(i int, release release) *replica {
-	r := &replica{link: &link{store: w.store, world: w}, release: release, done: make(chan struct{})}
+	r := &replica{link: &link{store: w.store, world: w}, release: release, everyTime: w.options.EveryTime, done: make(chan struct{})}
 	ctx, cancel := context.WithCancelCause(jobrecord.WithClock(context.Background(), r.now))
 	config := w.config
 	config.Replica, config.TTL, config.Logger = fmt.Sprint("r", i), ttl, slog.New(r.link)
@@ -193,6 +199,7 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 	}
 	w.checkPrompt(r, "starts a run", atOnce)
 	c := &call{replica: r, token: run.Grant.Token, scheduledAt: run.ScheduledAt, manual: run.Manual, attempt: run.Attempt, start: time.Now()}
+	c.periodStart, c.everyTime = run.PeriodStart, r.everyTime
 	_, _ = fmt.Sscan(string(run.LastCheckpoint()), &c.found.work, &c.found.steps, &c.found.token) // an empty one leaves zeros
 	own := progress{work: uint64(run.ScheduledAt.UnixMilli()), token: c.token}
 	if c.found.work == own.work {
@@ -225,6 +232,8 @@ func (w *world) jobFunc(ctx context.Context, r *replica, run *jobs.Run) error {
 		outcome = jobrecord.Succeeded
 	case kind == 0:
 		panic("bad row")
+	case kind == 7:
+		return errPermanent
 	default:
 		return errors.New("gateway is down")
 	}

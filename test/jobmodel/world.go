@@ -55,20 +55,22 @@ func ForSeeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
 // world is one service: its options, its replicas, and everything that was observed.
 type world struct {
 	script
-	t                      *testing.T
-	store                  jobs.Store
-	disturb                func()
-	seed                   uint64
-	config                 jobs.Config
-	options                jobs.Options
-	everyTime, wrongClocks bool
-	current, previous      release // of the replicas that start from now on, and before the last rollout
-	releases               int
-	rollouts               []epoch
-	end                    time.Time
-	replicas               [3]*replica
-	undo                   []func() // ends the lasting events of a round
-	work                   sync.WaitGroup
+	t                 *testing.T
+	store             jobs.Store
+	disturb           func()
+	seed              uint64
+	config            jobs.Config
+	options           jobs.Options
+	wrongClocks       bool
+	everyTime         []interval // when a replica may have had Options.EveryTime
+	switches          []interval // the rollouts that have turned it on or off
+	current, previous release    // of the replicas that start from now on, and before the last rollout
+	releases          int
+	rollouts          []epoch
+	end               time.Time
+	replicas          [3]*replica
+	undo              []func() // ends the lasting events of a round
+	work              sync.WaitGroup
 
 	// The fields below are guarded by mu.
 	calls                                 []*call
