@@ -28,7 +28,8 @@ type action struct {
 	// rerun and dismiss: the times, inclusive.
 	From    time.Time `json:"from"`
 	Through time.Time `json:"through"`
-	All     bool      `json:"all"` // dismiss: no bounds, which includes the times that the record had no room for
+	All     bool      `json:"all"`  // dismiss: no bounds, which includes the times that the record had no room for
+	Owed    bool      `json:"owed"` // dismiss: also the times that have not started
 }
 
 func (a action) validate() error {
@@ -44,7 +45,7 @@ func (a action) validate() error {
 	case "resume", "trigger", "cancel":
 	case "rerun", "dismiss":
 		// Package jobs reads a zero bound as open, so a missing field would select more than the user has seen.
-		if (a.From.IsZero() || a.Through.Before(a.From)) && (a.Verb == "rerun" || !a.All) {
+		if (a.From.IsZero() || a.Through.Before(a.From)) && (a.Verb == "rerun" || a.Owed || !a.All) {
 			f.Add("from and through", a.From.Format(time.RFC3339)+" and "+a.Through.Format(time.RFC3339), "two times, the earlier one first")
 		}
 	default:
@@ -63,6 +64,9 @@ func (a action) logAttrs() []any {
 		attrs = append(attrs, "token", a.Token)
 	case !a.From.IsZero():
 		attrs = append(attrs, "from", a.From, "through", a.Through)
+	}
+	if a.Owed {
+		attrs = append(attrs, "owed", true)
 	}
 	return attrs
 }
@@ -83,7 +87,11 @@ func (a action) execute(ctx context.Context, store jobs.Store) (string, error) {
 		n, err := jobs.RerunUnfinished(ctx, store, a.Job, a.From, a.Through)
 		return describeTimes(n, "will run again"), requireTimes(n, err)
 	default:
-		n, err := jobs.DismissUnfinished(ctx, store, a.Job, a.From, a.Through)
+		dismiss := jobs.DismissUnfinished
+		if a.Owed {
+			dismiss = jobs.DismissRange
+		}
+		n, err := dismiss(ctx, store, a.Job, a.From, a.Through)
 		return describeTimes(n, "dismissed"), requireTimes(n, err)
 	}
 }

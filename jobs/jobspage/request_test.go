@@ -73,6 +73,7 @@ func TestAction_RefusalsChangeNothingAndAreLogged(t *testing.T) {
 		{`{"id":"1","action":"dismiss","job":"nightly"}`, nil, 400, "two times"},
 		{`{"id":"1","action":"dismiss","job":"nightly","from":"2020-01-01T00:00:00Z"}`, nil, 400, "two times"},
 		{`{"id":"1","action":"rerun","job":"nightly","all":true}`, nil, 400, "two times"},
+		{`{"id":"1","action":"dismiss","job":"nightly","all":true,"owed":true}`, nil, 400, "two times"},
 		{`{"job":"` + strings.Repeat("x", maxRequestBytes) + `"}`, nil, 400, "too large"},
 		{`{"id":"1","action":"pause","job":"other"}`, nil, 409, "no runner has registered"},
 		{`{"id":"1","action":"cancel","job":"nightly","token":7}`, nil, 409, "that run has ended"},

@@ -30,17 +30,18 @@ function resumeOffer(j) {
 
 const triggerOffer = j => ({
   title: 'Trigger', times: 'now, ' + dateTime(now()), request: { action: 'trigger' },
-  effect: `One extra run starts${j.current ? ' after the run in progress' : ''}${j.pausedSince ? ', despite the pause' : ''}. It does not replace a scheduled time.`,
+  effect: `One extra run starts${j.current ? ' after the run in progress' : j.restarting && !j.everyTime ? ' after the restart of the interrupted run' : ''}` +
+    `${j.pausedSince ? ', despite the pause' : ''}. It does not replace a scheduled time.`,
 })
 
 function cancelOffer(j) {
   const run = j.current, request = { action: 'cancel', token: run?.token || 0 }
   return run ? {
     title: 'Cancel the run of', times: dateTime(run.scheduledAt || run.started), request,
-    effect: `The run on ${plain(run.replica)} is asked to stop, and gets no further attempt. Requested reruns are withdrawn.`,
+    effect: `The run on ${plain(run.replica)} is asked to stop, and gets no further attempt. Requested reruns and a backfill are withdrawn.`,
   } : {
     title: 'Cancel the waiting runs of', times: j.retryAt ? 'the attempt at ' + dateTime(j.retryAt) : 'all that wait now', request,
-    effect: 'The attempts, the trigger and the reruns that wait are dropped. Later scheduled times run as usual.',
+    effect: 'The attempts, the trigger, the reruns and the backfill that wait are dropped. Later scheduled times run as usual.',
   }
 }
 
@@ -52,6 +53,11 @@ const rerunOffer = g => ({
 const dismissOffer = g => ({
   title: 'Dismiss', times: describeRange(g), request: { action: 'dismiss', from: g.from, through: g.through },
   effect: `The work of ${g.times > 1 ? 'these times' : 'this time'} is given up, with its waiting attempts and checkpoints.`,
+})
+
+const dismissOwedOffer = g => ({
+  title: 'Dismiss', times: describeRange(g), request: { action: 'dismiss', from: g.from, through: g.through, owed: true },
+  effect: g.times > 1 ? 'These owed times will not run, and unfinished times among them are given up too.' : 'This owed time will not run.',
 })
 
 // Times that the record had no room for are unknown, so bounds cannot select them.
@@ -73,7 +79,7 @@ function jobButtons(j) {
   ])
 }
 
-const rangeButtons = (g, kind) => kind === 'owed' ? ''
+const rangeButtons = (g, kind) => kind === 'owed' ? buttonRow([actionButton('Dismiss', dismissOwedOffer(g))])
   : buttonRow([!g.rerun && actionButton('Rerun', rerunOffer(g)), actionButton('Dismiss', dismissOffer(g))])
 
 function jobPanel(notice) {

@@ -180,15 +180,15 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 			runner.Cron("invoices", nightly, work(2*time.Second, func(*jobs.Run) error {
 				return errors.New("upload invoices-2026-12.csv: warehouse.internal returned 502 Bad Gateway")
 			}), jobs.Options{Attempts: 4, Backoff: 4 * time.Second})
-			runner.Cron("purge", nightly, succeed)
+			runner.Cron("meter-usage", "@every 5s", succeed, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour})
 		})
 	}
-	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 730)
-	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "purge")
-	if err := errors.Join(jobs.Trigger(t.Context(), c.client, "invoices"), jobs.Pause(t.Context(), c.client, "purge", 48*time.Hour)); err != nil {
+	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 750)
+	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "meter-usage")
+	if err := errors.Join(jobs.Trigger(t.Context(), c.client, "invoices"), jobs.Pause(t.Context(), c.client, "meter-usage", 48*time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	b.awaitText("#jobs", "502 Bad Gateway", "purge paused")
+	b.awaitText("#jobs", "502 Bad Gateway", "meter-usage paused", "Owes ")
 	b.awaitText("#members .row", pods...)
 	if *readmePicture == "" {
 		return

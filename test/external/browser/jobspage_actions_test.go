@@ -68,6 +68,14 @@ func (s backend) testActions(t *testing.T) {
 	b.confirm("Done", "asked to stop")
 	s.awaitJob(t, "export", "has had two runs", func(j jobs.Status) bool { return j.Counts.Canceled == 2 && j.Current == nil && !j.Triggered })
 
+	_, err = jobs.RerunRange(ctx, s.Store, "export", time.Date(2016, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2019, 1, 1, 0, 0, 0, 0, time.UTC))
+	check(t, err)
+	b.awaitText("[data-job=export]", "running", "Owes 3 times.")
+	b.awaitText("#side", "Owed times (3)", "3 times, backfill")
+	b.ask("#owed [data-action=dismiss]", "3 times, from 2017-01-01 00:00:00 UTC to 2019-01-01 00:00:00 UTC", "will not run")
+	b.confirm("Done", "3 times dismissed.")
+	s.awaitJob(t, "export", "owes nothing", func(j jobs.Status) bool { return len(j.Owed) == 0 })
+
 	b.openJob("invoices")
 	b.awaitText("#side", "Unfinished times (4)", "2016-01-01 00:00:00 GMT+9")
 	b.checkLayout("panel")
@@ -88,7 +96,7 @@ func (s backend) testActions(t *testing.T) {
 
 	command.Kill()
 	b.awaitText("h1", "No data from the server")
-	for action, want := range map[string]int{"pause": 1, "resume": 1, "trigger": 1, "cancel": 2, "rerun": 2, "dismiss": 2} {
+	for action, want := range map[string]int{"pause": 1, "resume": 1, "trigger": 1, "cancel": 2, "rerun": 2, "dismiss": 3} {
 		got := 0
 		for line := range strings.Lines(command.Log()) {
 			if strings.Contains(line, "job action requested") && strings.Contains(line, " action="+action+" job=") {

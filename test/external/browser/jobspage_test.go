@@ -21,6 +21,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/jobs/jobspage"
 	"github.com/raftlease/raftlease/sqlstore"
@@ -196,6 +197,12 @@ func (s backend) testContent(t *testing.T) {
 		runner.Shards("mail", 2, idle)
 		runner.Cron(name, "@yearly", func(context.Context, *jobs.Run) error { return errors.New(markup + "\u202e") })
 	})
+	long := "bill tenant 7: " + strings.Repeat("call the provider: ", 20) + "connection refused"
+	since := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	putCronRecord(t, s.Store, "usage", jobrecord.Record{
+		Schedule: "@yearly", Zone: "UTC", EveryTime: true, Next: since, Pause: &jobrecord.Pause{Since: since},
+		LastFailure: &jobs.Result{Outcome: jobs.OutcomeInterrupted, Error: long, Ended: since},
+	})
 	refuse := func(_ *http.Request, _, job string) (string, error) { return "", errors.New(markup + job) }
 	// The page recovers if a busy machine exceeds this timeout.
 	config := jobspage.Config{Timeout: 2 * time.Second, Authorize: refuse, Logger: slog.New(slog.DiscardHandler)}
@@ -208,7 +215,12 @@ func (s backend) testContent(t *testing.T) {
 	for _, lane := range []string{".row:first-child .r-bad", "[data-job=migrate] .r-ok", "[data-job=poller] .s", "[data-job=mail] .s"} {
 		b.awaitElement("#jobs " + lane)
 	}
+	owed := time.Now().UTC().Year() - 2019
+	b.awaitText("[data-job=usage]", fmt.Sprintf("Owes %d times.", owed), "bill tenant 7: ", " … ", "connection refused")
 	b.checkLayout("list")
+	b.openJob("usage")
+	b.ask("[data-action=resume]", fmt.Sprintf("%d times are owed and will run.", owed), "from 2020-01-01 00:00:00 UTC")
+	b.pressKeys(kb.Enter)
 
 	b.pressKeys("/onerror")
 	b.awaitText("#jobs .row:only-child", name)

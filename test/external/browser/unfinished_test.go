@@ -31,7 +31,7 @@ func TestPage_UnfinishedTimesOfAThousandTenants(t *testing.T) {
 					ScheduledAt: night(9), Attempt: 1, Token: 1, Ended: time.Now(),
 				}
 				putCronRecord(t, n, fmt.Sprint("invoices/tenant-", tenant), jobrecord.Record{
-					Schedule: "0 11 * * *", EveryTime: true, OffsetMillis: 83_500, LastFailure: &failure, Dropped: 2,
+					Schedule: "0 12 * * *", Zone: "Europe/Berlin", EveryTime: true, OffsetMillis: 83_500, LastFailure: &failure, Dropped: 2,
 					Unfinished: []jobrecord.Range{
 						{From: night(3), Through: night(5), Times: 3, Rerun: time.Now().Add(time.Hour)}, // not overdue during the test
 						{From: night(9), Through: night(9), Times: 1},
@@ -66,7 +66,26 @@ func TestPage_UnfinishedTimesOfAThousandTenants(t *testing.T) {
 	}
 	b.eval(`document.querySelector('#jobs .row').click()`)
 	b.awaitText("#side", "runs every time", "starts 83.5 s after each time", "Unfinished times (6)", "2 dropped",
-		"2025-03-03", "to 2025-03-05", "3 times, rerun requested", "2025-03-09",
+		"2025-03-03 12:00:00 CET", "to 2025-03-05", "3 times, rerun requested", "2025-03-09",
 		"raftlease jobs rerun --unfinished invoices/tenant-1000", "raftlease jobs dismiss --unfinished invoices/tenant-1000")
 	capture("tenants-panel")
+}
+
+// A node has no cron parser, so its page estimates the number of owed times.
+func TestPage_OwedTimes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	next := time.Now().Add(-23*time.Hour - time.Minute).UTC().Truncate(time.Second)
+	putCronRecord(t, n, "usage", jobrecord.Record{
+		Schedule: "@every 1h", EveryTime: true, PeriodEnd: next.Add(-time.Hour), Next: next, Pause: &jobrecord.Pause{Since: next},
+	})
+	b := openTab(t, url, 1280, 800)
+	b.awaitText("[data-job=usage]", "paused", "Owes about 24 times.")
+	b.openJob("usage")
+	b.awaitText("#side", "Owed times (about 24)", next.Format("2006-01-02 15:04:05 UTC"))
+	if got := b.eval(`document.querySelectorAll('[data-action]').length`); got != "0" {
+		t.Errorf("the node's page has %s buttons that act", got)
+	}
 }

@@ -26,23 +26,23 @@ function runItem(r) {
     `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
 }
 
-function rangeItem(g, controls) {
-  const facts = [g.times > 1 && count(g.times) + ' times', g.rerun && 'rerun requested'].filter(Boolean).join(', ')
+function rangeItem(g, requested, controls) {
+  const facts = [g.times > 1 && count(g.times) + ' times', g.rerun && requested].filter(Boolean).join(', ')
   return `<li class=run><p>${dateTime(g.from)}${g.times > 1 ? ' to<br>' + dateTime(g.through) : ''}</p><p class=m>${facts}</p>${controls}`
 }
 
 function unfinishedTimes(j, rangeControls) {
   const dropped = j.unfinishedDropped ? `<li class=warn>${count(j.unfinishedDropped)} dropped from this list for lack of room` : ''
-  const items = dropped + (j.unfinished || []).map(g => rangeItem(g, rangeControls(g, 'unfinished'))).join('')
+  const items = dropped + (j.unfinished || []).map(g => rangeItem(g, 'rerun requested', rangeControls(g, 'unfinished'))).join('')
   return items && `<h3>Unfinished times (${count(countUnfinished(j))})</h3><ol id=unfinished>${items}</ol>`
 }
 
 function owedTimes(j, rangeControls) {
-  const items = (j.owed || []).map(g => rangeItem({ ...g, rerun: '' }, rangeControls(g, 'owed'))).join('')
+  const items = (j.owed || []).map(g => rangeItem(g, 'backfill', rangeControls(g, 'owed'))).join('')
   return items && `<h3>Owed times (${owedCount(j)}), which will run</h3><ol id=owed>${items}</ol>`
 }
 
-const canCancel = j => j.kind === 'cron' ? j.current || j.retryAt || j.triggered : j.kind === 'startup' && j.current
+const canCancel = j => j.kind === 'cron' ? j.current || j.retryAt || j.triggered || j.owed?.some(g => g.rerun) : j.kind === 'startup' && j.current
 
 // jobCommands returns the commands that apply to a job in its present state.
 function jobCommands(j) {
@@ -72,7 +72,8 @@ function oneJob({ notice = '', holder = jobHolder, leaseLink = () => '', control
     ['Kind', plain(j.kind) + (j.everyTime ? ', runs every time' : '')],
     ['Holder', holder(j)],
     ['Schedule', plain(j.schedule)], ['Zone', plain(j.zone)], ['Conflict', j.conflict && 'Other replicas have ' + plain(j.conflict)],
-    ['Jitter', j.offsetMillis && `starts ${j.offsetMillis / 1e3} s after each time`], ['Waiting', j.triggered && 'a trigger or a rerun'],
+    ['Jitter', j.offsetMillis && `starts ${j.offsetMillis / 1e3} s after each time`],
+    ['Waiting', [j.restarting && 'the restart of an interrupted run', j.triggered && 'a trigger or a rerun'].filter(Boolean).join(', ')],
     ['Next time', j.next && dateTime(j.next)], ['Success', j.lastSuccess && dateTime(j.lastSuccess.ended)],
     ['Paused', j.pausedSince && `${dateTime(j.pausedSince)} until ${j.pausedUntil ? dateTime(j.pausedUntil) : 'it is resumed'}`],
     ['Lease', leaseLink(j)],

@@ -31,7 +31,7 @@ const jobHolder = j => j.kind === 'shards' ? `${j.shardsHeld || 0} of ${j.shards
 
 // nextRun says when a job starts next, which need not be its next scheduled time.
 function nextRun(j) {
-  if (j.triggered) return j.unfinished?.some(g => g.rerun) ? 'rerun requested' : 'triggered'
+  if (j.triggered) return [...j.unfinished || [], ...j.owed || []].some(g => g.rerun) ? 'rerun requested' : 'triggered'
   if (j.pausedSince) return j.pausedUntil ? 'resumes ' + relative(j.pausedUntil).replace(/ /g, '&nbsp;') : ''
   const d = min(...[j.next, j.retryAt].filter(Boolean).map(Date.parse)) - now()
   return d === Infinity ? '' : d > 0 ? 'in ' + longSpan(d) : d > -5e3 ? 'now' : `<span class=warn>${longSpan(-d)} late</span>`
