@@ -34,7 +34,7 @@ type cluster struct {
 
 func startCluster(t testing.TB, ids ...string) *cluster {
 	t.Helper()
-	c := &cluster{TB: t, nodes: process.NewCluster(t, process.Build(t), ids...), pageAddrs: map[string]string{}, crashByOwner: map[string]context.CancelFunc{}}
+	c := &cluster{TB: t, nodes: process.NewCluster(t, commandPath(t), ids...), pageAddrs: map[string]string{}, crashByOwner: map[string]context.CancelFunc{}}
 	for _, id := range ids {
 		c.pageAddrs[id] = loopback.Addr(t)
 		c.start(id)

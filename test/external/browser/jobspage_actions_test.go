@@ -90,6 +90,7 @@ func (s backend) testActions(t *testing.T) {
 	b.checkLayout("rerun")
 	b.confirm("Done", "2 times will run again.")
 	s.awaitJob(t, "invoices", "has rerun both", func(j jobs.Status) bool { return j.Counts.Failed == 6 && j.Counts.Succeeded == 1 })
+	b.awaitElement("#side:not(:has([data-action=cancel])) > ol:last-child > :nth-child(7)") // all runs are shown, so no button moves
 	b.ask("> .actions [data-action=dismiss]", "2 times, from 2020-01-01", "to 2022-01-01")
 	b.confirm("Done", "2 times dismissed.")
 	s.awaitJob(t, "invoices", "has no unfinished time", func(j jobs.Status) bool { return len(j.Unfinished) == 0 })

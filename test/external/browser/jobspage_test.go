@@ -32,9 +32,8 @@ import (
 // backend is a real store under the jobs page.
 type backend struct {
 	jobs.Store
-	program string   // the command raftlease
-	flags   []string // select the store in that command
-	stop    func()   // makes the store unreachable
+	flags []string // select the store in the command raftlease
+	stop  func()   // makes the store unreachable
 }
 
 func openSQLite(t *testing.T) backend {
@@ -75,7 +74,7 @@ func check(t testing.TB, err error) {
 func (s backend) serveCommand(t *testing.T, flags ...string) (*process.Process, string) {
 	addr := loopback.Addr(t)
 	args := append([]string{"jobs", "serve", "--listen", addr, "--timeout", hangTimeout.String()}, s.flags...)
-	p := process.Start(t, exec.Command(s.program, append(args, flags...)...))
+	p := process.Start(t, exec.Command(commandPath(t), append(args, flags...)...))
 	url := "http://" + addr + "/"
 	eventually(t, "the command serves the page", func() bool {
 		res, err := http.Get(url)
@@ -172,18 +171,13 @@ func TestJobsPage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: starts a browser")
 	}
-	program := process.Build(t)
 	for name, open := range map[string]func(*testing.T) backend{"sqlite": openSQLite, "raft": openRaft} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for name, test := range map[string]func(backend, *testing.T){
 				"Content": backend.testContent, "Actions": backend.testActions, "Refusals": backend.testRefusals,
 			} {
-				t.Run(name, func(t *testing.T) {
-					s := open(t)
-					s.program = program
-					test(s, t)
-				})
+				t.Run(name, func(t *testing.T) { test(open(t), t) })
 			}
 		})
 	}

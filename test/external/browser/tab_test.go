@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"slices"
@@ -16,6 +17,8 @@ import (
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/raftlease/raftlease/test/process"
 )
 
 const hangTimeout = 90 * time.Second // for each step, even on a busy machine
@@ -42,7 +45,23 @@ var startBrowser = sync.OnceValues(func() (context.Context, error) {
 	return ctx, chromedp.Do(ctx, chromedp.Navigate("about:blank"))
 })
 
+// buildCommand builds the command raftlease once, and returns its path.
+var buildCommand func() (string, error)
+
+func commandPath(t testing.TB) string {
+	t.Helper()
+	path, err := buildCommand()
+	check(t, err)
+	return path
+}
+
 func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "browser-")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	buildCommand = sync.OnceValues(func() (string, error) { return process.BuildIn(dir) })
 	defer func() { stopBrowser() }()
 	m.Run()
 }
