@@ -119,11 +119,10 @@ func isSealTrigger(name, suffix string) bool {
 	return ok && isIdentifier(table)
 }
 
-// refusingTriggerBody returns the part of CREATE TRIGGER that follows the event. Every release classifies the trigger's
-// error as "not executed": on MySQL by its SQLSTATE, and with go-sqlite3 by the words "constraint failed".
+// refusingTriggerBody returns the part of CREATE TRIGGER that follows the event.
 func (s *Store) refusingTriggerBody() string {
 	if s.dialect.embedded {
-		return " ON " + s.dialect.quote(s.table.name) + " BEGIN SELECT RAISE(ABORT, 'trigger constraint failed: " + sealMarker + "'); END"
+		return " ON " + s.dialect.quote(s.table.name) + " BEGIN SELECT RAISE(ABORT, '" + sealMarker + "'); END"
 	}
 	return " ON " + s.table.quoted + " FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" + sealMarker + "'"
 }

@@ -90,6 +90,8 @@ func classifySQLite(err error) errorClass {
 		return classReadOnly
 	case strings.Contains(text, "constraint failed"):
 		return classDuplicate
+	case strings.Contains(text, sealMarker):
+		return classNotExecuted
 	case strings.Contains(text, "no such table"), strings.Contains(text, "no such column"), strings.Contains(text, "ON CONFLICT clause does not match"):
 		return classNotExecuted
 	}

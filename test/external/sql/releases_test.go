@@ -40,14 +40,17 @@ func TestReleases_StoredTableOpens(t *testing.T) {
 	}
 }
 
-// G1, G2: a replica of each released commit creates the table, and then shares it with this version.
+// G1, G2: a replica of each released commit creates the table, and then shares it with this version, until that
+// seals it.
 func TestReleases_ShareATable(t *testing.T) {
 	skipIfShort(t)
 	for _, commit := range []string{"91b0821", "4d25bd2"} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildReplica(t, commit)
 			forEachDatabaseIn(t, []string{"sqlite in C", "postgres", "mariadb"}, func(t *testing.T, d database) {
-				checkVersionsShareTable(t, d, startReplica(t, program, d))
+				old := startReplica(t, program, d)
+				checkVersionsShareTable(t, d, old)
+				checkSealStopsRelease(t, d, old)
 			})
 		})
 	}
