@@ -6,5 +6,22 @@
 // keeps trying to acquire it. The workers are identical on both stores. The stores are a private
 // PostgreSQL server and a cluster of three node processes.
 //
+// The faults are injected as follows:
+//
+//   - Holder paused, on both stores: a gets SIGSTOP between a check and its write, until b has written.
+//   - Store's clock. PostgreSQL: clock_timestamp() jumps by an hour. Raft: The wall clocks of all nodes jump by an
+//     hour.
+//   - Workers' clocks, on both stores: b is an hour ahead. a is an hour behind, and goes back another hour.
+//   - Store restarted. PostgreSQL: The server restarts cleanly. Raft: All nodes restart at once.
+//   - Old backup. PostgreSQL: A backup from before the grant replaces the server. a cannot reach it until its grant
+//     has expired. Raft: One node's directory is rolled back. The node refuses to start, and rejoins empty.
+//   - All disks lost. PostgreSQL: As for the old backup. Raft: All nodes restart empty, and their disks are declared
+//     lost.
+//   - Failover. PostgreSQL: A standby that lacks the grant is promoted. a is cut off as above. Raft: A follower is
+//     paused before the grant, and resumes when the leader is killed.
+//   - Killed. PostgreSQL: The server crashes and restarts. Raft: The leader is killed and stays down.
+//   - Partitioned. PostgreSQL: a cannot reach the server. Raft: a and the leader cannot reach the other two nodes.
+//   - Down. PostgreSQL: The server is down until a's grant has expired. Raft: So are the leader and one follower.
+//
 // Further scenarios show whether a nightly job that has finished runs again after a failover or a restore.
 package compare
