@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -35,12 +36,15 @@ state is the first that applies:
 
 ` + states.String() + `
 A scheduled time is unfinished if it has an outcome but no success. That is the
-problem "unfinished" in a job with --every-time, once no attempt is left.
+problem "unfinished" in a job with --every-time, once no attempt is left. A time
+is owed if it will run and has not started: a job with --every-time has missed
+it, or a backfill includes it.
 
---prefix and --state select many jobs. --state also matches problems, such as
-unfinished and conflict. --timeout then applies to each job. If a change fails
-for some jobs, the command reports each and exits with 1. Repeating it never
-reruns a time that has succeeded.
+--prefix and --state select many jobs. --state also matches the problems
+unfinished and conflict. --state owed matches a cron job with an owed time, a
+requested run or a further attempt. --timeout then applies to each job. If a
+change fails for some jobs, the command reports each and exits with 1. Repeating
+it never reruns a time that has succeeded.
 
 With access rules, list and show need the right to read the job's name, and the
 other commands need the right to hold it.`,
@@ -66,9 +70,9 @@ func (c *cli) jobsListCommand() *cobra.Command {
 		Use:     "list [PREFIX]",
 		Aliases: []string{"ls"},
 		Short:   "List jobs",
-		Long: `Lists the jobs whose names begin with PREFIX, sorted by name. The table shortens
-errors.`,
-		Example: `  raftlease jobs list billing/ --state failed,unfinished
+		Long: `Lists the jobs whose names begin with PREFIX, sorted by name. On a terminal, the
+table leaves out the middle of a long error.`,
+		Example: `  raftlease jobs list billing/ --state failed,unfinished,owed
   raftlease jobs list -o json | jq -r '.jobs[] | select(.problems) | .name'`,
 		Args: cobra.MaximumNArgs(1),
 	}
@@ -94,7 +98,7 @@ errors.`,
 			if len(all) == 0 && withPrefix > 0 {
 				fmt.Fprintln(w, selection.describeNoMatch(withPrefix))
 			} else {
-				jobview.WriteList(w, all, selection.prefix, time.Now())
+				jobview.WriteList(w, all, selection.prefix, terminalColumns(c.out) != math.MaxInt, time.Now())
 			}
 		})
 		c.warnAboutJobs(result.Warnings, all)
@@ -108,8 +112,10 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Aliases: []string{"get"},
 		Short:   "Show a job and its recent runs",
-		Long: `Shows the state of the job NAME, its next three times, its unfinished times and
-its recent runs, the newest first. Times are local.`,
+		Long: `Shows the state of the job NAME, its next three times, its unfinished and owed
+times, and its recent runs, the newest first. It summarizes a long list of
+times, which -o json has in full. The times of a cron job are in its time zone,
+and those of other jobs are local.`,
 		Example: "  raftlease jobs show nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
@@ -32,8 +33,8 @@ type bulkChange struct {
 	jobSelection
 	dryRun bool
 
-	done        string // begins the summary, such as "Paused"
-	countsTimes bool   // the command acts on unfinished times
+	done   string      // begins the summary, such as "Paused"
+	repair *bulkRepair // nil unless the command acts on times
 	// prepare, if not nil, checks the arguments after NAME before any job changes. It may return a note for the summary.
 	prepare func(selected []jobs.Status, args []string) (note string, err error)
 	// apply changes one job. It returns the number of times or else 1, and 0 if the job needs no change.
@@ -45,9 +46,15 @@ type bulkResult struct {
 	Name    string         `json:"name"`
 	Changed bool           `json:"changed"`
 	Times   int            `json:"times,omitempty"`
+	Ranges  []jobs.Range   `json:"ranges,omitempty"` // the times, in a dry run
 	Error   map[string]any `json:"error,omitempty"`
-	err     error
+
+	err        error
+	rangesText string
 }
+
+// dryRunPreface is followed by what the command would do.
+const dryRunPreface = "Nothing was changed. Without --dry-run, the command would "
 
 // dryRunStore discards writes, so that a dry run follows the same rules and needs the same rights as the real change.
 type dryRunStore struct{ store }
@@ -55,10 +62,27 @@ type dryRunStore struct{ store }
 // Put implements lease.DataStore.
 func (dryRunStore) Put(context.Context, lease.Grant, []byte) error { return nil }
 
+// unwrapTable returns the *sqlstore.Store of a SQL backend, and any other backend unchanged. Package jobs recognizes only
+// that type, and needs three times as many writes through a wrapper.
+func unwrapTable(backend store) store {
+	if table, ok := backend.(tableStore); ok {
+		return table.Store
+	}
+	return backend
+}
+
+// storeForChanges returns the store through which a command changes jobs.
+func storeForChanges(backend store, dryRun bool) store {
+	if dryRun {
+		return dryRunStore{backend}
+	}
+	return unwrapTable(backend)
+}
+
 // addBulkForm lets cmd, which changes the job NAME, take a selection in place of that argument.
 func (c *cli) addBulkForm(cmd *cobra.Command, b bulkChange) *cobra.Command {
 	b.addFlags(cmd)
-	cmd.Flags().BoolVar(&b.dryRun, "dry-run", false, "list the selected jobs that would change, and change nothing")
+	cmd.Flags().BoolVar(&b.dryRun, "dry-run", false, "list the jobs and times that would change, and change nothing")
 	cmd.Long += "\n\n--prefix and --state replace NAME; see \"raftlease jobs --help\"."
 	checkArgs, changeOne := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -69,14 +93,12 @@ func (c *cli) addBulkForm(cmd *cobra.Command, b bulkChange) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch unfinished, _ := cmd.Flags().GetBool("unfinished"); { // false if cmd has no such flag
-		case selectsJobs(cmd) && len(args) > 0 && !b.countsTimes:
+		case selectsJobs(cmd) && len(args) > 0 && b.repair == nil:
 			return usageError{errors.New("NAME cannot be used together with --prefix or --state")}
-		case selectsJobs(cmd) || unfinished:
+		case selectsJobs(cmd) || unfinished || b.dryRun && b.repair == nil:
 			return withBackend(c, c.openStore, nil, func(ctx context.Context, backend store, args []string) error {
 				return c.changeJobs(ctx, cmd, backend, b, args)
 			})(cmd, args)
-		case b.dryRun:
-			return usageError{errors.New("--dry-run requires a selection, such as --prefix invoices/ in place of NAME")}
 		}
 		return changeOne(cmd, args)
 	}
@@ -87,7 +109,6 @@ func (c *cli) addBulkForm(cmd *cobra.Command, b bulkChange) *cobra.Command {
 func (c *cli) changeJobs(ctx context.Context, cmd *cobra.Command, backend store, b bulkChange, args []string) (err error) {
 	if table, ok := backend.(tableStore); ok {
 		table.db.SetMaxIdleConns(maxConnections) // the command keeps no lease that a dead idle connection could cost
-		backend = table.Store                    // package jobs needs three times as many writes through a wrapper
 	}
 	reading, cancel := c.withTimeout(ctx, c.timeout)
 	defer cancel()
@@ -108,10 +129,8 @@ func (c *cli) changeJobs(ctx context.Context, cmd *cobra.Command, backend store,
 		return fmt.Errorf("no job has the prefix %q, so nothing was changed; \"raftlease jobs\" lists the jobs", b.prefix)
 	case len(selected) == 0:
 		note = " " + b.describeNoMatch(withPrefix)
-	case b.dryRun:
-		backend = dryRunStore{backend}
 	}
-	return c.showBulkResults(b, c.applyToEach(ctx, backend, b, selected), len(selected), note)
+	return c.showBulkResults(b, c.applyToEach(ctx, storeForChanges(backend, b.dryRun), b, selected), len(selected), note)
 }
 
 // applyToEach changes the jobs concurrently, each within --timeout, and reports failures and progress on stderr. It starts no
@@ -129,8 +148,12 @@ func (c *cli) applyToEach(ctx context.Context, backend store, b bulkChange, sele
 			n, err = b.apply(ctx, backend, job)
 		}
 		r := bulkResult{Name: job.Name, Changed: n > 0 && err == nil, err: err}
-		if b.countsTimes {
+		if b.repair != nil {
 			r.Times = n
+		}
+		if b.repair != nil && b.dryRun && r.Changed {
+			r.Ranges = b.repair.selectTimes(job)
+			r.rangesText = jobview.DescribeRanges(r.Ranges, job)
 		}
 		finished <- r
 	}
@@ -174,10 +197,13 @@ func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, 
 			failed++
 		} else if r.Changed {
 			changed, times = changed+1, times+r.Times
-			fmt.Fprintln(&rows, text.EscapeLine(r.Name)+describeTimes("\t%s", r.Times))
+			fmt.Fprintln(&rows, b.describeRow(r))
 		}
 	}
-	scope := describeTimes("%s in ", times) + fmt.Sprintf("%d of %s", changed, text.Plural(selected, "selected job"))
+	scope := fmt.Sprintf("%d of %s", changed, text.Plural(selected, "selected job"))
+	if times > 0 {
+		scope = b.repair.describeCount(times) + " in " + scope
+	}
 	message := b.done + " " + scope + "." + note
 	switch {
 	case selected == 0:
@@ -185,7 +211,7 @@ func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, 
 	case changed+failed == 0 && len(results) == selected:
 		message = fmt.Sprintf("Nothing was changed, because there was nothing to do in %s.%s", text.Plural(selected, "selected job"), note)
 	case b.dryRun:
-		message = "Nothing was changed. Without --dry-run, the command would act on " + scope + "." + note
+		message = dryRunPreface + "act on " + scope + "." + note
 	}
 	err := c.showWrapped(map[string]any{"message": message, "dryRun": b.dryRun, "selected": selected, "jobs": results}, func(w io.Writer) {
 		if b.dryRun {
@@ -199,10 +225,14 @@ func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, 
 	return err
 }
 
-// describeTimes puts a phrase such as "3 unfinished times" into format. It returns "" if n is 0.
-func describeTimes(format string, n int) string {
-	if n == 0 {
-		return ""
+// describeRow returns the row of a job in the output of a dry run.
+func (b bulkChange) describeRow(r bulkResult) string {
+	row := text.EscapeLine(r.Name)
+	if r.Times > 0 {
+		row += "\t" + b.repair.describeCount(r.Times)
 	}
-	return fmt.Sprintf(format, text.Plural(n, "unfinished time"))
+	if r.rangesText != "" {
+		row += ": " + r.rangesText
+	}
+	return row
 }

@@ -61,8 +61,7 @@ func afterBadNight(t *testing.T, f func(t *testing.T, c *virtualCluster, stopRep
 func TestJobs_RerunsAndDismissesUnfinishedTimes(t *testing.T) {
 	afterBadNight(t, func(t *testing.T, _ *virtualCluster, _ func()) {
 		wantJobsOutput(t, "show other", "State: failed, unfinished", "Jitter: runs start", "Every time: yes", "(3 times)")
-		wantJobsOutput(t, "rerun --prefix bill/ --unfinished --dry-run", "bill/b 3 unfinished times", "would act on 6 unfinished times in 2 of 3")
-		wantJobsOutput(t, "rerun --prefix bill/ 00:02:30", "nothing to do")
+		wantJobsOutput(t, "rerun --prefix bill/ --unfinished --dry-run", "bill/b 3 unfinished times: 2000-01-01 00:01:00 UTC through 2000-01-01 00:03:00 UTC", "would act on 6 unfinished times in 2 of 3")
 		wantJobsOutput(t, "rerun --prefix bill/ 00:03", "2 unfinished times in 2 of 3")
 		wantJobsOutput(t, "rerun --prefix bill/ 00:03", "nothing to do")
 		wantJobsOutput(t, "--state Unfinished,hung", "bill/a idle, unfinished", "other failed, unfinished")
@@ -86,23 +85,47 @@ func TestJobs_ChangesOnlyAValidSelection(t *testing.T) {
 		stopReplica()
 		before := runJobsCommand(t, nil, "-o", "json").out
 		for line, want := range map[string]string{
-			"pause":                                     "wrong number of arguments",
-			"pause --prefix=":                           `--prefix is ""`,
-			"pause --prefix bill/ --state=":             `--state is ""`,
-			"pause --state failed,faild":                "one or more of",
-			"pause --prefix bill/ --for 0":              "--for is 0s",
-			"pause other --state failed":                "NAME cannot",
-			"pause other --dry-run":                     "requires a selection",
-			"dismiss --unfinished":                      "wrong number of arguments",
-			"dismiss --prefix bill/":                    "either TIME or --unfinished",
-			"dismiss other --state failed --unfinished": "no NAME",
-			"dismiss other --state failed":              `TIME is "other"`,
-			"dismiss --prefix bill/ today":              "a time of day",
-			"list a --prefix b":                         "cannot be used together",
+			"pause":                                                          "wrong number of arguments",
+			"pause --prefix=":                                                `--prefix is ""`,
+			"pause --prefix bill/ --state=":                                  `--state is ""`,
+			"pause --state failed,faild":                                     "one or more of",
+			"pause --prefix bill/ --for 0":                                   "--for is 0s",
+			"pause other --state failed":                                     "NAME cannot",
+			"rerun --prefix bill/ 00:02:30":                                  "a time of the schedule",
+			"dismiss --prefix bill/ 2000-01-02 00:02":                        "a time that has passed",
+			"dismiss --prefix bill/ --through=":                              `--through is ""`,
+			"dismiss other --from=":                                          `--from is ""`,
+			"dismiss other --from 2000-01-01 00:02":                          "quote a time",
+			"dismiss other --from 00:03 --through 00:02":                     "not before --from",
+			"dismiss other 00:01-00:02":                                      "--from and --through",
+			"dismiss bill/migrate --through now":                             "a cron job",
+			"rerun other --from yesterday":                                   "both --from and --through",
+			"rerun other --from today --through 2000-01-02":                  "a time that has passed",
+			"rerun other --from 1980-01-01 --through now":                    "at most 10000 times",
+			"rerun other --from 1999-12-31T05:00 --through 1999-12-31T06:00": "schedule",
+			"dismiss --unfinished":                                           "wrong number of arguments",
+			"dismiss --prefix bill/":                                         "either TIME or --unfinished",
+			"dismiss other --state failed --unfinished":                      "no NAME",
+			"dismiss other --state failed":                                   `TIME is "other"`,
+			"dismiss --prefix bill/ today":                                   "a time of day",
+			"list a --prefix b":                                              "cannot be used together",
 		} {
 			runJobsCommand(t, nil, strings.Fields(line)...).want(t, exitUsage, want)
 		}
 		runJobsCommand(t, nil, "pause", "--prefix", "bill/*").want(t, exitFailed, "nothing was changed")
+		for line, want := range map[string]string{
+			"pause other":                                           "would act on 1 of 1",
+			"rerun other":                                           `would request a rerun of job "other" for 2000-01-01 00:03:00 UTC.`,
+			"dismiss other 00:02":                                   "would dismiss the time 2000-01-01 00:02:00 UTC",
+			"dismiss other --from 00:01:30":                         "for 2000-01-01 00:02:00 UTC through 2000-01-01 00:03:00 UTC (2 times).",
+			"dismiss other --through yesterday":                     "no unfinished or owed time through 1999-12-31 23:59:59 UTC",
+			"rerun other --from yesterday --through 00:01":          "for 1999-12-31 00:01:00 UTC through 2000-01-01 00:01:00 UTC (4 times).",
+			"rerun other --unfinished --through 00:01":              "other 1 unfinished time: 2000-01-01 00:01:00 UTC Nothing",
+			"rerun --prefix bill/ --from yesterday --through 00:02": "4 unfinished times in 2 of 3",
+			"dismiss --prefix bill/ --from 00:03 -o json":           `"ranges": [ { "from": "2000-01-01T00:03:00Z", "through": "2000-01-01T00:03:00Z", "times": 1,`,
+		} {
+			wantJobsOutput(t, line+" --dry-run", "Nothing was changed", want)
+		}
 		if after := runJobsCommand(t, nil, "-o", "json").out; after != before {
 			t.Errorf("the jobs have changed from\n%s\nto\n%s", before, after)
 		}
@@ -169,7 +192,7 @@ func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
 	}
 }
 
-func TestJobs_BulkChangeWritesEachRowOnce(t *testing.T) {
+func TestJobs_ChangeWritesEachRowOnce(t *testing.T) {
 	storeFlags := sqliteFlags(t)
 	table := openStore(t, storeFlags).(tableStore)
 	_, err := jobstore.Writer{Store: table, Name: "billing/report", TTL: time.Hour}.Commit(t.Context(), func(r *jobrecord.Record) error {
@@ -186,8 +209,9 @@ func TestJobs_BulkChangeWritesEachRowOnce(t *testing.T) {
 	}
 	runJobsCommand(t, storeFlags, "pause", "--prefix", "billing/r").want(t, exitOK)
 	awaitJobs(t, storeFlags, "billing/report paused")
+	runJobsCommand(t, storeFlags, "resume", "billing/report").want(t, exitOK)
 	var writes int
-	if err := table.db.QueryRow("SELECT count(*) FROM writes").Scan(&writes); err != nil || writes != 1 {
-		t.Errorf("got %d writes and the error %v, want one write", writes, err)
+	if err := table.db.QueryRow("SELECT count(*) FROM writes").Scan(&writes); err != nil || writes != 2 {
+		t.Errorf("got %d writes and the error %v, want one write for each command", writes, err)
 	}
 }

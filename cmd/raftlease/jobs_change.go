@@ -25,7 +25,7 @@ func (c *cli) changeJob(change func(ctx context.Context, backend store, job jobs
 		if err != nil {
 			return err
 		}
-		message, err := change(ctx, backend, job)
+		message, err := change(ctx, unwrapTable(backend), job)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ with --every-time runs them after the pause, within its --catch-up.`,
 	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 		until := "it is resumed"
 		if limit > 0 {
-			until = jobview.FormatTime(time.Now().Add(limit))
+			until = jobview.FormatTime(time.Now().Add(limit), job)
 		}
 		message := fmt.Sprintf("Paused job %q until %s.", job.Name, until)
 		switch {
@@ -82,25 +82,35 @@ func (c *cli) jobsResumeCommand() *cobra.Command {
 		Use:   "resume NAME",
 		Short: "End the pause of a job",
 		Long: `Ends the pause of the job NAME, if it has one. A cron job continues with its
-next time, or with --every-time first runs the times that it has missed.`,
+next time, or with --every-time first runs the times that it owes. To drop those,
+use "raftlease jobs dismiss NAME --through now" before this command.`,
 		Example: "  raftlease jobs resume nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Resumed job %q.", job.Name)
 			if job.PausedSince.IsZero() {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
-			} else if job.EveryTime {
-				message += " Times that it has missed run now, within its catch-up limit."
 			}
-			return message, jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
+			return message + describeOwed(jobrecord.CountTimes(job.Owed)), jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
 		}),
 	}
-	return c.addBulkForm(cmd, bulkChange{done: "Resumed", apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
+	noteOwed := func(selected []jobs.Status, _ []string) (string, error) {
+		return describeOwed(countOwed(slices.DeleteFunc(slices.Clone(selected), func(job jobs.Status) bool { return job.PausedSince.IsZero() }))), nil
+	}
+	return c.addBulkForm(cmd, bulkChange{done: "Resumed", prepare: noteOwed, apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
 		if job.PausedSince.IsZero() {
 			return 0, nil
 		}
 		return 1, jobs.Resume(ctx, backend, job.Name)
 	}})
+}
+
+// describeOwed returns a sentence, with a leading space, about the n times that run after a pause, or "" if n is 0.
+func describeOwed(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" %s will run.", text.Plural(n, "owed time"))
 }
 
 func (c *cli) jobsTriggerCommand() *cobra.Command {
@@ -110,15 +120,16 @@ func (c *cli) jobsTriggerCommand() *cobra.Command {
 		Long: `Requests one extra run of the cron job NAME, even during a pause, and does not
 wait for it. A replica starts it as soon as no other run is in progress.
 Requests that arrive before it starts share one run. "raftlease jobs show NAME"
-shows the outcome.
+shows the outcome. Without --every-time, an interrupted run that waits for its
+restart finishes first, even during a pause.
 
-The run's scheduled time is the time of the request. To repeat the work of a
-past time, use "raftlease jobs rerun".`,
+The run's scheduled time is the time of the request, and its period is empty. To
+repeat the work of a past time, use "raftlease jobs rerun".`,
 		Example: "  raftlease jobs trigger nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
 			message := fmt.Sprintf("Requested a run of job %q.", job.Name)
-			if job.Triggered && !slices.ContainsFunc(job.Unfinished, func(g jobrecord.Range) bool { return !g.Rerun.IsZero() }) {
+			if job.Triggered && !slices.ContainsFunc(unfinishedAndOwed(job), jobs.Range.IsRequested) {
 				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
 			}
 			return message + describeStartDelay(job), jobs.Trigger(ctx, backend, job.Name)
@@ -126,15 +137,27 @@ past time, use "raftlease jobs rerun".`,
 	}
 }
 
-// describeStartDelay returns a sentence, with a leading space, about what delays a requested run, or "".
-func describeStartDelay(job jobs.Status) string {
+// describeStartDelay returns sentences, each with a leading space, about what delays a requested run, or "".
+func describeStartDelay(job jobs.Status) (note string) {
+	switch {
+	case restartGoesFirst(job) && !job.PausedSince.IsZero():
+		note = " An interrupted run restarts and finishes first, although the job is paused."
+	case restartGoesFirst(job):
+		note = " An interrupted run restarts and finishes first."
+	}
 	switch {
 	case job.Current != nil:
-		return fmt.Sprintf(" It starts after the run in progress on %s.", text.EscapeLine(job.Current.Replica))
+		note += fmt.Sprintf(" It starts after the run in progress on %s.", text.EscapeLine(job.Current.Replica))
 	case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
-		return fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
+		note += fmt.Sprintf(" The job's state is %s, so check that a replica is running.", job.State)
 	}
-	return ""
+	return note
+}
+
+// restartGoesFirst reports whether a requested run must wait for the restart of an interrupted one. With EveryTime each time
+// has its own checkpoint, so a pause holds the restart back.
+func restartGoesFirst(job jobs.Status) bool {
+	return job.Restarting && (!job.EveryTime || job.PausedSince.IsZero())
 }
 
 func (c *cli) jobsCancelCommand() *cobra.Command {
@@ -144,9 +167,9 @@ func (c *cli) jobsCancelCommand() *cobra.Command {
 		Long: `Cancels the run in progress of the cron job or start-up task NAME, wherever it
 runs, and does not wait for it to end. Its outcome is "canceled", and it is not
 retried. With no run in progress, the command drops the attempts and requested
-runs that are waiting. Either way, it withdraws reruns requested in bulk.
-A canceled time stays unfinished. Later scheduled times run as usual, and with
---every-time so do missed ones.
+runs that are waiting. Either way, it withdraws a backfill and reruns requested
+in bulk. A canceled time stays unfinished. Later scheduled times run as usual,
+and with --every-time so do missed ones.
 
 To stop a loop or shards, use "raftlease jobs pause". The command fails if the
 run is on a replica whose version cannot cancel it.`,

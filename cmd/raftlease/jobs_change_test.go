@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -50,8 +49,9 @@ func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 		do("rerun", "report", "2096-02-29 02:30").want(t, exitUsage, "has passed")
 
 		want := time.Date(2020, 2, 29, 2, 30, 0, 0, tokyo)
-		for i, when := range [][]string{{"2020-02-29", "02:30"}, nil, {jobview.FormatTime(want)}} {
-			if out := do(append([]string{"rerun", "report"}, when...)...).want(t, exitOK).out; !strings.Contains(out, jobview.FormatTime(want)) {
+		const printed = "2020-02-29 02:30:00 JST"
+		for i, when := range [][]string{{"2020-02-29", "02:30"}, nil, {printed}} {
+			if out := do(append([]string{"rerun", "report"}, when...)...).want(t, exitOK).out; !strings.Contains(out, printed) {
 				t.Errorf("rerun %v does not name the time: %s", when, out)
 			}
 			if got := <-started; !got.Equal(want) {
@@ -62,7 +62,7 @@ func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 			}
 			awaitJobs(t, storeFlags, fmt.Sprintf("%d succeeded, 0 failed, 0 interrupted, 0 crashed, 0 skipped, 1 canceled", i), "show", "report")
 		}
-		awaitJobs(t, storeFlags, jobview.FormatTime(want)+" (triggered) canceled", "show", "report")
+		awaitJobs(t, storeFlags, printed+" (triggered) canceled", "show", "report")
 	})
 }
 

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
@@ -18,15 +19,22 @@ import (
 func (c *cli) jobsRerunCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rerun NAME [TIME]",
-		Short: "Run a past scheduled time again",
+		Short: "Run past scheduled times again",
 		Long: `Requests a run of the cron job NAME for a past time of its schedule, even during
 a pause, and does not wait for it. The run gets that scheduled time and its own
 attempts. The default is the latest unfinished time. With NAME and TIME, a time
-that has succeeded runs again; in all other forms, only unfinished times run.
+that has succeeded runs again.
 
-TIME is in the job's time zone, unless it ends with a zone, as the times in
-"raftlease jobs show" do. A time of day alone means its latest occurrence. A day
-alone is enough for a job that runs at most once a day.
+NAME with --from and --through is a backfill of up to 10,000 times. Every time
+of the range runs, the oldest first, even if it has succeeded or precedes the
+job. Repeating the command can therefore repeat runs. Due times run in between,
+and "raftlease jobs cancel" ends the backfill. With --unfinished, --prefix or
+--state, only unfinished times run, and a range may be open.
+
+Times are in the job's time zone, as in "raftlease jobs show", unless they end
+with a zone. A time of day alone means its latest occurrence. A day alone is
+enough as TIME for a job that runs at most once a day. A range includes both
+ends, and all of a day that is given alone. An end may also be "now".
 
 The command fails if the replicas' version cannot rerun a time. A version that
 lists no unfinished times ignores a request with --unfinished, --prefix or
@@ -34,18 +42,43 @@ lists no unfinished times ignores a request with --unfinished, --prefix or
 		Example: `  raftlease jobs rerun nightly
   raftlease jobs rerun nightly yesterday
   raftlease jobs rerun nightly "2026-12-24 02:30"
-  raftlease jobs rerun nightly 2026-12-24T01:30:00Z
+  raftlease jobs rerun nightly --from 2026-12-01 --through 2026-12-07 --dry-run
   raftlease jobs rerun --prefix invoices/ --unfinished`,
 		Args: cobra.MinimumNArgs(1), // TIME may have spaces, and people do not quote it
 	}
-	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
-		at, err := parseTimeArgs(cmd.Flags().Args()[1:], job)
+	times := addTimeFlags(cmd)
+	cmd.RunE = c.changeTimes(cmd, times, "Requested", "request", func(ctx context.Context, backend store, job jobs.Status, words []string) (changedTimes, error) {
+		if times.hasBounds() {
+			return backfill(ctx, backend, job, times)
+		}
+		at, err := parseTimeArgs(words, job)
 		if err == nil {
 			at, err = jobs.Rerun(ctx, backend, job.Name, at)
 		}
-		return fmt.Sprintf("Requested a rerun of job %q for %s.", job.Name, jobview.FormatTime(at)) + describeStartDelay(job) + describeEarlierSuccess(job, at), err
+		return changedTimes{
+			object: fmt.Sprintf("a rerun of job %q for %s", job.Name, jobview.FormatTime(at, job)), count: 1, ranges: oneTime(at),
+			notes: describeStartDelay(job) + describeEarlierSuccess(job, at),
+		}, err
 	})
-	return c.addBulkForm(cmd, newUnfinishedChange(cmd, "Requested a rerun of", jobs.RerunUnfinished))
+	return c.addBulkForm(cmd, newBulkRerun(times))
+}
+
+// backfill requests every time of the range that the flags give.
+func backfill(ctx context.Context, backend store, job jobs.Status, times *timeFlags) (changedTimes, error) {
+	if times.from == "" || times.through == "" {
+		return changedTimes{}, usageError{errors.New("a backfill requires both --from and --through, such as --through now; " +
+			"with --unfinished, a range may be open, and only its unfinished times run")}
+	}
+	span, err := times.parseBounds(job)
+	if err != nil {
+		return changedTimes{}, err
+	}
+	n, err := jobs.RerunRange(ctx, backend, job.Name, span.from, span.through)
+	ranges := jobview.ScheduledBetween(job, span.from, span.through)
+	return changedTimes{
+		object: fmt.Sprintf("a backfill of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges,
+		notes: " That includes times that have succeeded, so repeating it can repeat runs." + describeStartDelay(job),
+	}, err
 }
 
 // describeEarlierSuccess returns a sentence, with a leading space, if a rerun of at may repeat finished work. A time that
@@ -55,7 +88,7 @@ func describeEarlierSuccess(job jobs.Status, at time.Time) string {
 	switch {
 	case slices.ContainsFunc(job.Recent, succeeded) || job.LastSuccess != nil && succeeded(*job.LastSuccess):
 		return " That time had already succeeded, and runs again."
-	case !slices.ContainsFunc(job.Unfinished, func(g jobrecord.Range) bool { return g.Spans(at) }):
+	case !slices.ContainsFunc(job.Unfinished, func(g jobs.Range) bool { return g.Spans(at) }):
 		return " That time is not listed as unfinished, so it may have succeeded before."
 	}
 	return ""
@@ -64,61 +97,97 @@ func describeEarlierSuccess(job jobs.Status, at time.Time) string {
 func (c *cli) jobsDismissCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dismiss NAME [TIME]",
-		Short: "Give up an unfinished time",
+		Short: "Give up unfinished or owed times",
 		Long: `Gives up an unfinished time of the cron job NAME, by default the latest. The
 time no longer counts as a problem, and loses its waiting attempts and its own
-checkpoint. TIME is as in "raftlease jobs rerun". --unfinished also resets the
-count of dropped times.`,
-		Example: "  raftlease jobs dismiss nightly yesterday",
-		Args:    cobra.MinimumNArgs(1),
+checkpoint. --unfinished gives up all of them, and resets the count of dropped
+times.
+
+--from and --through give up the unfinished times of a range, and also its owed
+times, which then never run. Either end may be left out. With --unfinished, the
+owed times stay. Times are written as in "raftlease jobs rerun".`,
+		Example: `  raftlease jobs dismiss nightly yesterday
+  raftlease jobs dismiss --prefix invoices/ --through yesterday --dry-run`,
+		Args: cobra.MinimumNArgs(1),
 	}
-	cmd.RunE = c.changeJob(func(ctx context.Context, backend store, job jobs.Status) (string, error) {
-		at, err := parseTimeArgs(cmd.Flags().Args()[1:], job)
-		if err == nil {
-			at, err = jobs.Dismiss(ctx, backend, job.Name, at)
+	times := addTimeFlags(cmd)
+	cmd.RunE = c.changeTimes(cmd, times, "Dismissed", "dismiss", func(ctx context.Context, backend store, job jobs.Status, words []string) (changedTimes, error) {
+		if times.hasBounds() {
+			return dismissRange(ctx, backend, job, times)
 		}
-		return fmt.Sprintf("Dismissed the time %s of job %q.", jobview.FormatTime(at), job.Name), err
+		at, err := parseTimeArgs(words, job)
+		if err != nil {
+			return changedTimes{}, err
+		}
+		dismissed, err := jobs.Dismiss(ctx, backend, job.Name, at)
+		if exitCode(err) == exitUsage && len(jobview.Between(job.Owed, at, at)) > 0 {
+			err = usageError{fmt.Errorf("%w\nTo drop times that are owed and have not started, use --from and --through", err)}
+		}
+		return changedTimes{object: fmt.Sprintf("the time %s of job %q", jobview.FormatTime(dismissed, job), job.Name), count: 1, ranges: oneTime(dismissed)}, err
 	})
-	return c.addBulkForm(cmd, newUnfinishedChange(cmd, "Dismissed", jobs.DismissUnfinished))
+	return c.addBulkForm(cmd, newBulkDismiss(times))
 }
 
-// parseTimeArgs parses the words of TIME. It returns the zero time if there are none, or if the job has no schedule.
-func parseTimeArgs(words []string, job jobs.Status) (time.Time, error) {
-	if len(words) == 0 || job.Kind != jobrecord.KindCron {
-		return time.Time{}, nil
+// dismissRange gives up the unfinished and owed times of the range that the flags give.
+func dismissRange(ctx context.Context, backend store, job jobs.Status, times *timeFlags) (changedTimes, error) {
+	span, err := times.parseBounds(job)
+	if err != nil {
+		return changedTimes{}, err
 	}
-	return jobview.ParseTime(strings.Join(words, " "), job, time.Now(), time.Local)
+	n, err := jobs.DismissRange(ctx, backend, job.Name, span.from, span.through)
+	if n == 0 {
+		return changedTimes{notes: fmt.Sprintf(" Job %q has no unfinished or owed time %s.", job.Name, span.describe(job))}, err
+	}
+	ranges := span.selectFrom(unfinishedAndOwed(job), job)
+	return changedTimes{object: fmt.Sprintf("the work of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges}, err
 }
 
-// newUnfinishedChange adds --unfinished to cmd, and returns the bulk form of rerun or dismiss. That form has no default
-// time, because a repeated command would find another time to be the latest.
-func newUnfinishedChange(cmd *cobra.Command, done string, change func(context.Context, jobs.Store, string, time.Time, time.Time) (int, error)) bulkChange {
-	all := cmd.Flags().Bool("unfinished", false, "take all unfinished times, in place of TIME")
-	timeByJob := map[string]time.Time{} // zero for all times
-	prepare := func(selected []jobs.Status, words []string) (note string, err error) {
-		if *all == (len(words) > 0) {
-			return "", usageError{errors.New("expected either TIME or --unfinished, and no NAME together with --prefix or --state")}
-		}
-		dropped := 0
-		for _, job := range selected {
-			if len(job.Unfinished)+job.UnfinishedDropped == 0 {
-				continue
-			}
-			dropped += job.UnfinishedDropped
-			timeByJob[job.Name], err = parseTimeArgs(words, job)
-			if err != nil {
-				return "", usageError{fmt.Errorf("job %q: %w; nothing was changed", job.Name, err)}
-			}
-		}
-		if *all && cmd.Name() == "dismiss" {
-			return "", nil
-		}
-		return describeTimes(" That leaves out %s for which the records had no room.", dropped), nil
+// describeResolved says which n times a command has taken from span. ranges has them, unless the job has changed since it
+// was read, or its schedule cannot be evaluated here.
+func describeResolved(n int, ranges []jobs.Range, span timeSpan, job jobs.Status) string {
+	if jobrecord.CountTimes(ranges) != n {
+		return fmt.Sprintf("for %s %s", text.Plural(n, "time"), span.describe(job))
 	}
-	return bulkChange{done: done, countsTimes: true, prepare: prepare, apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
-		if at, ok := timeByJob[job.Name]; ok {
-			return change(ctx, backend, job.Name, at, at)
+	return "for " + jobview.DescribeRanges(ranges, job)
+}
+
+// changedTimes is what rerun or dismiss has done to one job.
+type changedTimes struct {
+	object string // follows the verb in the message
+	notes  string // further sentences, each with a leading space
+	count  int
+	ranges []jobs.Range
+}
+
+func oneTime(at time.Time) []jobs.Range {
+	return []jobs.Range{{From: at, Through: at, Times: 1}}
+}
+
+// changeTimes is like changeJob, for the forms of rerun and dismiss that take NAME. change gets the words of TIME. done and
+// would are the command's verb in the past tense and in the infinitive.
+func (c *cli) changeTimes(cmd *cobra.Command, times *timeFlags, done, would string,
+	change func(ctx context.Context, backend store, job jobs.Status, words []string) (changedTimes, error),
+) func(*cobra.Command, []string) error {
+	return c.withStore(func(ctx context.Context, backend store, args []string) error {
+		if err := times.check(args[1:]); err != nil {
+			return err
 		}
-		return 0, nil
-	}}
+		job, err := jobs.Get(ctx, backend, args[0])
+		if err != nil {
+			return err
+		}
+		dryRun, _ := cmd.Flags().GetBool("dry-run") // addBulkForm has added the flag
+		changed, err := change(ctx, storeForChanges(backend, dryRun), job, args[1:])
+		if err != nil {
+			return err
+		}
+		message := done + " " + changed.object + "." + changed.notes
+		if changed.count == 0 {
+			message = "Nothing was changed." + changed.notes
+		} else if dryRun {
+			message = dryRunPreface + would + " " + changed.object + "." + changed.notes
+		}
+		result := map[string]any{"name": job.Name, "message": message, "dryRun": dryRun, "times": changed.count, "ranges": append([]jobs.Range{}, changed.ranges...)}
+		return c.showWrapped(result, func(w io.Writer) { fmt.Fprintln(w, message) })
+	})
 }

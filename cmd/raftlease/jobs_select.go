@@ -24,11 +24,23 @@ type jobSelection struct {
 
 func (s *jobSelection) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.prefix, "prefix", "", "select the jobs whose names begin with this")
-	cmd.Flags().StringSliceVar(&s.states, "state", nil, "select the jobs that have one of these states or problems")
+	cmd.Flags().StringSliceVar(&s.states, "state", nil, "select the jobs that have one of these states or problems; owed selects those with runs that wait")
 }
 
 func selectsJobs(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("prefix") || cmd.Flags().Changed("state")
+}
+
+// stateOwed is the value of --state for the jobs that have work left. It is neither a state nor a problem.
+const stateOwed = "owed"
+
+// matchesState reports whether a value of --state selects job. A repair is not finished while a requested run or a further
+// attempt waits, so stateOwed includes those.
+func matchesState(job jobs.Status, state string) bool {
+	if state == stateOwed {
+		return job.Kind == jobrecord.KindCron && (len(job.Owed) > 0 || job.Triggered || !job.RetryAt.IsZero())
+	}
+	return state == job.State || slices.Contains(job.Problems, state)
 }
 
 // selectableStates returns the values of --state.
@@ -36,7 +48,7 @@ func selectableStates() (names []string) {
 	for _, s := range jobview.States {
 		names = append(names, s.Name)
 	}
-	return append(names, jobrecord.ProblemUnfinished, jobrecord.ProblemConflict)
+	return append(names, jobrecord.ProblemUnfinished, jobrecord.ProblemConflict, stateOwed)
 }
 
 // fetchJobs returns the selected jobs, and the number of jobs that have the prefix. It rejects an empty flag, because an
@@ -56,7 +68,7 @@ func (s *jobSelection) fetchJobs(ctx context.Context, cmd *cobra.Command, backen
 	}
 	all, err := jobs.List(ctx, backend, s.prefix)
 	return slices.DeleteFunc(all, func(job jobs.Status) bool {
-		return len(states) > 0 && !slices.ContainsFunc(states, func(s string) bool { return s == job.State || slices.Contains(job.Problems, s) })
+		return len(states) > 0 && !slices.ContainsFunc(states, func(s string) bool { return matchesState(job, s) })
 	}), len(all), err
 }
 

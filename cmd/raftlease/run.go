@@ -60,8 +60,9 @@ program at each scheduled time. "raftlease jobs" shows the outcomes, and pauses,
 triggers or cancels runs. The expression has five fields, or six with seconds first, or is like
 @daily or "@every 10m". Of several missed times only the latest runs, unless you set
 --every-time. A non-zero exit code or exceeding --max is a failed run, which is logged
-and does not end the command. The environment also has RAFTLEASE_SCHEDULED_AT and
-RAFTLEASE_ATTEMPT. Input and signals are handled as with --shards.
+and does not end the command. The environment also has RAFTLEASE_ATTEMPT,
+RAFTLEASE_SCHEDULED_AT and RAFTLEASE_PERIOD_START, which is the scheduled time before
+it. Input and signals are handled as with --shards.
 
 By default, stopping the command interrupts a run of --cron and uses up its attempt. With
 --shutdown-timeout, the run goes on for up to that long, or until a second signal. With

@@ -33,7 +33,7 @@ type cronOptions struct {
 }
 
 var (
-	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "every-time", "jitter", "restartable", "shutdown-timeout"}
+	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "every-time", "jitter", "max-backoff", "restartable", "shutdown-timeout"}
 	flagsConflictingWithCron = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
 )
 
@@ -41,6 +41,7 @@ func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.expression, "cron", "", "stay running, and run the program on one host at each time of this cron `expression`")
 	flags.StringVar(&o.zone, "zone", "", "with --cron: time zone of the expression, such as Europe/Berlin (default: UTC)")
 	flags.IntVar(&o.options.Attempts, "attempts", 1, "with --cron: attempts for each scheduled time, on all hosts together")
+	flags.DurationVar(&o.options.MaxBackoff, "max-backoff", 0, "with --cron: longest delay between attempts, which doubles from 1s (default: 1m)")
 	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
 	flags.BoolVar(&o.options.EveryTime, "every-time", false, "with --cron and --catch-up: run every missed time, and report a failed one until it is rerun or dismissed")
 	flags.DurationVar(&o.options.Jitter, "jitter", 0, "with --cron: delay every run by a fixed offset below this, which depends on NAME alone")
@@ -75,6 +76,9 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 		f.Add("catch-up", o.options.CatchUp, "1s or more with --every-time: how late a missed time may still run, such as 72h")
 	} else if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
 		f.Add("catch-up", o.options.CatchUp, "1s or more, or 0 for no limit")
+	}
+	if o.options.MaxBackoff != 0 && o.options.MaxBackoff < time.Second {
+		f.Add("max-backoff", o.options.MaxBackoff, "1s or more, such as 30m")
 	}
 	f.NotNegative("jitter", o.options.Jitter)
 	f.NotNegative("shutdown-timeout", o.shutdownTimeout)
@@ -120,11 +124,12 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 	var running sync.Map
 	log := slog.New(slog.NewTextHandler(c.log, nil))
 	var runner *jobs.Runner
-	runner = o.cronRunner(backend, log, func(runCtx context.Context, run *jobs.Run) error {
+	runner = o.cronRunner(unwrapTable(backend), log, func(runCtx context.Context, run *jobs.Run) error {
 		p := c.newProgram(o, keeper, argv)
 		p.UsesGuard = true
 		p.Env = []string{
 			"RAFTLEASE_SCHEDULED_AT=" + run.ScheduledAt.UTC().Format(time.RFC3339),
+			"RAFTLEASE_PERIOD_START=" + run.PeriodStart.UTC().Format(time.RFC3339),
 			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),
 		}
 		running.Store(o.job.Name, p)

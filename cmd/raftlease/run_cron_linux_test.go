@@ -25,6 +25,8 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 		"--restartable requires --cron":      {"--restartable"},
 		"--every-time requires --cron":       {"--every-time"},
 		"--catch-up is required":             {"--cron", "@daily", "--every-time"},
+		"--max-backoff requires --cron":      {"--max-backoff", "1m"},
+		"--max-backoff is 10ms":              {"--cron", "@daily", "--max-backoff", "10ms"},
 		"--jitter requires --cron":           {"--jitter", "1m"},
 		`"0 9,17 * * *"`:                     {"--cron", "0 9, 17 * * *"},
 		"--zone requires --cron":             {"--zone", "UTC"},
@@ -36,7 +38,7 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 	forEachJobStore(t, func(t *testing.T, storeFlags []string) {
 		args := append([]string{"tick", "--cron", "@every 1s"}, storeFlags...)
-		args = append(args, "--", "sh", "-c", `echo "$RAFTLEASE_NAME $RAFTLEASE_ATTEMPT $RAFTLEASE_SCHEDULED_AT"; exit 3`)
+		args = append(args, "--", "sh", "-c", `echo "$RAFTLEASE_NAME $RAFTLEASE_ATTEMPT $RAFTLEASE_PERIOD_START/$RAFTLEASE_SCHEDULED_AT"; exit 3`)
 		a, b := startRun(t, args...), startRun(t, args...)
 		seen := map[string]bool{}
 		for len(seen) < 3 {
@@ -47,8 +49,11 @@ func TestRunCron_RunsEachTimeOnceAndOutlivesFailures(t *testing.T) {
 			case <-time.After(hangTimeout):
 				t.Fatal("no run")
 			}
-			if _, err := time.Parse(time.RFC3339, strings.TrimPrefix(got, "tick 1 ")); err != nil || seen[got] {
-				t.Fatalf("got %q after %v, want a new scheduled time", got, seen)
+			first, last, _ := strings.Cut(strings.TrimPrefix(got, "tick 1 "), "/")
+			start, startErr := time.Parse(time.RFC3339, first)
+			at, err := time.Parse(time.RFC3339, last)
+			if errors.Join(startErr, err) != nil || !start.Before(at) || seen[got] {
+				t.Fatalf("got %q after %v, want a new period", got, seen)
 			}
 			seen[got] = true
 		}

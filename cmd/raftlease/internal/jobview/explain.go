@@ -42,9 +42,9 @@ func Explain(job jobs.Status) string {
 	if !job.PausedSince.IsZero() {
 		until := "it is resumed"
 		if !job.PausedUntil.IsZero() {
-			until = FormatTime(job.PausedUntil)
+			until = FormatTime(job.PausedUntil, job)
 		}
-		answer += fmt.Sprintf(" The pause began at %s and lasts until %s.", FormatTime(job.PausedSince), until)
+		answer += fmt.Sprintf(" The pause began at %s and lasts until %s.", FormatTime(job.PausedSince, job), until)
 	}
 	if job.Conflict != "" {
 		answer += " " + DescribeConflict(job) + "."
@@ -52,10 +52,13 @@ func Explain(job jobs.Status) string {
 	if n := jobrecord.CountTimes(job.Unfinished) + job.UnfinishedDropped; n > 0 {
 		answer += fmt.Sprintf(` It has %s; see "raftlease jobs show".`, text.Plural(n, "unfinished time"))
 	}
+	if n := jobrecord.CountTimes(job.Owed); n > 0 {
+		answer += fmt.Sprintf(" It owes %s.", text.Plural(n, "time"))
+	}
 	// The skipped times of a pause would otherwise hide the run that made the operator pause the job.
 	for i, r := range job.Recent {
 		if i == 0 || r.Outcome != jobrecord.Skipped {
-			answer += " " + describeResult(r)
+			answer += " " + describeResult(r, job)
 		}
 		if r.Outcome != jobrecord.Skipped {
 			break
@@ -67,14 +70,17 @@ func Explain(job jobs.Status) string {
 	return answer
 }
 
-func describeResult(r jobs.Result) string {
-	sentence := fmt.Sprintf("The time %s was skipped", FormatTime(cmp.Or(r.Through, r.ScheduledAt)))
+func describeResult(r jobs.Result, job jobs.Status) string {
+	sentence := fmt.Sprintf("The time %s was skipped", FormatTime(cmp.Or(r.Through, r.ScheduledAt), job))
 	if r.Outcome != jobrecord.Skipped {
 		verb := text.EscapeLine(r.Outcome)
 		if r.Outcome == jobrecord.Interrupted || r.Outcome == jobrecord.Canceled {
 			verb = "was " + verb
 		}
-		sentence = fmt.Sprintf("The last run, by %s, %s%s", text.EscapeLine(r.Replica), verb, text.TimePhrase("at", r.Ended.Local()))
+		sentence = fmt.Sprintf("The last run, by %s, %s", text.EscapeLine(r.Replica), verb)
+		if !r.Ended.IsZero() {
+			sentence += " at " + FormatTime(r.Ended, job)
+		}
 	}
 	if r.Error != "" {
 		sentence += ": " + strings.TrimSuffix(text.EscapeLine(r.Error), ".")

@@ -35,7 +35,7 @@ func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lin
 		if job.Conflict != "" {
 			state += ", " + jobrecord.ProblemConflict
 		}
-		text.WriteRow(w, text.EscapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, now))
+		text.WriteRow(w, text.EscapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, true, now))
 	}
 	if hidden := sorted[len(shown):]; len(hidden) > 0 {
 		troubled := slices.DeleteFunc(slices.Clone(hidden), func(job jobs.Status) bool { return len(job.Problems) == 0 })

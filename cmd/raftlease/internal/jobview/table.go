@@ -13,11 +13,12 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// maxListedErrorLength is how many characters of an error message "jobs list" shows.
-const maxListedErrorLength = 60
+// maxListedErrorLength is how many characters of an error message "jobs list" shows on a terminal.
+const maxListedErrorLength = 120
 
 // WriteList writes a table with one row for each job. If there is none, it says so and names the prefix that was searched.
-func WriteList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
+// With shorten, it omits the middle of a long error.
+func WriteList(w io.Writer, all []jobs.Status, prefix string, shorten bool, now time.Time) {
 	switch {
 	case len(all) > 0:
 		text.WriteRow(w, "NAME", "STATE", "HOLDER", "LAST SUCCESS", "NEXT RUN", "LAST ERROR")
@@ -31,11 +32,12 @@ func WriteList(w io.Writer, all []jobs.Status, prefix string, now time.Time) {
 		if r := job.LastSuccess; r != nil {
 			success = relativeTime(r.Ended, now)
 		}
-		text.WriteRow(w, text.EscapeLine(job.Name), describeState(job), describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, now))
+		text.WriteRow(w, text.EscapeLine(job.Name), describeState(job), describeJobHolder(job), success, describeNextRun(job, now), describeLastError(job, shorten, now))
 	}
 }
 
-// describeState returns the job's state and its further problems, apart from a conflict, which each view reports in its own way.
+// describeState returns the job's state, its further problems and the number of its owed times. It omits a conflict, which
+// each view reports in its own way.
 func describeState(job jobs.Status) string {
 	state := job.State
 	for _, p := range job.Problems {
@@ -43,27 +45,22 @@ func describeState(job jobs.Status) string {
 			state += ", " + p
 		}
 	}
+	if owed := jobrecord.CountTimes(job.Owed); owed > 0 {
+		state += fmt.Sprintf(", %d owed", owed)
+	}
 	return state
 }
 
-// describeRange keeps the fraction of a second that the time of a trigger has, because "jobs dismiss" needs it.
-func describeRange(g jobrecord.Range) string {
-	line := g.From.Local().Format("2006-01-02 15:04:05.999 MST")
-	if g.Times > 1 {
-		line += fmt.Sprintf(" through %s (%d times)", FormatTime(g.Through), g.Times)
-	}
-	if !g.Rerun.IsZero() {
-		line += ", rerun requested"
-	}
-	return line
-}
-
-func describeLastError(job jobs.Status, now time.Time) string {
+func describeLastError(job jobs.Status, shorten bool, now time.Time) string {
 	r := job.LastFailure
 	if r == nil {
 		return "-"
 	}
-	message := text.EscapeLine(firstLine(cmp.Or(r.Error, r.Outcome), maxListedErrorLength))
+	message := strings.TrimSpace(cmp.Or(r.Error, r.Outcome))
+	if shorten {
+		message = omitMiddle(message, maxListedErrorLength)
+	}
+	message = text.EscapeLine(message)
 	if r.Ended.IsZero() {
 		return message
 	}
@@ -108,7 +105,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		if t.IsZero() {
 			return ""
 		}
-		return fmt.Sprintf("%s (%s)", FormatTime(t), relativeTime(t, now))
+		return fmt.Sprintf("%s (%s)", FormatTime(t, job), relativeTime(t, now))
 	}
 	field("Name", text.EscapeLine(job.Name))
 	field("Kind", text.EscapeLine(job.Kind))
@@ -136,6 +133,9 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Then", when(t))
 	}
 	field("Next attempt", when(job.RetryAt))
+	if job.Restarting {
+		field("Restart", "an interrupted run waits to start again")
+	}
 	if job.Triggered {
 		field("Triggered", "a requested run has not started yet")
 	}
@@ -148,11 +148,14 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Last failure", when(r.Ended))
 		field("Last error", text.EscapeLine(cmp.Or(r.Error, r.Outcome)))
 	}
-	for _, g := range job.Unfinished {
-		field("Unfinished", describeRange(g))
+	for _, line := range summarizeRanges(job.Unfinished, job) {
+		field("Unfinished", line)
 	}
 	if job.UnfinishedDropped > 0 {
 		field("Dropped", text.Plural(job.UnfinishedDropped, "unfinished time")+" for which the record had no room")
+	}
+	for _, line := range summarizeRanges(job.Owed, job) {
+		field("Owed", line)
 	}
 	n := job.Counts
 	totals := fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped)
@@ -169,11 +172,11 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		text.WriteRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
 	}
 	for _, r := range runs {
-		writeRun(w, r, now)
+		writeRun(w, r, job, now)
 	}
 }
 
-func writeRun(w io.Writer, r jobs.Result, now time.Time) {
+func writeRun(w io.Writer, r jobs.Result, job jobs.Status, now time.Time) {
 	attempt, started, duration, reason := "-", "-", "-", text.EscapeLine(r.Error)
 	if r.Attempt > 0 {
 		attempt = fmt.Sprint(r.Attempt)
@@ -185,34 +188,37 @@ func writeRun(w io.Writer, r jobs.Result, now time.Time) {
 		}
 	}
 	if r.Times > 1 {
-		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, FormatTime(r.Through))
+		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, FormatTime(r.Through, job))
 	}
-	text.WriteRow(w, runLabel(r), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
+	text.WriteRow(w, runLabel(r, job), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
 }
 
 // runLabel identifies a run: by its scheduled time, shard or version, or else by its start.
-func runLabel(r jobs.Result) string {
+func runLabel(r jobs.Result, job jobs.Status) string {
 	switch {
 	case r.Manual:
-		return FormatTime(r.ScheduledAt) + " (triggered)"
+		return FormatTime(r.ScheduledAt, job) + " (triggered)"
 	case r.Shard != "":
 		return "shard " + text.EscapeLine(r.Shard)
 	case r.Version != "":
 		return "version " + text.EscapeLine(r.Version)
 	}
-	return FormatTime(cmp.Or(r.ScheduledAt, r.Started))
+	return FormatTime(cmp.Or(r.ScheduledAt, r.Started), job)
 }
 
-// firstLine returns the first line of message, cut to limit characters, and between words if possible.
-func firstLine(message string, limit int) string {
-	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
-	runes := []rune(first)
-	if len(runes) <= limit && rest == "" {
-		return first
+// omitMiddle shortens message to about limit characters, between words if possible. It keeps more of the end, because a Go
+// error ends with its cause.
+func omitMiddle(message string, limit int) string {
+	runes := []rune(message)
+	if len(runes) <= limit {
+		return message
 	}
-	cut := string(runes[:min(len(runes), limit)])
-	if end := strings.LastIndexByte(cut, ' '); len(runes) > limit && end > len(cut)/2 {
-		cut = cut[:end+1]
+	head, tail := string(runes[:limit/3]), string(runes[len(runes)-limit+limit/3:])
+	if end := strings.LastIndexByte(head, ' '); end > len(head)/2 {
+		head = head[:end+1]
 	}
-	return cut + "…"
+	if start := strings.IndexByte(tail, ' '); start >= 0 && start < len(tail)/4 {
+		tail = tail[start:]
+	}
+	return head + "…" + tail
 }

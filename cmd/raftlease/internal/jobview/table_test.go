@@ -43,7 +43,7 @@ func TestWriteJob_EscapesEveryStoredString(t *testing.T) {
 	}
 	var out strings.Builder
 	WriteJob(&out, job, time.Now())
-	WriteList(&out, []jobs.Status{job}, "", time.Now())
+	WriteList(&out, []jobs.Status{job}, "", true, time.Now())
 	got := strings.ReplaceAll(out.String(), "\t", " ")
 	if strings.ContainsFunc(got, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || strings.Contains(got, "\nfake") {
 		t.Errorf("the output has control characters: %q", got)
@@ -65,7 +65,7 @@ func TestWrapToWidth_KeepsEveryWordOfTheJobTables(t *testing.T) {
 		Conflict: "cron 30 2 * * * America/Argentina/Buenos_Aires", LastSuccess: &run, LastFailure: &run, Recent: []jobs.Result{run, {Outcome: "skipped", ScheduledAt: now}},
 	}
 	var list, show strings.Builder
-	WriteList(&list, []jobs.Status{job, {Name: "poller", State: "unheld"}}, "", now)
+	WriteList(&list, []jobs.Status{job, {Name: "poller", State: "unheld"}}, "", true, now)
 	WriteJob(&show, job, now)
 	for _, width := range []int{60, 80, 120, 1000} {
 		for _, output := range []string{list.String(), show.String(), Explain(job)} {
@@ -96,5 +96,37 @@ func TestViews_ReportUnfinishedAndDroppedTimes(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
+	}
+}
+
+func TestViews_KeepTheCauseOfAnError(t *testing.T) {
+	message := "upload export/a: " + strings.Repeat("put the object into the bucket: ", 10) + "status 403\nExpiredToken"
+	all := []jobs.Status{{Name: "export/a", LastFailure: &jobs.Result{Error: message}}}
+	var piped, terminal, top strings.Builder
+	WriteList(&piped, all, "", false, time.Now())
+	WriteList(&terminal, all, "", true, time.Now())
+	WriteSummary(&top, all, 1, time.Now())
+	if !strings.Contains(piped.String(), text.EscapeLine(message)) {
+		t.Errorf("a pipe does not get the whole error: %s", &piped)
+	}
+	for _, got := range []string{terminal.String(), strings.Join(text.FitToWidth(top.String(), 80), "\n")} {
+		if !strings.Contains(got, "upload export/a") || !strings.Contains(got, "…") || !strings.Contains(got, "ExpiredToken") {
+			t.Errorf("want the beginning and the end of the error: %s", got)
+		}
+	}
+}
+
+func TestWriteJob_SummarizesManyRangesInTheZoneOfTheJob(t *testing.T) {
+	job := jobs.Status{Kind: "cron", Zone: "Asia/Tokyo"}
+	for day := range 30 {
+		at := time.Date(2026, 12, day+1, 0, 0, 0, 0, time.UTC)
+		job.Unfinished = append(job.Unfinished, jobrecord.Range{From: at, Through: at.Add(time.Hour), Times: 2})
+	}
+	var out strings.Builder
+	WriteJob(&out, job, time.Now())
+	got := out.String()
+	if strings.Count(got, "Unfinished:") != maxShownRanges || !strings.Contains(got, "52 older times since 2026-12-01 09:00:00 JST") ||
+		!strings.Contains(got, "2026-12-30 09:00:00 JST through 2026-12-30 10:00:00 JST (2 times)") {
+		t.Errorf("want one line for the older times, and the latest four ranges:\n%s", got)
 	}
 }
