@@ -50,10 +50,12 @@ func (w *worker) newRunner(store jobs.Store) *jobs.Runner {
 	r.Shards("shipping", 4, w.poll, jobs.Options{Events: w.metrics.Events("shipping")})
 
 	// One replica writes the invoices each night. The nights that an outage has missed follow later, for up to three days.
-	// If a deployment interrupts the run, another replica continues it.
+	// If a deployment interrupts the run, another replica continues it. After a failure, the delays between the attempts grow
+	// from a minute to half an hour, so ten attempts outlast an outage of two hours.
 	r.Cron("invoices", w.invoiceSchedule, w.writeInvoices, jobs.Options{
 		EveryTime: true, CatchUp: 72 * time.Hour,
-		Restartable: true, Attempts: 3, Backoff: time.Minute, Timeout: time.Hour, Events: w.metrics.Events("invoices"),
+		Attempts: 10, Backoff: time.Minute, MaxBackoff: 30 * time.Minute,
+		Restartable: true, Timeout: time.Hour, Events: w.metrics.Events("invoices"),
 	})
 	return r
 }
@@ -66,16 +68,19 @@ func (w *worker) migrate(_ context.Context, run *jobs.Run) error {
 	return nil
 }
 
-// writeInvoices writes the invoices of one night that no earlier run has written. With EveryTime each night has its
-// own checkpoint, so an offset is enough. A crash between an invoice and its checkpoint leaves that invoice to be repeated,
-// so a real service makes the night and the number a unique key.
+// writeInvoices bills the orders of the run's period. With EveryTime the periods have no gap and no overlap, even if the
+// schedule changes, and each has its own checkpoint, so an offset is enough. A crash between an invoice and its checkpoint
+// leaves that invoice to be repeated, so a real service makes the night and the number a unique key.
 func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
-	night, written := run.ScheduledAt.Format(time.RFC3339), 0
+	if !run.PeriodStart.Before(run.ScheduledAt) {
+		return nil // a trigger has an empty period
+	}
+	since, night, written := run.PeriodStart.Format(time.RFC3339), run.ScheduledAt.Format(time.RFC3339), 0
 	if offset := string(run.LastCheckpoint()); offset != "" {
 		var err error
 		written, err = strconv.Atoi(offset)
 		if err != nil {
-			return fmt.Errorf("read the checkpoint: %w", err)
+			return jobs.Permanent(fmt.Errorf("read the checkpoint: %w", err)) // another attempt would fail in the same way
 		}
 	}
 	for number := written + 1; number <= invoicesPerNight; number++ {
@@ -84,7 +89,8 @@ func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		w.log.Info("invoice written", "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
+		// A real service bills the next customer here, for the orders WHERE placed_at >= since AND placed_at < night.
+		w.log.Info("invoice written", "since", since, "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
 		// The invoice is written, so save the offset even if a shutdown has just ended ctx.
 		if err := run.Checkpoint(context.WithoutCancel(ctx), fmt.Append(nil, number)); err != nil {
 			return err
