@@ -1,5 +1,5 @@
 # `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight fullsize stops job-search
+.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight periods fullsize stops job-search
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
@@ -47,6 +47,9 @@ move: ## three replicas move from PostgreSQL to Raft and back, beside a forgotte
 
 badnight: ## one command repairs 1,000 failed cron jobs, on Raft and on PostgreSQL; about 5 minutes
 	go test ./test/external/badnight -v -count=1 -timeout 14m -badnight
+
+periods: ## tenants change their schedules in a rollout and an outage, and every row is billed once; needs PostgreSQL; about 2 minutes
+	go test ./test/external/periods -v -count=1 -timeout 10m -parallel 4 -periods
 
 TENANTS ?= 5000
 fullsize: ## TENANTS cron jobs on three processes without disks, through a rollout, bad nights, a full stop and the repair; needs PostgreSQL
