@@ -38,6 +38,7 @@ const schedulerNames = "raft,postgres,river"
 // has returned.
 type burst struct {
 	jobs     int
+	firstRun bool // the jobs have no history
 	due      time.Time
 	finished chan struct{} // receives a value for each run whose success is stored
 

@@ -49,11 +49,11 @@ func runJobsOnPostgres(ctx context.Context, _ string, b *burst) (o turnResult, e
 // runJobs measures b on one jobs.Runner per store.
 func runJobs(ctx context.Context, stores []jobs.Store, b *burst) (o turnResult, err error) {
 	began := time.Now()
-	if err := storeHistories(ctx, stores[0], b.jobs); err != nil {
+	if err := storeHistories(ctx, stores[0], b); err != nil {
 		return o, fmt.Errorf("store the jobs' histories: %w", err)
 	}
 	// A job that registers after the due time waits a day. Registering takes several times as long as storing a history.
-	b.schedule(2*time.Second + 8*time.Since(began))
+	b.schedule(2*time.Second + 5*time.Since(began))
 	expression := fmt.Sprintf("%d %d %d * * *", b.due.Second(), b.due.Minute(), b.due.Hour())
 
 	ctx, stop := context.WithCancelCause(ctx)
@@ -92,10 +92,10 @@ func newWarningLogger() *slog.Logger {
 }
 
 // storeHistories gives each job as many recent results as a record keeps. A job that has run for a while has them, and
-// they make its record more expensive to read and write.
-func storeHistories(ctx context.Context, store jobs.Store, jobCount int) error {
+// they make its record more expensive to read and write. For a first run, it stores records without results.
+func storeHistories(ctx context.Context, store jobs.Store, b *burst) error {
 	record := jobrecord.Record{Kind: jobrecord.KindCron, TTLMillis: lease.DefaultTTL.Milliseconds()}
-	for i := range jobrecord.MaxRecent {
+	for i := 0; i < jobrecord.MaxRecent && !b.firstRun; i++ {
 		at := jobrecord.Now(ctx).Add(time.Duration(i-jobrecord.MaxRecent) * 24 * time.Hour)
 		record.Add(jobs.Result{
 			Outcome: jobrecord.Succeeded, ScheduledAt: at.Truncate(time.Hour), Attempt: 1,
@@ -110,7 +110,7 @@ func storeHistories(ctx context.Context, store jobs.Store, jobCount int) error {
 	var writers sync.WaitGroup
 	for w := range errs {
 		writers.Go(func() {
-			for job := w; job < jobCount && errs[w] == nil; job += len(errs) {
+			for job := w; job < b.jobs && errs[w] == nil; job += len(errs) {
 				errs[w] = lease.Run(ctx, store, lease.Job{Name: jobName(job) + jobrecord.Suffix, RecordFailuresOnly: true},
 					func(ctx context.Context, g lease.Grant) error { return store.Put(ctx, g, data) })
 			}

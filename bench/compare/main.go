@@ -41,6 +41,7 @@ type compareOptions struct {
 	workers    []int
 	schedulers []scheduler
 	jobs       []int
+	firstRun   bool
 	rounds     int
 	duration   time.Duration
 	out        string
@@ -53,6 +54,7 @@ func parseOptions(args []string) (compareOptions, error) {
 	workers := flags.String("workers", "1,16,256", "the numbers of workers")
 	schedulerList := flags.String("schedulers", schedulerNames, "the systems whose scheduled jobs are measured; empty for none")
 	jobs := flags.String("jobs", "1000,5000", "the numbers of scheduled jobs")
+	flags.BoolVar(&p.firstRun, "first-run", false, "measure the first run of new scheduled jobs, whose records have no history")
 	flags.IntVar(&p.rounds, "rounds", 3, "how many turns each system gets")
 	flags.DurationVar(&p.duration, "duration", time.Second, "the length of one measurement; a quarter as much warm-up comes first")
 	flags.StringVar(&p.out, "out", "results", "the `directory` for compare.md, compare.svg and compare.json")
@@ -151,7 +153,7 @@ func compareJobs(ctx context.Context, p compareOptions, r *report, progress io.W
 					continue
 				}
 				s := &results[i]
-				o, err := turn{System: s.Name, Jobs: jobs}.spawn(ctx, progress)
+				o, err := turn{System: s.Name, Jobs: jobs, FirstRun: p.firstRun}.spawn(ctx, progress)
 				if err != nil {
 					errs[i] = fmt.Errorf("the scheduled jobs of %s are left out: %w", s.Name, err)
 					continue

@@ -24,6 +24,7 @@ type report struct {
 	Systems  []systemResults   `json:"systems"`
 
 	Jobs       []int              `json:"jobs"`
+	FirstRun   bool               `json:"firstRun"` // the jobs had no history
 	Schedulers []schedulerResults `json:"schedulers"`
 }
 
@@ -54,7 +55,7 @@ func newReport(p compareOptions) (report, error) {
 	r := report{
 		Date:    time.Now().UTC().Format(time.DateOnly),
 		Machine: fmt.Sprintf("%s/%s, %d cores, %s", runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), runtime.Version()),
-		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers, Jobs: p.jobs,
+		Flush:   flush, Rounds: p.rounds, Duration: load.InMilliseconds(p.duration), Workers: p.workers, Jobs: p.jobs, FirstRun: p.firstRun,
 	}
 	for _, s := range p.systems {
 		r.Systems = append(r.Systems, systemResults{system: s, Name: s.name})

@@ -22,7 +22,8 @@ type turn struct {
 	System   string
 	Workers  []int
 	Duration time.Duration
-	Jobs     int // if not 0, System names a scheduler, which runs this many jobs
+	Jobs     int  // if not 0, System names a scheduler, which runs this many jobs
+	FirstRun bool // those jobs have no history
 	Dir      string
 }
 
@@ -91,7 +92,9 @@ func (t turn) measureJobs(ctx context.Context) (turnResult, error) {
 	if err != nil {
 		return turnResult{}, err
 	}
-	return s.run(ctx, t.Dir, newBurst(t.Jobs))
+	b := newBurst(t.Jobs)
+	b.firstRun = t.FirstRun
+	return s.run(ctx, t.Dir, b)
 }
 
 func (t turn) measureLocks(ctx context.Context) (o turnResult, err error) {
