@@ -44,8 +44,13 @@ func (j *job) join(ctx context.Context) error {
 // register writes this replica's definition into the record, and retries until ctx ends.
 func (j *job) register(ctx context.Context) error {
 	var inherited string // the times that EveryTime turns into a problem
-	err := j.retry(ctx, func() error {
-		return j.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+	err := j.awaitRoom(ctx, func() error {
+		// Replicas that start together all find the same records missing, and most have been written by the time of their turn.
+		since := time.Now()
+		if defined, err := j.isDefined(ctx, since); defined || err != nil {
+			return err
+		}
+		return j.update(ctx, since, nil, func(c *jobrules.Change) error {
 			turnsOn := j.options.EveryTime && !c.Record.EveryTime
 			c.Register()
 			if turnsOn {
@@ -79,11 +84,33 @@ func describeUnfinished(r *jobrecord.Record) string {
 	return strings.Join(parts, ", ")
 }
 
+// isDefined reads the record, and reports whether it has this replica's definition.
+func (j *job) isDefined(ctx context.Context, since time.Time) (defined bool, err error) {
+	err = j.calls.call(ctx, since, func(ctx context.Context) error {
+		seen := j.feed.data.Load()
+		companion, err := jobstore.GetLease(ctx, j.store, j.name+jobrecord.Suffix)
+		if err != nil {
+			return err
+		}
+		record, err := j.feed.decode(companion.Data)
+		defined = err == nil && j.rules.IsDefinedIn(record)
+		if defined {
+			j.feed.replace(seen, companion.Data)
+		}
+		return err
+	})
+	return defined, err
+}
+
 // observeRival notes since when the record has had its rival, and logs a lasting conflict once.
 func (j *job) observeRival(ctx context.Context, r *jobrecord.Record) {
 	now := jobrecord.Now(ctx)
-	if key, patience := j.rules.Rival(r, now); key != j.rival.key {
-		j.rival = rival{key: key, displaceAt: time.Now().Add(patience)}
+	found := onNewStack(func() rival {
+		key, patience := j.rules.Rival(r, now)
+		return rival{key: key, displaceAt: time.Now().Add(patience)}
+	})
+	if found.key != j.rival.key {
+		j.rival = found
 	}
 	if r.Conflict.Lasting(now) && !j.warnedAt.Equal(r.Conflict.Since) {
 		j.warnedAt = r.Conflict.Since

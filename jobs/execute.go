@@ -121,7 +121,7 @@ func (p *planner) writeMark(ctx context.Context, g lease.Grant, data []byte, at 
 	}
 	mark = mark.With(at)
 	return p.retry(ctx, func() error {
-		return p.runner.call(ctx, urgent, func(ctx context.Context) error {
+		return p.calls.call(ctx, urgent, func(ctx context.Context) error {
 			err := p.store.Put(ctx, g, mark.Encode())
 			switch {
 			case !jobstore.IsFull(err):

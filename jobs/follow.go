@@ -18,10 +18,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// maxIndividualReads is the largest number of jobs for which a poll reads each record separately. With more jobs, a
-// poll lists the leases instead.
-const maxIndividualReads = 16
-
 // feed holds the version of a job's record that a replica has seen last. That version only decides when the replica
 // competes for the lease: it reads the record again before it changes it.
 type feed struct {
@@ -46,16 +42,23 @@ func (f *feed) decode(data []byte) (*jobrecord.Record, error) {
 	if last := f.decoded.Load(); last != nil && bytes.Equal(last.data, data) {
 		return last.record, nil
 	}
-	record, err := jobrecord.Decode(data)
+	decoded := &decodedRecord{data: data}
+	err := onNewStack(func() (err error) {
+		decoded.record, err = jobrecord.Decode(data)
+		return err
+	})
 	if err == nil {
-		f.decoded.Store(&decodedRecord{data, record})
+		f.decoded.Store(decoded)
 	}
-	return record, err
+	return decoded.record, err
 }
 
 // set stores a version that the watch or a poll has delivered. It may be older than one from a read, but then the newer
 // one follows.
 func (f *feed) set(data []byte) {
+	if known := f.data.Load(); known != nil && bytes.Equal(*known, data) {
+		data = *known // the decoded record keeps that copy anyway
+	}
 	if old := f.data.Swap(&data); old == nil || !bytes.Equal(*old, data) {
 		wait.Wake(f.changed)
 	}
@@ -148,27 +151,17 @@ func (r *Runner) pollRecords(ctx context.Context, lister *jobstore.Lister) error
 	r.mu.Lock()
 	prefix := r.prefix
 	r.mu.Unlock()
-	return r.call(ctx, urgent, func(ctx context.Context) error {
-		seen := make([]*[]byte, len(jobs))
+	return r.calls.call(ctx, urgent, func(ctx context.Context) error {
+		names, seen := make([]string, len(jobs)), make([]*[]byte, len(jobs))
 		for i, j := range jobs {
-			seen[i] = j.feed.data.Load()
+			names[i], seen[i] = j.name, j.feed.data.Load()
 		}
-		if len(jobs) > maxIndividualReads {
-			records, err := lister.List(ctx, prefix)
-			if err != nil {
-				return err
-			}
-			for i, j := range jobs {
-				j.feed.replace(seen[i], records[j.name+jobrecord.Suffix].Data)
-			}
-			return nil
+		records, err := lister.Poll(ctx, prefix, names)
+		if err != nil {
+			return err
 		}
 		for i, j := range jobs {
-			companion, err := jobstore.GetLease(ctx, r.store, j.name+jobrecord.Suffix)
-			if err != nil {
-				return err
-			}
-			j.feed.replace(seen[i], companion.Data)
+			j.feed.replace(seen[i], records[j.name+jobrecord.Suffix].Data)
 		}
 		return nil
 	})

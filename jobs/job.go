@@ -30,6 +30,7 @@ var urgent time.Time
 type job struct {
 	runner   *Runner
 	store    Store
+	calls    *gate // limits the calls to store
 	config   Config
 	options  Options
 	name     string
@@ -62,7 +63,7 @@ func (j *job) run(ctx context.Context) {
 	if j.schedule.warning != "" {
 		j.config.Logger.Warn("the cron expression is ambiguous", "job", j.name, "schedule", j.schedule.expression, "reason", j.schedule.warning)
 	}
-	if err := j.join(ctx); err != nil {
+	if err := onNewStack(func() error { return j.join(ctx) }); err != nil {
 		return
 	}
 	switch j.kind {
@@ -75,22 +76,22 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-// call makes one request, or a few that belong together, within the runner's limit on calls. It waits behind the
+// call makes one request, or a few that belong together, within a limit on calls. It waits behind the
 // callers whose since is not later.
-func (r *Runner) call(ctx context.Context, since time.Time, f func(context.Context) error) error {
-	leave := r.calls.enter(ctx, since, nil)
+func (g *gate) call(ctx context.Context, since time.Time, f func(context.Context) error) error {
+	leave := g.enter(ctx, since, nil)
 	if leave == nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
 	defer leave()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return f(ctx)
+	return onNewStack(func() error { return f(ctx) })
 }
 
 // getLease reads a lease within the runner's limit on calls.
 func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err error) {
-	err = j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
+	err = j.calls.call(ctx, time.Now(), func(ctx context.Context) error {
 		l, err = jobstore.GetLease(ctx, j.store, name)
 		return err
 	})

@@ -181,7 +181,7 @@ func (j *job) newLoopRun(g lease.Grant, jobLease lease.Record, attempt int) *Run
 	}
 	run.saveCheckpoint = func(ctx context.Context, data []byte) error {
 		return j.withRoom(ctx, func() error {
-			return j.runner.call(ctx, time.Now(), func(ctx context.Context) error { return j.store.Put(ctx, g, data) })
+			return j.calls.call(ctx, time.Now(), func(ctx context.Context) error { return j.store.Put(ctx, g, data) })
 		})
 	}
 	return run

@@ -112,6 +112,8 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 // retrying even after the job's lease is lost, and gives up shutdownGrace after a shutdown has canceled the runs.
 func (j *job) finishRun(ctx context.Context, o outcome) {
 	j.logOutcome(ctx, o)
+	j.runner.unrecorded.Add(1)
+	defer j.runner.unrecorded.Add(-1)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runner.runCtx))
 	defer cancel()
 	limit := j.runner.runCtx
@@ -124,7 +126,7 @@ func (j *job) finishRun(ctx context.Context, o outcome) {
 	})
 	defer stop()
 	err := j.retryEvery(ctx, j.config.pollInterval()/4, func() error {
-		return j.update(ctx, time.Now(), &o, func(c *jobrules.Change) error {
+		return j.update(ctx, j.runner.cleanupTime(), &o, func(c *jobrules.Change) error {
 			if o.Shard == "" {
 				c.End(o.Result, o.cause)
 			} else if !c.Record.Has(o.Result) { // an earlier attempt at this update may have been stored

@@ -68,9 +68,11 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 				}
 				continue
 			}
-			c := p.rules.Begin(record.Clone(), jobrecord.Now(ctx))
-			p.checkClock(c)
-			preview := c.Plan(p.turns.at(c), slotmark.Mark{})
+			preview := onNewStack(func() jobrules.Plan {
+				c := p.rules.Begin(record.Clone(), jobrecord.Now(ctx))
+				p.checkClock(c)
+				return c.Plan(p.turns.at(c), slotmark.Mark{})
+			})
 			if preview.Task != nil || preview.Changed || preview.Finished {
 				return record, preview
 			}
@@ -136,7 +138,7 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 		}
 	}
 	defer p.turns.reconsider()
-	leaveCalls := p.runner.calls.enter(ctx, time.Now(), p.feed.changed)
+	leaveCalls := p.calls.enter(ctx, time.Now(), p.feed.changed)
 	if leaveCalls == nil {
 		return nil
 	}
@@ -144,6 +146,11 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 	if data := p.feed.data.Load(); data == nil || !bytes.Equal(*data, p.lastRead) {
 		return nil
 	}
+	return onNewStack(func() error { return p.acquireAndExecute(ctx, preview, leaveCalls) })
+}
+
+// acquireAndExecute is the part of compete that calls the store. It calls leaveCalls when it has the lease.
+func (p *planner) acquireAndExecute(ctx context.Context, preview jobrules.Plan, leaveCalls func()) error {
 	if p.runner.shardWatch == nil {
 		if changed, err := p.recordHasChanged(ctx); changed || err != nil {
 			return err

@@ -2,12 +2,50 @@ package jobs
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/lease"
 )
+
+// maxQuotaPause limits the pause between the attempts of a job that a quota keeps from registering. The leader's metric counts such a job
+// for a minute after each attempt.
+const maxQuotaPause = 30 * time.Second
+
+// awaitRoom calls register until no quota refuses it, or ctx ends. An operator has to make room, and thousands of jobs may wait for
+// that, so the pauses are long.
+func (j *job) awaitRoom(ctx context.Context, register func() error) error {
+	for pause := time.Second; ; pause = min(2*pause, maxQuotaPause) {
+		var full *lease.FullError
+		err := j.retry(ctx, func() error {
+			err := j.withRoom(ctx, register)
+			if errors.As(err, &full) && quotaSettings[full.Field] != "" {
+				return nil
+			}
+			full = nil
+			return err
+		})
+		if err != nil || full == nil {
+			return err
+		}
+		if pause == time.Second {
+			j.config.Logger.Error("cannot register the job, which does not run until there is room", "job", j.name,
+				"error", fmt.Errorf("%w; raise %s on all nodes, or forget jobs that are no longer used", full, quotaSettings[full.Field]))
+		}
+		if !wait.Sleep(ctx, pause/2+rand.N(pause/2)) {
+			return full
+		}
+	}
+}
+
+// quotaSettings maps the field of a lease.FullError to the setting that limits it. The other limits of a store pass by themselves.
+var quotaSettings = map[string]string{"data": "Quota.Data (--max-data)", "names": "Quota.Names (--max-names)"}
 
 // withRoom calls f. While the quota is too full for f, it shortens the record of one of the runner's jobs and calls f again.
 func (j *job) withRoom(ctx context.Context, f func() error) error {
@@ -39,7 +77,7 @@ func (j *job) shortenRecord(ctx context.Context) bool {
 	if short, err := record.EncodeWithin(*seen, record.Reserved()); err != nil || len(short) >= len(*seen) {
 		return false
 	}
-	return nil == j.runner.call(ctx, time.Now(), func(ctx context.Context) error {
+	return nil == j.calls.call(ctx, time.Now(), func(ctx context.Context) error {
 		writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Shorten: true}
 		_, err := writer.Commit(ctx, func(r *jobrecord.Record) error {
 			jobrules.Reconcile(r, parseRange) // while the record still has its history

@@ -19,7 +19,7 @@ import (
 func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
 	// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
 	// the processor time that they need, and a later version often replaces it in the meantime.
-	leave := j.runner.calls.enter(ctx, time.Now(), nil)
+	leave := j.calls.enter(ctx, time.Now(), nil)
 	if leave == nil {
 		return nil, context.Cause(ctx)
 	}
@@ -81,7 +81,7 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 		writer.ReleaseLater = func(g lease.Grant) { companion = g }
 	}
 	err := jobstore.AwaitOtherWriters(ctx, func() error {
-		return j.runner.call(ctx, since, func(ctx context.Context) (err error) {
+		return j.calls.call(ctx, since, func(ctx context.Context) (err error) {
 			stored, err = writer.Commit(ctx, func(r *jobrecord.Record) error {
 				for _, o := range j.unconfirmed { // the response to the previous write was lost
 					if r.Has(o.Result) {
@@ -120,7 +120,7 @@ func (j *job) unlock(ctx context.Context, companion lease.Grant) {
 		return
 	}
 	j.runner.jobsReturned.Go(func() {
-		_ = j.runner.call(context.WithoutCancel(ctx), time.Now(), func(ctx context.Context) error {
+		_ = j.calls.call(context.WithoutCancel(ctx), j.runner.cleanupTime(), func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, jobstore.ReleaseTimeout) // after that, the lease is left to expire
 			defer cancel()
 			for {

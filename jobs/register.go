@@ -102,6 +102,10 @@ func (r *Runner) newCron(name, expression string, f func(context.Context, *Run) 
 // newJob returns a job and its validation errors.
 func (r *Runner) newJob(name, kind string, f func(context.Context, *Run) error, options []Options) (*job, *lease.Faults) {
 	j := &job{runner: r, store: r.store, config: r.config, name: name, kind: kind, userFunc: f, feed: newFeed(), done: make(chan struct{})}
+	j.calls = r.calls
+	if kind == jobrecord.KindCron && r.batching != nil { // a loop puts many checkpoints under one grant, and so must not batch
+		j.store, j.calls = r.batching, r.batchedCalls
+	}
 	faults := new(lease.Faults)
 	if len(name) > maxNameLen || strings.HasSuffix(name, jobrecord.Suffix) {
 		faults.Add("name", name, fmt.Sprintf("at most %d bytes that do not end in %s", maxNameLen, jobrecord.Suffix))

@@ -83,7 +83,7 @@ func (r *Runner) deleteRemovedJobs(ctx context.Context) {
 			continue
 		}
 		var leases []lease.Record
-		_ = r.call(ctx, time.Now(), func(ctx context.Context) (err error) {
+		_ = r.calls.call(ctx, time.Now(), func(ctx context.Context) (err error) {
 			leases, err = r.store.List(ctx, "")
 			return err
 		})
@@ -93,7 +93,7 @@ func (r *Runner) deleteRemovedJobs(ctx context.Context) {
 				continue
 			}
 			if record, err := jobrecord.Decode(l.Data); err == nil && expired(record) {
-				_ = r.call(ctx, time.Now(), func(ctx context.Context) error { return forget(ctx, r.store, name, expired) })
+				_ = r.calls.call(ctx, time.Now(), func(ctx context.Context) error { return forget(ctx, r.store, name, expired) })
 			}
 		}
 	}

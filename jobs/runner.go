@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -18,6 +19,9 @@ import (
 const (
 	maxPolledCalls  = 8
 	maxWatchedCalls = 128
+
+	// maxBatchedCalls applies to the calls that share statements, and so a few connections.
+	maxBatchedCalls = 128
 )
 
 // errInterrupted is the cause of a shutdown that Runner.Interrupt began.
@@ -41,6 +45,12 @@ type Runner struct {
 	changesJobs  atomic.Bool   // a Set method or Remove has been called
 	health       health
 	jobsReturned sync.WaitGroup
+
+	batching     Store // the store of cron jobs if their calls can share statements, and otherwise nil
+	batchedCalls *gate // takes the place of calls for that store
+
+	unrecorded    atomic.Int64 // the runs that have ended and whose outcome is not stored yet
+	maxUnrecorded int64        // see cleanupTime
 
 	// Run sets the following before it starts a job.
 	startedAt time.Time
@@ -67,6 +77,8 @@ func New(store Store, config Config) *Runner {
 	if watcher, ok := store.(lease.Watcher); ok {
 		r.calls, r.shardWatch = newGate(maxWatchedCalls), &shardWatch{store: watcher, subscribers: map[string]*subscriber{}}
 	}
+	r.batching, r.batchedCalls = jobstore.Batching(store), newGate(maxBatchedCalls)
+	r.maxUnrecorded = unrecordedLimit()
 	r.interrupt = sync.OnceFunc(func() { close(r.interrupted) })
 	return r
 }

@@ -18,6 +18,9 @@ const (
 	// between healthy replicas, which would otherwise always favor the same one.
 	turnSpread = 250 * time.Millisecond
 
+	// batchedTurnStep is the distance between the possible turns where calls share statements, so that many jobs have the same.
+	batchedTurnStep = 10 * time.Millisecond
+
 	// failedTurn is added for a replica whose last run of the job failed.
 	failedTurn = 2 * turnSpread
 
@@ -50,6 +53,9 @@ func (t *turns) at(c *jobrules.Change) jobrules.Turn {
 		if task.Reason == jobrecord.Scheduled {
 			random := rand.NewPCG(t.seed, uint64(task.At.UnixMilli())).Uint64()
 			turn = time.Duration(random % uint64(turnSpread)).Truncate(time.Millisecond)
+			if j.runner.batching != nil {
+				turn = turn.Truncate(batchedTurnStep)
+			}
 			if failed {
 				turn += failedTurn
 			}

@@ -148,6 +148,16 @@ func (t tableLink) TryUpdate(ctx context.Context, name string, ttl time.Duration
 	})
 }
 
+func (t tableLink) ListNamed(ctx context.Context, names []string) ([]rowdata.Row, error) {
+	return callWithFaults(t.link, func() ([]rowdata.Row, error) {
+		rows, err := t.Table.ListNamed(ctx, names)
+		for _, r := range rows {
+			t.link.noteRead(r.Name, r.Data)
+		}
+		return rows, err
+	})
+}
+
 type watchingLink struct {
 	*link
 	watcher lease.Watcher

@@ -8,14 +8,23 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Batching returns a view of store whose concurrent calls share statements, or nil if store cannot do that. Renewals and lists
-// stay separate. The caller must put at most one value under each grant; see rowdata.WithBatching.
+const (
+	// maxRenewals is how many renewals go to the store at once. Those of runs that started together are due together, and would
+	// otherwise open all connections of the pool.
+	maxRenewals = 3
+
+	// A renewal waits for the others for at most its TTL divided by renewalPatience, because they may hang on dead connections.
+	renewalPatience = 50
+)
+
+// Batching returns a view of store whose concurrent calls share statements, or nil if store cannot do that. Lists stay
+// separate, and so do renewals, which must not depend on other leases. The caller must put at most one value under each grant; see rowdata.WithBatching.
 func Batching(store Store) Store {
 	table := rowdata.For(store)
 	if table == nil || !table.Batches() {
 		return nil
 	}
-	s := &batchingStore{Store: store}
+	s := &batchingStore{Store: store, renewals: make(chan struct{}, maxRenewals)}
 	s.Offer = rowdata.NewOffer(s, batchingTable{table})
 	return s
 }
@@ -23,6 +32,19 @@ func Batching(store Store) Store {
 type batchingStore struct {
 	Store
 	rowdata.Offer
+	renewals chan struct{} // a semaphore
+}
+
+func (s *batchingStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	patience := time.NewTimer(ttl / renewalPatience)
+	defer patience.Stop()
+	select {
+	case s.renewals <- struct{}{}:
+		defer func() { <-s.renewals }()
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+	return s.Store.Renew(ctx, g, ttl)
 }
 
 func (s *batchingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {

@@ -156,6 +156,24 @@ func TestLister_TransfersOnlyChanges(t *testing.T) {
 	})
 }
 
+func TestLister_PollsFewJobsByName(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, d database) {
+		s := d.newStore(t)
+		names := numbered("job/", 16)
+		for _, name := range append(names[2:], "JOB/0", "job/other") {
+			putData(t, s, name+jobrecord.Suffix, name)
+		}
+		putData(t, s, names[1]+jobrecord.Suffix, "")
+		records, err := (&jobstore.Lister{Store: s}).Poll(bg, "", names)
+		must(t, err)
+		for _, name := range names[2:] {
+			if r := records[name+jobrecord.Suffix]; string(r.Data) != name || len(records) != len(names)-2 {
+				t.Errorf("%s has the data %q, among %d records", name, r.Data, len(records))
+			}
+		}
+	})
+}
+
 // A wrapper may rename leases or encrypt their data, so nothing may bypass it.
 func TestRowData_IsNotOfferedByAWrapper(t *testing.T) {
 	if rowdata.For(struct{ *sqlstore.Store }{openSQLite(t).newStore(t)}) != nil {

@@ -28,14 +28,16 @@ func (c *refusalCounter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Three replicas run 1,000 jobs that are due together. PostgreSQL, with its default limit of 100 connections, refuses
-// neither them nor another client.
-func TestPostgres_ThousandJobsLeaveConnectionsFree(t *testing.T) {
+// Three replicas register and run 1,000 jobs that are due together. They share statements, and so few connections that
+// PostgreSQL refuses neither them nor another client, although it allows fewer than their pools.
+func TestPostgres_ThousandJobsShareStatementsAndConnections(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: starts a server")
 	}
 	const jobCount, replicaCount = 1000, 3
-	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+	server := servers.Require(t, func() (*servers.Server, error) {
+		return servers.Postgres("fsync=off", "max_connections=40", "shared_preload_libraries=pg_stat_statements")
+	})
 	defer server.Close()
 	other, err := sql.Open(server.Driver, server.DSN)
 	if err != nil {
@@ -43,6 +45,9 @@ func TestPostgres_ThousandJobsLeaveConnectionsFree(t *testing.T) {
 	}
 	defer other.Close()
 	other.SetMaxIdleConns(0) // so that every query connects
+	if _, err := other.Exec("CREATE EXTENSION pg_stat_statements"); err != nil {
+		t.Fatal(err)
+	}
 
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	var replicas sync.WaitGroup
@@ -50,15 +55,16 @@ func TestPostgres_ThousandJobsLeaveConnectionsFree(t *testing.T) {
 	defer stop()
 	var refusals refusalCounter
 	var ran [jobCount]atomic.Bool
-	var jobsThatRan atomic.Int64
+	var runs, jobsThatRan atomic.Int64
 	for i := range replicaCount {
 		store, err := sqlstore.Connect(ctx, server.Driver, server.DSN)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := jobs.New(store, jobs.Config{Replica: fmt.Sprint("r", i), Logger: slog.New(slog.NewTextHandler(&refusals, nil))})
+		r := jobs.New(store, jobs.Config{Replica: fmt.Sprint("r", i), TTL: 5 * time.Minute, Logger: slog.New(slog.NewTextHandler(&refusals, nil))})
 		for n := range jobCount {
 			r.Cron(fmt.Sprint("tenant/", n), "@every 5s", func(context.Context, *jobs.Run) error {
+				runs.Add(1)
 				if !ran[n].Swap(true) {
 					jobsThatRan.Add(1)
 				}
@@ -82,7 +88,14 @@ func TestPostgres_ThousandJobsLeaveConnectionsFree(t *testing.T) {
 		}
 		peak = max(peak, connections)
 	}
-	t.Logf("at most %d connections at once, and %d in all", peak, sessions)
+	var statements int64
+	if err := other.QueryRowContext(ctx, "SELECT sum(calls) FROM pg_stat_statements WHERE query LIKE '%raftlease%'").Scan(&statements); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%d statements for %d runs; at most %d connections at once, and %d in all", statements, runs.Load(), peak, sessions)
+	if statements > 3*runs.Load() {
+		t.Error("want at most 3 statements per run, including its job's registration")
+	}
 	if n := refusals.Load(); n > 0 {
 		t.Errorf("%d log lines report a refused connection", n)
 	}

@@ -1,0 +1,54 @@
+package jobstore
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/lease"
+	_ "github.com/raftlease/raftlease/test/bubble"
+)
+
+// hangingStore is a store with batches that counts its renewals, and never answers them.
+type hangingStore struct {
+	Store
+	rowdata.Offer
+	renewals atomic.Int64
+}
+
+type tableWithBatches struct{ rowdata.Table }
+
+func (tableWithBatches) Batches() bool { return true }
+
+func (s *hangingStore) Renew(ctx context.Context, _ lease.Grant, _ time.Duration) (lease.Grant, error) {
+	s.renewals.Add(1)
+	<-ctx.Done()
+	return lease.Grant{}, ctx.Err()
+}
+
+func TestBatching_RenewalsWaitForEachOtherOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl, count = 15 * time.Second, 10
+		store := new(hangingStore)
+		store.Offer = rowdata.NewOffer(store, tableWithBatches{})
+		view := Batching(store)
+		ctx, cancel := context.WithCancel(t.Context())
+		var renewals sync.WaitGroup
+		defer renewals.Wait()
+		defer cancel()
+		for range count {
+			renewals.Go(func() { _, _ = view.Renew(ctx, lease.Grant{}, ttl) })
+		}
+		for _, want := range []int64{maxRenewals, count} {
+			synctest.Wait()
+			if got := store.renewals.Load(); got != want {
+				t.Errorf("%d renewals have reached the store, want %d", got, want)
+			}
+			time.Sleep(ttl / renewalPatience)
+		}
+	})
+}
