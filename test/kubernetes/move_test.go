@@ -50,6 +50,7 @@ func TestJobs_MoveFromSQL(t *testing.T) {
 	s.resize(0)
 	s.kubectl("wait", "pod", "-l", "raftlease=orders", "--for=delete", "--timeout=2m")
 	stoppedAt, backup := time.Now(), filepath.Join(dir, "orders.backup")
+	command("sql", "seal")
 	command("snapshot", "save", backup)
 
 	// The lab can mount volumes only below /var.

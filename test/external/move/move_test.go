@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"database/sql"
 	"encoding/json"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -28,23 +30,39 @@ var eventually = poll.Every(100*time.Millisecond, 3*time.Minute)
 // service is three replicas of this program, with their database.
 type service struct {
 	t           *testing.T
-	dir         string // has the programs, the backup and the data directories
+	programs    string // the result of buildPrograms
+	dir         string // has the backup and the data directories
 	dsn         string
 	db          *sql.DB
 	schedule    string
 	addrs       []string
 	replicas    [3]*process.Process
 	lastInvoice atomic.Int32
+	forgotten   *process.Process
+	refusals    atomic.Int32 // log lines of the forgotten replica that name the seal
 }
 
-// The service moves from PostgreSQL to Raft and back, with a finished migration, a finished nightly job, a pause and a
-// run that is half done. Nothing is repeated, lost or reset, and the fence accepts every new holder (G2).
+// forgottenRelease is the release of the replica that nobody has moved. It does not know about seals.
+const forgottenRelease = "be943853"
+
 func TestMove(t *testing.T) {
 	if !*enabled {
 		t.Skip("slow: runs only with -move; see make move")
 	}
-	s := newService(t)
-	table, cluster := []string{"--store", s.dsn}, []string{"--addr", strings.Join(s.addrs, ",")}
+	programs := buildPrograms(t)
+	for name, test := range map[string]func(*testing.T, *service){"there and back": moveThereAndBack, "repair of a fence": repairFence} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, newService(t, programs))
+		})
+	}
+}
+
+// The service moves from PostgreSQL to Raft and back, with a finished migration, a finished nightly job, a pause and a
+// run that is half done. Nothing is repeated, lost or reset, and the fence accepts every new holder (G2), although a
+// forgotten replica runs on the old table meanwhile.
+func moveThereAndBack(t *testing.T, s *service) {
+	table, cluster := s.stores()
 
 	s.startAll("-pause-at=10")
 	s.awaitInvoice(10)
@@ -55,8 +73,7 @@ func TestMove(t *testing.T) {
 	shipped := len(s.work("shipping"))
 	checkState := func(store []string) {
 		t.Helper()
-		polls := len(s.work("poller"))
-		eventually(t, "a write of the poller", func() bool { return len(s.work("poller")) > polls })
+		s.awaitPoller()
 		if got := s.job(store, "shipping"); got.State != "paused" || !got.PausedSince.Equal(pausedSince) || len(s.work("shipping")) != shipped {
 			t.Errorf("the paused job is %s, paused since %v, and has made %d writes", got.State, got.PausedSince, len(s.work("shipping"))-shipped)
 		}
@@ -70,19 +87,24 @@ func TestMove(t *testing.T) {
 		}
 	}
 
+	s.command(table, "sql", "seal")
 	s.save(table)
 	s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String())
 	s.startAll("-raft", "-pause-at=20")
 	s.awaitInvoice(20)
+	sealed := s.tableRows()
+	s.startForgotten()
+	eventually(t, "the forgotten replica to report the seal", func() bool { return s.refusals.Load() > 0 })
 	checkState(cluster)
 
-	for i := range s.replicas { // a rolling update that switches the jobs off
-		s.stop(i)
-		s.start(i, "-raft", "-jobs=false")
-		s.command(nil, "ls", "--addr", s.addrs[i])
-	}
+	s.switchJobsOff()
 	s.save(cluster)
 	s.stopAll()
+	s.stopForgotten()
+	if got := s.tableRows(); got != sealed {
+		t.Errorf("the sealed table has changed from\n%s\nto\n%s", sealed, got)
+	}
+	s.command(table, "sql", "unseal")
 	if _, err := s.db.Exec("DELETE FROM raftlease"); err != nil { // it still has the data from before the first move
 		t.Fatal(err)
 	}
@@ -105,13 +127,59 @@ func TestMove(t *testing.T) {
 	}
 }
 
-func newService(t *testing.T) *service {
+// Without a seal, the forgotten replica puts the fence ahead of the cluster. The manual's repair lifts the cluster's tokens
+// above the mark, and does not touch the fence.
+func repairFence(t *testing.T, s *service) {
+	table, cluster := s.stores()
+	restore := func() {
+		for i := range s.replicas {
+			if err := os.RemoveAll(filepath.Join(s.dir, fmt.Sprint("replica", i))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String())
+		s.startAll("-raft")
+		s.awaitPoller()
+	}
+	s.startAll()
+	eventually(t, "the migration", func() bool { return s.db.QueryRow("SELECT count(*) FROM work").Scan(new(int)) == nil })
+	s.awaitPoller()
+	s.stopAll()
+	s.save(table)
+	restore()
+
+	s.startForgotten()
+	eventually(t, "a stale token on the cluster", func() bool { return s.job(cluster, "poller").Counts.Failed > 0 })
+
+	s.command(table, "sql", "seal")
+	s.stopForgotten()
+	s.switchJobsOff()
+	s.save(cluster)
+	s.stopAll()
+	restore()
+}
+
+// buildPrograms returns a directory with the command, this program, and as "forgotten" this program of forgottenRelease.
+func buildPrograms(t *testing.T) string {
+	dir, source := t.TempDir(), t.TempDir()
+	archive := filepath.Join(source, "source.tar")
+	for _, args := range [][]string{
+		{"go", "build", "-o", dir, ".", "../../../cmd/raftlease"},
+		{"git", "-C", "../../..", "archive", "-o", archive, forgottenRelease},
+		{"tar", "-xf", archive, "-C", source},
+		{"go", "-C", source, "build", "-buildvcs=false", "-o", filepath.Join(dir, "forgotten"), "./test/external/move"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", args, err, out)
+		}
+	}
+	return dir
+}
+
+func newService(t *testing.T, programs string) *service {
 	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 	t.Cleanup(func() { server.Close() })
-	s := &service{t: t, dir: t.TempDir(), dsn: server.DSN, addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
-	if out, err := exec.Command("go", "build", "-o", s.dir, ".", "../../../cmd/raftlease").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	s := &service{t: t, programs: programs, dir: t.TempDir(), dsn: server.DSN, addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
 	var err error
 	s.db, err = sql.Open(server.Driver, server.DSN)
 	if err != nil {
@@ -122,9 +190,57 @@ func newService(t *testing.T) *service {
 	return s
 }
 
+// stores returns the flags that select the table, and those that select the cluster.
+func (s *service) stores() (table, cluster []string) {
+	return []string{"--store", s.dsn}, []string{"--addr", strings.Join(s.addrs, ",")}
+}
+
+// startForgotten starts a replica of forgottenRelease on the table.
+func (s *service) startForgotten() {
+	s.t.Helper()
+	cmd := exec.Command(filepath.Join(s.programs, "forgotten"), "-database", s.dsn, "-schedule", s.schedule, "-http", loopback.Addr(s.t), "-pause-at=-1")
+	s.forgotten = process.Options{OnLine: func(line []byte) {
+		if bytes.Contains(line, []byte("raftlease_table_is_sealed")) && s.refusals.Add(1) == 1 {
+			s.t.Logf("forgotten replica: %s", line)
+		}
+	}}.Start(s.t, cmd)
+}
+
+func (s *service) stopForgotten() {
+	s.t.Helper()
+	s.forgotten.Signal(syscall.SIGTERM)
+	s.forgotten.WantExit(0)
+}
+
+// tableRows returns the whole lease table as text.
+func (s *service) tableRows() (rows string) {
+	s.t.Helper()
+	if err := s.db.QueryRow("SELECT json_agg(r ORDER BY name)::text FROM raftlease AS r").Scan(&rows); err != nil {
+		s.t.Fatal(err)
+	}
+	return rows
+}
+
+// switchJobsOff makes a rolling update of the cluster to a version without jobs.
+func (s *service) switchJobsOff() {
+	s.t.Helper()
+	for i := range s.replicas {
+		s.stop(i)
+		s.start(i, "-raft", "-jobs=false")
+		s.command(nil, "ls", "--addr", s.addrs[i])
+	}
+}
+
+// awaitPoller waits for a write of the poller that passes the fence.
+func (s *service) awaitPoller() {
+	s.t.Helper()
+	polls := len(s.work("poller"))
+	eventually(s.t, "a write of the poller", func() bool { return len(s.work("poller")) > polls })
+}
+
 func (s *service) start(i int, args ...string) {
 	s.t.Helper()
-	cmd := exec.Command(filepath.Join(s.dir, "move"), append(args, "-database", s.dsn, "-schedule", s.schedule, "-http", loopback.Addr(s.t),
+	cmd := exec.Command(filepath.Join(s.programs, "move"), append(args, "-database", s.dsn, "-schedule", s.schedule, "-http", loopback.Addr(s.t),
 		"-founders", strings.Join(s.addrs, ","), "-listen", s.addrs[i], "-dir", fmt.Sprint("replica", i))...)
 	cmd.Dir = s.dir
 	s.replicas[i] = process.Options{OnLine: func(line []byte) {
@@ -168,7 +284,7 @@ func (s *service) awaitInvoice(number int32) {
 // command runs the raftlease command on a store, and returns its JSON output.
 func (s *service) command(store []string, args ...string) []byte {
 	s.t.Helper()
-	cmd := exec.Command(filepath.Join(s.dir, "raftlease"), slices.Concat(args, store, []string{"-o", "json", "--timeout", "1m"})...)
+	cmd := exec.Command(filepath.Join(s.programs, "raftlease"), slices.Concat(args, store, []string{"-o", "json", "--timeout", "1m"})...)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = s.dir, &stderr
 	out, err := cmd.Output()
