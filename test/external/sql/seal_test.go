@@ -1,6 +1,7 @@
 package sqltest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,8 +24,8 @@ func checkSealed(t *testing.T, what string, err error) {
 	}
 }
 
-// A sealed table refuses every kind of write, from many goroutines at once, and keeps its data readable. The store that
-// uses the table was opened before the seal, and is not the one that seals it.
+// A sealed table refuses every kind of write, from many goroutines at once and in shared statements, and keeps its data
+// readable. The store that uses the table was opened before the seal, and is not the one that seals it.
 func TestSeal_RefusesEveryWrite(t *testing.T) {
 	run := func(t *testing.T, d database) {
 		s, operator := d.newStore(t), d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{})
@@ -44,18 +45,18 @@ func TestSeal_RefusesEveryWrite(t *testing.T) {
 
 		var writers sync.WaitGroup
 		for i, g := range held {
-			free := fmt.Sprint("free/", i)
+			free, ctx := fmt.Sprint("free/", i), []context.Context{bg, batching}[i%2]
 			for what, write := range map[string]func() error{
-				"first grant":        func() error { return errorOf(s.Acquire(bg, fmt.Sprint("new/", i), "b", time.Hour)) },
-				"grant of free":      func() error { return errorOf(s.Acquire(bg, free, "b", time.Hour)) },
-				"grant of expired":   func() error { return errorOf(s.Acquire(bg, "expired", "b", time.Hour)) },
-				"grant to its owner": func() error { return errorOf(s.Acquire(bg, g.Name, g.Owner, time.Hour)) },
-				"several grants":     func() error { return errorOf(s.AcquireAll(bg, []string{free, "other"}, "b", time.Hour)) },
-				"renewal":            func() error { return errorOf(s.Renew(bg, g, time.Hour)) },
-				"put":                func() error { return s.Put(bg, g, []byte("changed")) },
-				"release":            func() error { return s.Release(bg, g) },
+				"first grant":        func() error { return errorOf(s.Acquire(ctx, fmt.Sprint("new/", i), "b", time.Hour)) },
+				"grant of free":      func() error { return errorOf(s.Acquire(ctx, free, "b", time.Hour)) },
+				"grant of expired":   func() error { return errorOf(s.Acquire(ctx, "expired", "b", time.Hour)) },
+				"grant to its owner": func() error { return errorOf(s.Acquire(ctx, g.Name, g.Owner, time.Hour)) },
+				"several grants":     func() error { return errorOf(s.AcquireAll(ctx, []string{free, "other"}, "b", time.Hour)) },
+				"renewal":            func() error { return errorOf(s.Renew(ctx, g, time.Hour)) },
+				"put":                func() error { return s.Put(ctx, g, []byte("changed")) },
+				"release":            func() error { return s.Release(ctx, g) },
 				"record of a job": func() error {
-					return errorOf(rowdata.For(s).TryUpdate(bg, free, time.Hour, func([]byte) ([]byte, error) { return []byte("changed"), nil }))
+					return errorOf(rowdata.For(s).TryUpdate(ctx, free, time.Hour, func([]byte) ([]byte, error) { return []byte("changed"), nil }))
 				},
 			} {
 				writers.Go(func() { checkSealed(t, what, write()) })
