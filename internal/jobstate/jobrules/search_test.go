@@ -14,7 +14,10 @@ import (
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
-var disturbances = flag.Int("search.disturbances", 2, "search all combinations of options with this many disturbances")
+var (
+	disturbances = flag.Int("search.disturbances", 2, "search all combinations of options with this many disturbances")
+	basic        = flag.Bool("search.basic", false, "leave out the extra events, so that a further disturbance fits into memory")
+)
 
 // optionSets returns every combination of the options of a cron job and of a start-up task.
 func optionSets() (names []string, sets map[string]Replica) {
@@ -50,7 +53,7 @@ func optionSets() (names []string, sets map[string]Replica) {
 }
 
 // The search visits every order of events on the real rules and the real stored form, and checks G10, G11 and G12 from the
-// user's side. "make job-search" runs it with four disturbances.
+// user's side. "make job-search" runs it with more disturbances.
 func TestSearch(t *testing.T) {
 	previous := debug.SetGCPercent(400)
 	t.Cleanup(func() { debug.SetGCPercent(previous) })
@@ -86,6 +89,10 @@ func search(t *testing.T, start *world, bound int) int {
 	}
 	seen, seed := map[uint64]bool{}, maphash.MakeSeed()
 	var key []byte
+	events := events
+	if !*basic {
+		events = slices.Concat(events, extraEvents)
+	}
 	expand := func(nodes []node, disturbs bool) (reached []node) {
 		for _, from := range nodes {
 			for i, e := range events {

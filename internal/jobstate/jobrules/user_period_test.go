@@ -57,7 +57,7 @@ func (w *world) checkOwed() {
 	shown := w.status().Owed
 	for _, k := range w.works {
 		late := w.now.Sub(k.at)
-		isShown := slices.ContainsFunc(shown, func(g jobrecord.Range) bool { return g.Spans(k.at) })
+		isShown := slices.ContainsFunc(shown, func(g jobrecord.Range) bool { return w.record.Contains(g, k.at) || g.From.Equal(k.at) })
 		w.expect(isShown || !k.owed || late < w.options.Offset || late > w.options.CatchUp, "an owed time is not shown")
 		w.expect(!isShown || !k.closed, "a time with an outcome is shown as owed")
 	}
