@@ -96,7 +96,7 @@ model: ## the models of leases (with spin) and of membership, also within wider 
 
 job-search: ## every order of events on the rules of jobs, with three disturbances, and four of the basic ones; needs about 12 GB
 	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=3
-	go test ./internal/jobstate/jobrules -v -count=1 -timeout 3h -parallel 1 -run TestSearch -search.disturbances=4 -search.basic
+	go test ./internal/jobstate/jobrules -v -count=1 -timeout 2h -parallel 1 -run TestSearch -search.disturbances=4 -search.basic
 
 release: ## the command for all systems, with checksums and SBOM, in dist/
 	tools/release
