@@ -100,40 +100,57 @@ func (r replica) bill(ctx context.Context, run *jobs.Run) error {
 	first, end := rowAt(run.PeriodStart), rowAt(run.ScheduledAt)
 	billed, _ := strconv.ParseInt(string(run.LastCheckpoint()), 10, 64) // 0 in the first run of a time
 	for row := first + billed; row < end; row++ {
-		if _, err := os.Stat(r.OutageFile); err == nil && row >= (first+end)/2 {
-			err := errors.New("the payment provider returned 503")
-			if run.ScheduledAt.Unix()%3 == 0 {
-				err = jobs.Permanent(err)
-			}
-			return fmt.Errorf("bill row %d: %w", row, err)
+		var err error
+		if row >= (first+end)/2 {
+			err = r.callProvider(run)
 		}
-		if err := handleRow(ctx, run, row, row-first+1); err != nil {
-			return err
+		if err == nil {
+			err = handleRow(ctx, run, row)
+		}
+		if err != nil {
+			return errors.Join(err, saveProgress(ctx, run, row-first))
 		}
 	}
-	return nil
+	return saveProgress(ctx, run, end-first)
+}
+
+// callProvider fails during an outage, and for every third second in a way that ends the attempts.
+func (r replica) callProvider(run *jobs.Run) error {
+	if _, err := os.Stat(r.OutageFile); err != nil {
+		return nil
+	}
+	if run.ScheduledAt.Unix()%3 == 0 {
+		return fmt.Errorf("charge the card: %w", jobs.Permanent(errors.New("the payment provider returned 400")))
+	}
+	return errors.New("the payment provider returned 503")
 }
 
 // export keeps one cursor for all its runs.
 func (r replica) export(ctx context.Context, run *jobs.Run) error {
 	cursor, _ := strconv.ParseInt(string(run.LastCheckpoint()), 10, 64) // 0 in the first run
-	for row := cursor + 1; row <= exportRows; row++ {
-		if err := handleRow(ctx, run, row, row); err != nil {
-			return err
-		}
-		if row == int64(r.ExportStop) {
+	for ; cursor < exportRows; cursor++ {
+		if r.ExportStop > 0 && cursor == int64(r.ExportStop) {
 			<-ctx.Done()
 		}
+		if err := handleRow(ctx, run, cursor+1); err != nil {
+			return errors.Join(err, saveProgress(ctx, run, cursor))
+		}
 	}
-	return nil
+	return saveProgress(ctx, run, cursor)
 }
 
-// handleRow reports a row and saves a checkpoint. It has no other protection against duplicates.
-func handleRow(ctx context.Context, run *jobs.Run, row, checkpoint int64) error {
+// handleRow reports a row. It has no protection against duplicates.
+func handleRow(ctx context.Context, run *jobs.Run, row int64) error {
 	select {
 	case <-time.After(rowDuration):
+		return report(event{run.Name, row})
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return errors.Join(report(event{run.Name, row}), run.Checkpoint(context.WithoutCancel(ctx), strconv.AppendInt(nil, checkpoint, 10)))
+}
+
+// saveProgress saves a checkpoint, even during a shutdown. No replica crashes here, so one at the end of each run is enough.
+// With one for each row, a slow machine would never catch up with the schedules.
+func saveProgress(ctx context.Context, run *jobs.Run, rows int64) error {
+	return run.Checkpoint(context.WithoutCancel(ctx), strconv.AppendInt(nil, rows, 10))
 }
