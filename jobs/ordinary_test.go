@@ -118,6 +118,22 @@ func TestMaxRuns_AYieldedAttemptDelaysNoLaterTime(t *testing.T) {
 	})
 }
 
+// On a polled store, each failure makes the replica wait for longer than the period. An attempt that is due keeps its place.
+func TestEveryTime_LaterTimesThatFailStarveNoAttempt(t *testing.T) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReportWith("@every 2s", func(ctx context.Context, run *jobs.Run) error {
+			if run.Attempt > 1 {
+				s.recordEvent("second attempt")
+			}
+			return errors.Join(workFor(time.Second)(ctx, run), errLong)
+		}, jobs.Options{Attempts: 2, EveryTime: true, CatchUp: time.Hour})
+		time.Sleep(time.Minute)
+		if second, all := len(s.takeEvents()), int(s.status("report").Counts.Failed); second < all/3 {
+			t.Errorf("%d of %d runs were second attempts", second, all)
+		}
+	})
+}
+
 // Ten tenants catch up on three nights. The job that is due every minute waits for one of those rounds at most.
 func TestMaxRuns_AJobThatHasJustRunWaitsBehindTheOthers(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {

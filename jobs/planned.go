@@ -76,7 +76,11 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 			if preview.Task != nil || preview.Changed || preview.Finished {
 				return record, preview
 			}
-			unchanged = p.idle(ctx, cmp.Or(preview.Wait, maxIdleTime))
+			pause := cmp.Or(preview.Wait, maxIdleTime)
+			if len(p.turns.yielded) > 0 {
+				pause = min(pause, p.config.pollInterval())
+			}
+			unchanged = p.idle(ctx, pause)
 			p.turns.reconsider()
 		}
 	}

@@ -68,7 +68,7 @@ func (t *turns) at(c *jobrules.Change) jobrules.Turn {
 			wait, turn = max(wait, j.runner.noticeTime()-since), max(turn, j.runner.noticeTime())
 		}
 		if slices.Contains(t.yielded, task) {
-			wait = max(wait, j.config.pollInterval())
+			wait = jobrules.Yielded
 		}
 		return wait, turn
 	}

@@ -65,7 +65,7 @@ func (c *Change) firstReady(order []jobrecord.Task) *jobrecord.Task {
 			return &t
 		}
 		c.wakeIn(wait)
-		if c.keepsPlace(t) {
+		if wait < Yielded && c.keepsPlace(t) {
 			break
 		}
 	}
@@ -75,8 +75,8 @@ func (c *Change) firstReady(order []jobrecord.Task) *jobrecord.Task {
 // keepsPlace reports whether other work must wait while the replica waits for its turn for t. It need not wait for a backoff,
 // or for the jitter of a former schedule.
 func (c *Change) keepsPlace(t jobrecord.Task) bool {
-	awaitsJitter := isScheduled(t) && t.At.After(c.Now)
-	return t.Reason != jobrecord.Retried && !awaitsJitter
+	hasDelay := t.Reason == jobrecord.Retried || isScheduled(t)
+	return !hasDelay || !t.At.After(c.Now)
 }
 
 // lastRestart returns the task that continues the run that was interrupted last. That is its restart, or a rerun that has

@@ -1,6 +1,7 @@
 package jobrules
 
 import (
+	"math"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -11,6 +12,9 @@ import (
 // is due. turn is the delay that the replica adds of its own accord, which does not count against CatchUp. Safety depends
 // on neither.
 type Turn func(jobrecord.Task) (wait, turn time.Duration)
+
+// Yielded is the wait for a task that the replica leaves to others. The job's other work does not wait for such a task.
+const Yielded time.Duration = math.MaxInt64
 
 // Plan is what a replica does next.
 type Plan struct {
