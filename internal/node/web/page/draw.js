@@ -38,11 +38,12 @@ function draw() {
 }
 
 // ---- the server's stream: it resumes after the last message, and tries again for as long as it takes ----
-let stream = null, last = '', pause = 500, again = 0
+let stream = null, last = '', pause = 500, again = 0, connected = 0
 
 function connect() {
   clearTimeout(again)
   stream?.close()
+  connected = performance.now()
   stream = new EventSource('stream?after=' + last)
   stream.onmessage = e => {
     pause = 500
@@ -70,7 +71,9 @@ function look() {
 }
 
 setInterval(look, 1000)
-setInterval(() => { if (performance.now() - S.heard > 6e3 && stream.readyState === EventSource.OPEN) reconnect() }, 2e3)
+// The first message lists all leases, so it gets more time than the 10 s in which the server must write it.
+const isSilent = () => S.heard > connected ? performance.now() - S.heard > 6e3 : performance.now() - connected > 15e3
+setInterval(() => { if (isSilent() && stream.readyState === EventSource.OPEN) reconnect() }, 2e3)
 addEventListener('online', connect)
 connect()
 wake()
