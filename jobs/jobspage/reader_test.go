@@ -26,7 +26,7 @@ func delayBy(d time.Duration) func(context.Context) error {
 	}
 }
 
-// countReads opens pages one after another, lets them poll for two minutes, and returns the number of reads of the store.
+// countReads opens pages one after another, lets them poll for 42 s, and returns the number of reads of the store.
 func countReads(t *testing.T, pages, total int, readTime time.Duration) (reads int64) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t)
@@ -34,7 +34,7 @@ func countReads(t *testing.T, pages, total int, readTime time.Duration) (reads i
 		for i := range total {
 			store.addJob(t, fmt.Sprint("tenant/", i), jobrecord.Record{})
 		}
-		h, end := New(store, Config{}), time.Now().Add(2*time.Minute)
+		h, end := New(store, Config{}), time.Now().Add(42*time.Second)
 		var open sync.WaitGroup
 		for page := range pages {
 			open.Go(func() {
@@ -58,7 +58,7 @@ func TestReader_TenPagesCostNoMoreThanOne(t *testing.T) {
 		jobs      int
 		readTime  time.Duration
 		wantReads int64
-	}{{10, 0, 60}, {10, 300 * time.Millisecond, 60}, {10, 700 * time.Millisecond, 30}, {5000, 3 * time.Second, 9}} {
+	}{{10, 0, 21}, {10, 300 * time.Millisecond, 21}, {10, 700 * time.Millisecond, 11}, {5000, 3 * time.Second, 3}} {
 		if one, ten := countReads(t, 1, c.jobs, c.readTime), countReads(t, 10, c.jobs, c.readTime); one != c.wantReads || ten > one {
 			t.Errorf("%d jobs, read in %v: one page causes %d reads and ten %d, want %d", c.jobs, c.readTime, one, ten, c.wantReads)
 		}
