@@ -1,6 +1,7 @@
 package raftlease
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -38,6 +39,7 @@ func (n *Node) Watch(ctx context.Context, prefix string, after uint64, fn func(l
 				break
 			}
 			if e.Kind == lease.EventSynced || strings.HasPrefix(e.Record.Name, prefix) {
+				e.Record.Data = bytes.Clone(e.Record.Data) // fn may modify it
 				if err := fn(e); err != nil {
 					return err
 				}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"hash/maphash"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -28,8 +29,18 @@ type feed struct {
 }
 
 type decodedRecord struct {
-	data   []byte
-	record *jobrecord.Record
+	version version
+	record  *jobrecord.Record
+}
+
+// version identifies the data of a record by a random hash of 128 bits. Keeping the data for comparisons would double or triple the
+// copies that a replica has of each record.
+type version [2]uint64
+
+var versionSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+
+func versionOf(data []byte) version {
+	return version{maphash.Bytes(versionSeeds[0], data), maphash.Bytes(versionSeeds[1], data)}
 }
 
 func newFeed() *feed {
@@ -39,12 +50,16 @@ func newFeed() *feed {
 // decode is jobrecord.Decode, but returns the previous result if data is the same. The caller must not modify the record.
 // A job has usually decoded its record long before a run is due, so the start of the run need not decode it again.
 func (f *feed) decode(data []byte) (*jobrecord.Record, error) {
-	if last := f.decoded.Load(); last != nil && bytes.Equal(last.data, data) {
+	v := versionOf(data)
+	if last := f.decoded.Load(); last != nil && last.version == v {
 		return last.record, nil
 	}
-	decoded := &decodedRecord{data: data}
+	decoded := &decodedRecord{version: v}
 	err := onNewStack(func() (err error) {
 		decoded.record, err = jobrecord.Decode(data)
+		if err == nil {
+			shareTexts(decoded.record)
+		}
 		return err
 	})
 	if err == nil {
@@ -56,9 +71,6 @@ func (f *feed) decode(data []byte) (*jobrecord.Record, error) {
 // set stores a version that the watch or a poll has delivered. It may be older than one from a read, but then the newer
 // one follows.
 func (f *feed) set(data []byte) {
-	if known := f.data.Load(); known != nil && bytes.Equal(*known, data) {
-		data = *known // the decoded record keeps that copy anyway
-	}
 	if old := f.data.Swap(&data); old == nil || !bytes.Equal(*old, data) {
 		wait.Wake(f.changed)
 	}

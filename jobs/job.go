@@ -48,7 +48,7 @@ type job struct {
 	predecessorDone chan struct{} // done of the job that this one replaces, or nil
 
 	// Only the job's own goroutine uses these.
-	lastRead []byte // the data of the record that readRecord returned last
+	lastRead version // of the record that readRecord returned last
 	rival    rival
 	warnedAt time.Time // the start of the last conflict that was logged
 

@@ -3,6 +3,8 @@ package jobs
 import (
 	"runtime/debug"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // onNewStack returns the result of f, which it calls on another goroutine. A stack never shrinks below four times what is in use. So
@@ -17,10 +19,28 @@ func onNewStack[T any](f func() T) (result T) {
 	return result
 }
 
+// shareTexts makes the recent results of r use one copy of each text that they have in common.
+func shareTexts(r *jobrecord.Record) {
+	for i := range r.Recent {
+		for _, earlier := range r.Recent[:i] {
+			o := &r.Recent[i]
+			if o.Outcome == earlier.Outcome {
+				o.Outcome = earlier.Outcome
+			}
+			if o.Replica == earlier.Replica {
+				o.Replica = earlier.Replica
+			}
+			if o.Error == earlier.Error {
+				o.Error = earlier.Error
+			}
+		}
+	}
+}
+
 // unrecordedLimit returns how many ended runs may wait for the store behind the starts of others. Each keeps about 32 KiB, and
-// together they get at most 64 MiB, or a tenth of GOMEMLIMIT.
+// together they get at most 64 MiB, or a thirty-second of GOMEMLIMIT.
 func unrecordedLimit() int64 {
-	return min(64<<20, debug.SetMemoryLimit(-1)/10) / (32 << 10) // a negative argument only reads the limit
+	return min(64<<20, debug.SetMemoryLimit(-1)/32) / (32 << 10) // a negative argument only reads the limit
 }
 
 // cleanupTime returns the time by which a call that ends a run waits for the store: behind the starts that are waiting, unless too many

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -147,7 +146,7 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 		return nil
 	}
 	defer leaveCalls()
-	if data := p.feed.data.Load(); data == nil || !bytes.Equal(*data, p.lastRead) {
+	if data := p.feed.data.Load(); data == nil || versionOf(*data) != p.lastRead {
 		return nil
 	}
 	return onNewStack(func() error { return p.acquireAndExecute(ctx, preview, leaveCalls) })
@@ -181,7 +180,7 @@ func (p *planner) recordHasChanged(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	p.feed.replace(seen, companion.Data)
-	return !bytes.Equal(companion.Data, p.lastRead), nil
+	return versionOf(companion.Data) != p.lastRead, nil
 }
 
 // outcomeStore adds the outcome of a run to the release of its lease, so that the lease's history agrees with the record.

@@ -34,7 +34,7 @@ func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err err
 			data = &companion.Data
 			j.feed.data.CompareAndSwap(nil, data)
 		}
-		j.lastRead = *data
+		j.lastRead = versionOf(*data)
 		record, err = j.feed.decode(*data)
 		if err != nil {
 			j.feed.data.CompareAndSwap(data, nil)

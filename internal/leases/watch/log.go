@@ -78,8 +78,18 @@ func classifyEnd(k state.Kind) (lease.EventKind, lease.Reason) {
 }
 
 func (l *Log) add(index uint64, kind lease.EventKind, changed state.Lease) {
-	l.events.Add(lease.Event{Index: index, Kind: kind, Record: granter.Record(changed)})
+	l.events.Add(lease.Event{Index: index, Kind: kind, Record: sharedRecord(changed)})
 	l.dataBytes += len(changed.Data)
+}
+
+// sharedRecord returns the record of l without copying its data, which the state replaces and never changes. The several events
+// of one write would otherwise each keep a copy.
+func sharedRecord(l state.Lease) lease.Record {
+	data := l.Data
+	l.Data = nil
+	r := granter.Record(l)
+	r.Data = data
+	return r
 }
 
 func (l *Log) recordEnd(token uint64, reason lease.Reason) {
@@ -115,7 +125,7 @@ func (l *Log) Reset(index uint64) {
 }
 
 // Since returns the events after an index. ok is false if some of them were dropped. changed is closed at the next
-// change.
+// change. The events share their data with the state, so the caller must not modify it.
 func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,11 +148,11 @@ func (l *Log) Ended(token uint64) (lease.Reason, bool) {
 	return why, ok
 }
 
-// State returns the leases under prefix as events, followed by lease.EventSynced.
+// State returns the leases under prefix as events, followed by lease.EventSynced. The caller must not modify their data.
 func State(view *state.Snapshot, prefix string) iter.Seq[lease.Event] {
 	return func(yield func(lease.Event) bool) {
 		for l := range view.All(prefix) {
-			if !yield(lease.Event{Index: view.Index(), Kind: lease.EventState, Record: granter.Record(l)}) {
+			if !yield(lease.Event{Index: view.Index(), Kind: lease.EventState, Record: sharedRecord(l)}) {
 				return
 			}
 		}
