@@ -50,6 +50,7 @@ func (j *job) register(ctx context.Context) error {
 		if defined, err := j.isDefined(ctx, since); defined || err != nil {
 			return err
 		}
+		since = since.Add(-1) // ahead of the reads that still wait, even on a coarse clock
 		return j.update(ctx, since, nil, func(c *jobrules.Change) error {
 			turnsOn := j.options.EveryTime && !c.Record.EveryTime
 			c.Register()
