@@ -25,7 +25,7 @@ const (
 	maxBatchBytes = 1 << 20
 
 	// maxBatches bounds the batches in flight, and so the connections that a burst needs.
-	maxBatches = 3
+	maxBatches = 2
 
 	// batchLinger is how long a call waits for the batches in flight before another one starts. Without any in flight, it
 	// does not wait.
@@ -37,7 +37,7 @@ const (
 	batchTimeout = 2 * time.Second
 
 	// maxSingles bounds the statements that follow failed batches, which leaves connections for renewals.
-	maxSingles = 8
+	maxSingles = 2
 )
 
 var (
@@ -98,14 +98,17 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 		}
 		if r.err != nil {
 			c.noteFailure(kind.effect, r.err)
+			if timeout == batchTimeout && errors.Is(r.err, errBatchTimeout) {
+				timeout *= 2
+				continue
+			}
 			if errors.Is(r.err, lease.ErrClosed) {
 				return nil, r.err
 			}
-			if timeout > batchTimeout || !errors.Is(r.err, errBatchTimeout) {
-				break
+			if errors.As(r.err, new(notSentError)) && !errors.Is(r.err, errBatchTimeout) {
+				return nil, r.err // the server refuses connections, and single statements would ask for more
 			}
-			timeout *= 2
-			continue
+			break
 		}
 		if !r.locked {
 			return r, nil

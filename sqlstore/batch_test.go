@@ -133,6 +133,19 @@ func TestBatch_FailureIsFollowedByBoundedSingleStatements(t *testing.T) {
 	}
 }
 
+func TestBatch_RefusedConnectionIsNotFollowedByMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		attempts := 0
+		db := &fakeDB{onConnect: func() error {
+			attempts++
+			return sqlState("53300")
+		}}
+		if err := db.newStore(t, Postgres, Config{}).Release(batching, grantA); !errors.Is(err, lease.ErrUnavailable) || attempts != 1 {
+			t.Errorf("error %v after %d attempts to connect, want lease.ErrUnavailable after one", err, attempts)
+		}
+	})
+}
+
 // G6: a call reports that it was not executed only if no batch can have executed it.
 func TestBatch_Outcome(t *testing.T) {
 	hang := respondAfter(time.Hour, noRows)

@@ -11,10 +11,10 @@ import (
 const (
 	// maxRenewals is how many renewals go to the store at once. Those of runs that started together are due together, and would
 	// otherwise open all connections of the pool.
-	maxRenewals = 3
+	maxRenewals = 2
 
 	// A renewal waits for the others for at most its TTL divided by renewalPatience, because they may hang on dead connections.
-	renewalPatience = 50
+	renewalPatience = 10
 )
 
 // Batching returns a view of store whose concurrent calls share statements, or nil if store cannot do that. Lists stay
