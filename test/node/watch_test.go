@@ -24,3 +24,30 @@ func TestNode_WatchFromBeyondTheLog(t *testing.T) {
 		t.Errorf("got %v, want the current state", err)
 	}
 }
+
+// The node keeps its events with the data of the state itself, which a watcher must not reach.
+func TestNode_WatcherMayModifyItsEvents(t *testing.T) {
+	n := nodetest.OpenOne(t, lease.Limits{})
+	g := nodetest.Acquire(t, n, "job", "owner")
+	put := func() error { return n.Put(t.Context(), g, []byte("data")) }
+	if err := put(); err != nil {
+		t.Fatal(err)
+	}
+	enough := errors.New("enough")
+	err := n.Watch(t.Context(), "", 0, func(e lease.Event) error {
+		clear(e.Record.Data)
+		if r, err := n.Get(t.Context(), "job"); err != nil || string(r.Data) != "data" {
+			t.Errorf("after the event %v, the data is %q, with error %v", e.Kind, r.Data, err)
+		}
+		switch e.Kind {
+		case lease.EventSynced:
+			return put()
+		case lease.EventData:
+			return enough
+		}
+		return nil
+	})
+	if !errors.Is(err, enough) {
+		t.Error(err)
+	}
+}

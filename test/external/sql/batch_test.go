@@ -274,3 +274,23 @@ func TestBatch_LostResponses(t *testing.T) {
 		t.Error("no response was lost")
 	}
 }
+
+// The pool's connection goes silent, as after a failover. A single statement would wait for Config.Timeout.
+func TestBatch_LeavesASilentConnection(t *testing.T) {
+	d := openPostgres(t)
+	config, err := pgx.ParseConfig(d.dsn)
+	must(t, err)
+	var silent atomic.Bool
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, address)
+		if silent.Load() {
+			return c, err
+		}
+		return silencedConn{c, &silent}, err
+	}
+	pool := stdlib.OpenDB(*config)
+	defer pool.Close()
+	s := d.newStoreOnPool(t, pool, sqlstore.Config{Timeout: time.Hour})
+	silent.Store(true)
+	must(t, concurrently(numbered("job/", 20), func(name string) error { return useLease(s, name) }))
+}
