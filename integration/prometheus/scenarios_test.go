@@ -45,6 +45,7 @@ var scenarios = []struct {
 	{"a slow disk", diskIsSlow, []string{"SlowDisk"}},
 	{"late renewals", renewalsAreLate, []string{"LateRenewals"}},
 	{"much data", dataGrows, []string{"NearLimit", "DataTooLarge"}},
+	{"more jobs than the quota has room for", jobsExceedTheQuota, []string{"NearLimit", "JobUnregistered"}},
 	{"a job fails", jobFails, []string{"JobFailing"}},
 	{"a job's lease is broken", leaseIsBroken, []string{"JobLostItsLease"}},
 	{"a run overruns its schedule", runOverruns, []string{"ScheduledRunMissed"}},
@@ -136,6 +137,18 @@ func scaleAndRecreate(s *service) {
 	s.remove(s.replicas...)
 	s.deploy(3)
 	time.Sleep(3 * time.Minute)
+}
+
+func jobsExceedTheQuota(s *service) {
+	s.configure = func(r *replica) { r.config.Quota.Data = lease.MaxDataLen }
+	var runner *jobs.Runner
+	s.addJobs = func(_ *replica, r *jobs.Runner) { runner = r }
+	s.deploy(1)
+	for i := range 35 { // a record takes 2 KiB, and writes that are in flight together may exceed the quota
+		s.must(runner.SetCron(fmt.Sprint("tenant/", i), "@yearly", workFor(time.Second)))
+		time.Sleep(time.Second)
+	}
+	time.Sleep(7 * time.Minute)
 }
 
 func allNodesCrash(s *service) {
