@@ -49,5 +49,8 @@ func (r *Runner) cleanupTime() time.Time {
 	if r.unrecorded.Load() > r.maxUnrecorded {
 		return urgent.Add(1)
 	}
-	return time.Now()
+	return behindStarts()
 }
+
+// behindStarts returns a time that puts a call behind the starts that are waiting, and those whose turn is about to come.
+func behindStarts() time.Time { return time.Now().Add(turnSpread) }

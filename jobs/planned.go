@@ -70,7 +70,11 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 			preview := onNewStack(func() jobrules.Plan {
 				c := p.rules.Begin(record.Clone(), jobrecord.Now(ctx))
 				p.checkClock(c)
-				return c.Plan(p.turns.at(c), slotmark.Mark{})
+				plan := c.Plan(p.turns.at(c), slotmark.Mark{})
+				if p.kind == jobrecord.KindCron && plan.Task == nil && !record.Next.IsZero() {
+					p.rules.Next(record.Next) // memoized, so that thousands of jobs need not compute it when they are all due
+				}
+				return plan
 			})
 			if preview.Task != nil || preview.Changed || preview.Finished {
 				return record, preview

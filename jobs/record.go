@@ -17,16 +17,17 @@ import (
 // there is none. It retries until ctx ends. The record's Kind is empty if the job is not registered. The caller must not modify
 // the record.
 func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
-	// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
-	// the processor time that they need, and a later version often replaces it in the meantime.
-	leave := j.calls.enter(ctx, time.Now(), nil)
-	if leave == nil {
-		return nil, context.Cause(ctx)
-	}
-	leave()
 	err = j.retry(ctx, func() error {
+		// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
+		// the processor time that they need, and a later version often replaces it in the meantime.
+		leave := j.calls.enter(ctx, behindStarts(), nil)
+		if leave == nil {
+			return context.Cause(ctx)
+		}
+		defer leave()
 		data := j.feed.data.Load()
 		if data == nil {
+			leave()
 			companion, err := j.getLease(ctx, j.name+jobrecord.Suffix)
 			if err != nil {
 				return err

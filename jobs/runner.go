@@ -21,7 +21,8 @@ const (
 	maxWatchedCalls = 128
 
 	// maxBatchedCalls applies to the calls that share statements, and so a few connections.
-	maxBatchedCalls = 128
+	// With more, the last starts of a burst are later, because each of their calls waits for larger batches.
+	maxBatchedCalls = 48
 )
 
 // errInterrupted is the cause of a shutdown that Runner.Interrupt began.
