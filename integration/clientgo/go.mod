@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261228084115-db4504f8843b
+	github.com/raftlease/raftlease v0.0.0-20261229010004-8171f72b0b88
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )

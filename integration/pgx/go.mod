@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/raftlease/raftlease v0.0.0-20261228084115-db4504f8843b
+	github.com/raftlease/raftlease v0.0.0-20261229010004-8171f72b0b88
 )
 
 require (
