@@ -21,7 +21,7 @@ func TestRemovedRules(t *testing.T) {
 		{"a pause keeps a restart", "pause.go", " && !c.pauseDelays(t)", "", "Restartable", "G11: a restart is lost"},
 		{"a request waits for a restart", "order.go", "waits && c.wouldOvertake(t, restart)", "waits && false", "Restartable", "a request goes before a restart"},
 		{"a due time waits for a trigger's restart", "order.go", "attemptsFirst || restart.Manual", "attemptsFirst", "Restartable", "a time goes before a restart that it does not replace"},
-		{"a new schedule keeps a delayed time", "reschedule.go", "r.Tasks = append(r.Tasks, t)", "", "Jitter", "G10: a time has no outcome"},
+		{"a new schedule keeps a delayed time", "reschedule.go", "r.Tasks = append(r.Tasks, t)", "", "Jitter", "a run has the wrong period"}, // the lost time leaves a gap
 		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
 		{"a cancellation outlasts a crash", "startup.go", "v.Canceled = e.Token", "", "Startup", "a waiting replica runs a canceled task"},
 		{"each time keeps its checkpoint", "checkpoint.go", "owner.ScheduledAt = r.LastFailure.ScheduledAt", "", "CatchUp,EveryTime", "a run does not find"},

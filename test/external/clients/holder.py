@@ -116,7 +116,7 @@ class Run(unittest.TestCase):
         calls = []
         with self.assertRaises(PerhapsDoneError):
             Client([member(lambda verb, _: calls.append(verb), late=TTL)]).run("x", lambda *_: None, ttl_ms=TTL, wait=False)
-        self.assertEqual(calls, ["Acquire"])
+        self.assertEqual(calls, ["Acquire", "Release"])  # no second attempt, and the unused grant is given up
 
     def test_only_a_member_that_has_answered_is_given_a_whole_ttl(self):
         waits = []
