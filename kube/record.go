@@ -49,10 +49,15 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 				return err
 			}
 		}
-		if attempt > 0 && latest.Equal(to) {
-			return nil // a proxy sent the write twice: the first succeeded, and the duplicate was refused
-		}
-		if !latest.Equal(from) {
+		// A refused write may have succeeded: a proxy can send it twice, and return the refusal of the duplicate. Every
+		// swap increases Change, so only a record with a higher one can have replaced that write.
+		switch refused := attempt > 0; {
+		case refused && latest.Equal(to):
+			return nil
+		case latest.Equal(from):
+		case refused && latest.Change > to.Change:
+			return fmt.Errorf("ConfigMap %s has changed several times, so it is unknown whether this update took effect", r.configMapName())
+		default:
 			return cluster.ErrChanged
 		}
 		err = r.write(ctx, m.withRecord(string(text)))

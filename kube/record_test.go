@@ -110,6 +110,31 @@ func TestSwap_SentTwiceByAProxy(t *testing.T) {
 	}
 }
 
+// Another replica replaces the record between the refusal of a repeated write and the read that follows it.
+func TestSwap_SentTwiceAndThenReplaced(t *testing.T) {
+	s := apitest.New(t)
+	all := threeRegistries(t, s)
+	mine, theirs := newClusterRecord("a"), newClusterRecord("b")
+	mine.Change, theirs.Change = 1, 2
+	var written atomic.Bool
+	s.InjectFaults(func(req *http.Request) apitest.Fault {
+		if req.Method == http.MethodGet && written.Load() {
+			s.InjectFaults(nil)
+			if err := all[1].Swap(backgroundCtx, mine, theirs); err != nil {
+				t.Errorf("the other replica's swap: %v", err)
+			}
+		}
+		written.Store(req.Method != http.MethodGet)
+		return apitest.Fault{Twice: req.Method != http.MethodGet}
+	})
+	if err := all[0].Swap(backgroundCtx, cluster.Record{}, mine); err == nil || errors.Is(err, cluster.ErrChanged) {
+		t.Errorf("error %v, want an unknown outcome: the swap was executed and then replaced", err)
+	}
+	if err := all[0].Swap(backgroundCtx, cluster.Record{}, mine); !errors.Is(err, cluster.ErrChanged) {
+		t.Errorf("the retry: error %v, want ErrChanged", err)
+	}
+}
+
 // Two replicas swap concurrently, and both responses are lost. Each then retries its swap.
 func TestSwap_ConcurrentWithLostResponses(t *testing.T) {
 	for range 20 {

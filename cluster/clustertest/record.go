@@ -166,7 +166,7 @@ func (e *caseEnv) appendMark(r cluster.Registry, mark string, timeout func(attem
 	e.Helper()
 	from := e.load(r)
 	to := cloneRecord(from)
-	to.Cluster = "a"
+	to.Cluster, to.Change = "a", from.Change+1
 	if len(to.Voters) == 0 {
 		to.Voters = [][]cluster.Voter{nil}
 	}
