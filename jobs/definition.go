@@ -24,7 +24,7 @@ type rival struct {
 // join writes this replica's definition into the record, unless it is there.
 func (j *job) join(ctx context.Context) error {
 	now := jobrecord.Now(ctx)
-	j.feed.data.Store(nil)
+	j.feed.latest.Store(nil)
 	record, err := j.readRecord(ctx)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func describeUnfinished(r *jobrecord.Record) string {
 // isDefined reads the record, and reports whether it has this replica's definition.
 func (j *job) isDefined(ctx context.Context, since time.Time) (defined bool, err error) {
 	err = j.calls.call(ctx, since, func(ctx context.Context) error {
-		seen := j.feed.data.Load()
+		seen := j.feed.latest.Load()
 		companion, err := jobstore.GetLease(ctx, j.store, j.name+jobrecord.Suffix)
 		if err != nil {
 			return err

@@ -1,16 +1,13 @@
 package jobs
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"hash/maphash"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
@@ -18,71 +15,6 @@ import (
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
 )
-
-// feed holds the version of a job's record that a replica has seen last. That version only decides when the replica
-// competes for the lease: it reads the record again before it changes it.
-type feed struct {
-	data    atomic.Pointer[[]byte]        // nil if the record must be read from the store
-	decoded atomic.Pointer[decodedRecord] // the last result of decode
-	changed chan struct{}                 // signaled when data has changed
-	writing chan struct{}                 // a semaphore, so that one replica's shards do not compete for the companion lease
-}
-
-type decodedRecord struct {
-	version version
-	record  *jobrecord.Record
-}
-
-// version identifies the data of a record by a random hash of 128 bits. Keeping the data for comparisons would double or triple the
-// copies that a replica has of each record.
-type version [2]uint64
-
-var versionSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
-
-func versionOf(data []byte) version {
-	return version{maphash.Bytes(versionSeeds[0], data), maphash.Bytes(versionSeeds[1], data)}
-}
-
-func newFeed() *feed {
-	return &feed{changed: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
-}
-
-// decode is jobrecord.Decode, but returns the previous result if data is the same. The caller must not modify the record.
-// A job has usually decoded its record long before a run is due, so the start of the run need not decode it again.
-func (f *feed) decode(data []byte) (*jobrecord.Record, error) {
-	v := versionOf(data)
-	if last := f.decoded.Load(); last != nil && last.version == v {
-		return last.record, nil
-	}
-	decoded := &decodedRecord{version: v}
-	err := onNewStack(func() (err error) {
-		decoded.record, err = jobrecord.Decode(data)
-		if err == nil {
-			shareTexts(decoded.record)
-		}
-		return err
-	})
-	if err == nil {
-		f.decoded.Store(decoded)
-	}
-	return decoded.record, err
-}
-
-// set stores a version that the watch or a poll has delivered. It may be older than one from a read, but then the newer
-// one follows.
-func (f *feed) set(data []byte) {
-	if old := f.data.Swap(&data); old == nil || !bytes.Equal(*old, data) {
-		wait.Wake(f.changed)
-	}
-}
-
-// replace stores a version that the job has read or written itself. seen is the value of f.data from before. If the watch
-// has delivered a version since, that one stays, because it may be the last.
-func (f *feed) replace(seen *[]byte, data []byte) {
-	if (seen == nil || !bytes.Equal(*seen, data)) && f.data.CompareAndSwap(seen, &data) {
-		wait.Wake(f.changed)
-	}
-}
 
 // followRecords feeds each job with its record, until ctx ends or the store closes. It uses one watch for all jobs, because
 // a node allows only a few watches. While no watch is running, it polls.
@@ -130,7 +62,7 @@ func (r *Runner) watchRecords(ctx context.Context, prefix string) (again bool) {
 		case e.Kind == lease.EventSynced:
 			for _, j := range r.currentJobs() {
 				if !inSnapshot[j.feed] {
-					j.feed.data.Store(nil)
+					j.feed.latest.Store(nil)
 					wait.Wake(j.feed.changed)
 				}
 			}
@@ -164,9 +96,9 @@ func (r *Runner) pollRecords(ctx context.Context, lister *jobstore.Lister) error
 	prefix := r.prefix
 	r.mu.Unlock()
 	return r.calls.call(ctx, urgent, func(ctx context.Context) error {
-		names, seen := make([]string, len(jobs)), make([]*[]byte, len(jobs))
+		names, seen := make([]string, len(jobs)), make([]*seenRecord, len(jobs))
 		for i, j := range jobs {
-			names[i], seen[i] = j.name, j.feed.data.Load()
+			names[i], seen[i] = j.name, j.feed.latest.Load()
 		}
 		records, err := lister.Poll(ctx, prefix, names)
 		if err != nil {

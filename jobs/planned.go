@@ -150,7 +150,7 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 		return nil
 	}
 	defer leaveCalls()
-	if data := p.feed.data.Load(); data == nil || versionOf(*data) != p.lastRead {
+	if !p.feed.latest.Load().is(p.lastRead) {
 		return nil
 	}
 	return onNewStack(func() error { return p.acquireAndExecute(ctx, preview, leaveCalls) })
@@ -178,7 +178,7 @@ func (p *planner) acquireAndExecute(ctx context.Context, preview jobrules.Plan, 
 func (p *planner) recordHasChanged(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	seen := p.feed.data.Load()
+	seen := p.feed.latest.Load()
 	companion, err := jobstore.GetLease(ctx, p.store, p.name+jobrecord.Suffix)
 	if err != nil {
 		return false, err

@@ -66,15 +66,15 @@ func (j *job) withRoom(ctx context.Context, f func() error) error {
 
 // shortenRecord gives up the history that exceeds the record's reserved size, and reports whether that freed any room.
 func (j *job) shortenRecord(ctx context.Context) bool {
-	seen := j.feed.data.Load()
+	seen := j.feed.latest.Load()
 	if seen == nil {
 		return false
 	}
-	record, err := j.feed.decode(*seen)
-	if err != nil || len(*seen) <= record.Reserved() {
+	record, err := seen.decode()
+	if err != nil || seen.size <= record.Reserved() {
 		return false
 	}
-	if short, err := record.EncodeWithin(*seen, record.Reserved()); err != nil || len(short) >= len(*seen) {
+	if short, err := record.EncodeWithin(nil, record.Reserved()); err != nil || len(short) >= seen.size {
 		return false
 	}
 	return nil == j.calls.call(ctx, time.Now(), func(ctx context.Context) error {

@@ -25,20 +25,20 @@ func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err err
 			return context.Cause(ctx)
 		}
 		defer leave()
-		data := j.feed.data.Load()
-		if data == nil {
+		seen := j.feed.latest.Load()
+		if seen == nil {
 			leave()
 			companion, err := j.getLease(ctx, j.name+jobrecord.Suffix)
 			if err != nil {
 				return err
 			}
-			data = &companion.Data
-			j.feed.data.CompareAndSwap(nil, data)
+			seen = newSeenRecord(companion.Data)
+			j.feed.latest.CompareAndSwap(nil, seen)
 		}
-		j.lastRead = versionOf(*data)
-		record, err = j.feed.decode(*data)
+		j.lastRead = seen.version
+		record, err = seen.decode()
 		if err != nil {
-			j.feed.data.CompareAndSwap(data, nil)
+			j.feed.latest.CompareAndSwap(seen, nil)
 		}
 		return err
 	})
@@ -71,7 +71,7 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
 	}
 	var recorded []outcome
-	var seen *[]byte
+	var seen *seenRecord
 	var stored []byte
 	var companion lease.Grant
 	writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Decode: j.feed.decode}
@@ -89,7 +89,7 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 						recorded = append(recorded, o)
 					}
 				}
-				j.unconfirmed, seen = nil, j.feed.data.Load()
+				j.unconfirmed, seen = nil, j.feed.latest.Load()
 				c := j.rules.Begin(r, jobrecord.Now(ctx))
 				if err := event(c); err != nil {
 					return err

@@ -90,14 +90,18 @@ func (p *planner) yields(r *jobrecord.Record, now time.Time, task jobrecord.Task
 func (r *Runner) busyPeers(now time.Time) (peers []string) {
 	busy, lastSuccess, failures := map[string]bool{}, map[string]time.Time{}, map[string][]time.Time{}
 	for _, j := range r.currentJobs() {
-		seen := j.feed.decoded.Load()
-		if seen == nil || seen.record.Kind != jobrecord.KindCron {
+		seen := j.feed.latest.Load()
+		if seen == nil {
 			continue
 		}
-		if run := seen.record.Current; run != nil {
+		record, err := seen.decode()
+		if err != nil || record.Kind != jobrecord.KindCron {
+			continue
+		}
+		if run := record.Current; run != nil {
 			busy[run.Replica] = true
 		}
-		for _, o := range seen.record.Recent {
+		for _, o := range record.Recent {
 			if isFailure(o) {
 				failures[o.Replica] = append(failures[o.Replica], o.Ended)
 			} else if o.Outcome == jobrecord.Succeeded && o.Ended.After(lastSuccess[o.Replica]) {

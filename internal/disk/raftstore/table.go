@@ -272,7 +272,11 @@ func (t *table) commit(changes Records) (err error) {
 	if err := t.applyChanges(tx, changes); err != nil {
 		return errors.Join(err, tx.Rollback())
 	}
-	return tx.Commit()
+	if err := tx.Commit(); err != nil {
+		return err
+	}
+	unmapPages(t.db)
+	return nil
 }
 
 func (t *table) applyChanges(tx *bbolt.Tx, changes Records) error {
