@@ -42,7 +42,7 @@ spec:
         - {name: raftlease, containerPort: 7400}
         env:                               # kubectl create secret generic raftlease-orders --from-literal=secret="$(raftlease secret)"
         - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
-        - {name: GOMEMLIMIT, value: 170MiB}  # raise it together with the memory limit
+        - {name: GOMEMLIMIT, value: 160MiB}  # raise it together with the memory limit
         resources:                         # no CPU limit: throttling delays heartbeats and renewals
           requests: {cpu: 100m, memory: 64Mi}
           limits: {memory: 256Mi}

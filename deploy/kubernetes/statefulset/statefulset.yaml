@@ -38,7 +38,7 @@ spec:
         - {name: raftlease, containerPort: 7400}
         env:
         - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
-        - {name: GOMEMLIMIT, value: 170MiB}  # raise it together with the memory limit
+        - {name: GOMEMLIMIT, value: 160MiB}  # raise it together with the memory limit
         resources:
           requests: {cpu: 100m, memory: 64Mi}
           limits: {memory: 256Mi}

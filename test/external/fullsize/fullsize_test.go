@@ -29,12 +29,17 @@ import (
 
 var (
 	tenants = flag.Int("fullsize.tenants", 0, "number of tenants in TestFullSize; 0 skips the test")
-	night   = flag.Duration("fullsize.night", 15*time.Second, "time between two nights, in whole seconds; the test takes about 14 nights")
+	// With 5,000 tenants, a night keeps two cores busy for about 15 s. The repair needs the rest to catch up.
+	night = flag.Duration("fullsize.night", 30*time.Second, "time between two nights, in whole seconds; the test takes about 16 nights")
 )
 
 const (
 	fullHistory = 8 // the results that a job's record keeps
 	badNights   = 3
+
+	// maxHealthyMiB limits the resident memory of a replica whose functions return at once. In a bad night, hundreds of runs
+	// are in progress while their checkpoints wait for the store, and only the limit of the manifests applies.
+	maxHealthyMiB = 200
 )
 
 var eventually = poll.Every(500*time.Millisecond, 5*time.Minute)
@@ -57,6 +62,7 @@ func TestFullSize(t *testing.T) {
 	}
 	s.logStep("the rollout has ended")
 	s.awaitNights(fullHistory)
+	s.wantMemoryBelow(maxHealthyMiB)
 
 	s.must(os.WriteFile(s.config.OutageFile, nil, 0o600))
 	eventually(t, "the bad nights", func() bool {
@@ -92,9 +98,7 @@ func TestFullSize(t *testing.T) {
 	if _, repeated := s.ledger.audit(missed); len(repeated) > 0 {
 		t.Errorf("%d nights were repeated, such as %s", len(repeated), repeated[0])
 	}
-	if s.peakKiB > s.memoryLimitMiB<<10 {
-		t.Errorf("a replica used %d MiB, and the manifests allow %d", s.peakKiB>>10, s.memoryLimitMiB)
-	}
+	s.wantMemoryBelow(s.memoryLimitMiB)
 }
 
 // service is the test's view of the replicas.
@@ -241,6 +245,15 @@ func (s *service) addUsage(u usage) {
 	}
 	for _, warning := range u.Warnings {
 		s.warnings[warning.Kind] = warning.Text
+	}
+}
+
+func (s *service) wantMemoryBelow(limitMiB int) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.peakKiB >= limitMiB<<10 {
+		s.t.Errorf("a replica has used %d MiB, want less than %d", s.peakKiB>>10, limitMiB)
 	}
 }
 
