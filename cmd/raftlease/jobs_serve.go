@@ -51,7 +51,7 @@ credentials. Each action is logged on stderr.`,
 		if local.IP.IsLoopback() {
 			handler = requireLoopbackHost(mux, config.Logger)
 		} else {
-			fmt.Fprintf(c.log, "raftlease: warning: the page has no authentication, so whoever can reach %s sees all jobs and their errors\n", addr)
+			fmt.Fprintf(c.log, "raftlease: warning: the page has no authentication, so any client that can reach %s sees all jobs and their errors\n", addr)
 		}
 		stop := serveHTTP(ln, handler)
 		defer stop()
@@ -77,7 +77,7 @@ func resolvePageAddr(addr string, allowActions bool) (*net.TCPAddr, error) {
 	case err != nil || addr == "":
 		f.Add("listen", addr, "host:port on this machine, such as 127.0.0.1:7490")
 	case allowActions && !local.IP.IsLoopback():
-		f.Add("listen", addr, "a loopback address such as 127.0.0.1:7490, because --allow-actions authenticates nobody; "+
+		f.Add("listen", addr, "a loopback address such as 127.0.0.1:7490, because --allow-actions has no authentication; "+
 			"forward the port, or mount package jobspage behind your service's login")
 	}
 	return local, f.Err()

@@ -73,7 +73,7 @@ func (rs *clusterResolver) confirmDirectory(ctx context.Context) (bool, error) {
 // reassertRecord checks the record, and rewrites it if it names this server as a voter.
 //
 // A registry that accepts no writes must not stop the cluster for good. A founder gives up its attempt after
-// registryTimeout, so a load that follows the first failed write by that time also shows any claim that was under way.
+// registryTimeout, so a load that follows the first failed write by that time also shows any claim that was in flight.
 func (rs *clusterResolver) reassertRecord(ctx context.Context) error {
 	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
 	writeFailure := rs.confirmation.writeFailure

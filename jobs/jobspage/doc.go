@@ -8,6 +8,6 @@
 //
 // # Security
 //
-// The handler authenticates nobody. Whoever can reach it sees the names, holders and errors of all jobs that the store may
-// read. It refuses actions from other origins, as [http.CrossOriginProtection] does, and no other page can frame it.
+// The handler has no authentication. Any client that can reach it sees the names, holders and errors of all jobs that the store
+// may read. It refuses actions from other origins, as [http.CrossOriginProtection] does, and no other page can frame it.
 package jobspage

@@ -20,7 +20,7 @@ type account struct {
 func requireLogin(h http.Handler) http.Handler { return h }
 func accountOf(*http.Request) account          { return account{Name: "guest"} }
 
-// Everyone who has logged in sees the jobs, and whoever is on call may act on them.
+// Every user who has logged in sees the jobs, and the engineer on call may act on them.
 func ExampleNew() {
 	store, mux := memstore.New(), http.NewServeMux()
 	defer store.Close()

@@ -9,7 +9,7 @@ import (
 // token. Knowing the token would not help: every call of the same owner gets the same one, so the release could end a
 // grant on which another call relies. The caller therefore gives its acquire a CallID, and sends Abandon with that ID.
 //
-// Abandon ends a grant before its deadline, but only one on which nobody can rely (G3):
+// Abandon ends a grant before its deadline, but only one on which no caller can rely (G3):
 //
 //   - Only the creator of a CallID abandons it, and only after the call has failed. So that call returns no grant,
 //     however many of its attempts were executed.

@@ -42,7 +42,7 @@ type service struct {
 	refusals    atomic.Int32 // log lines of the forgotten replica that name the seal
 }
 
-// forgottenRelease is the release of the replica that nobody has moved. It does not know about seals.
+// forgottenRelease is the release of the replica that was not moved. It does not know about seals.
 const forgottenRelease = "be943853"
 
 func TestMove(t *testing.T) {

@@ -100,7 +100,7 @@ func TestCursor_SurvivesPauseDeployTriggerResume(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *service) {
 		const interruptedAt = 20
 		s.deploy(release{Export: true, ExportStop: interruptedAt}, 0, 1, 2)
-		eventually(t, "the export is under way", func() bool { return len(s.rows("export")) == interruptedAt })
+		eventually(t, "the export is in progress", func() bool { return len(s.rows("export")) == interruptedAt })
 		s.command("Paused", "pause", "export")
 		for i := range s.running {
 			s.deploy(release{Export: true}, i)
