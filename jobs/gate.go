@@ -14,6 +14,8 @@ type gate struct {
 	free     int
 	waiters  waiterHeap
 	arrivals uint64
+
+	postponed *gate // if not nil, a lower limit for the callers whose time is in the future
 }
 
 type waiter struct {
@@ -55,6 +57,26 @@ func newGate(size int) *gate { return &gate{free: size} }
 // enter waits for a permit, behind the waiters whose since is not later. It returns nil if ctx ends or wake receives a
 // value first. Otherwise it returns an idempotent function that gives the permit back.
 func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{}) (leave func()) {
+	if g.postponed == nil || !since.After(time.Now()) {
+		return g.takePermit(ctx, since, wake)
+	}
+	leavePostponed := g.postponed.takePermit(ctx, since, wake)
+	if leavePostponed == nil {
+		return nil
+	}
+	leaveGate := g.takePermit(ctx, since, wake)
+	if leaveGate == nil {
+		leavePostponed()
+		return nil
+	}
+	return func() {
+		leaveGate()
+		leavePostponed()
+	}
+}
+
+// takePermit is enter without the limit for postponed callers.
+func (g *gate) takePermit(ctx context.Context, since time.Time, wake <-chan struct{}) (leave func()) {
 	g.mu.Lock()
 	if g.free > 0 {
 		g.free--

@@ -21,8 +21,11 @@ const (
 	maxWatchedCalls = 128
 
 	// maxBatchedCalls applies to the calls that share statements, and so a few connections.
-	// With more, the last starts of a burst are later, because each of their calls waits for larger batches.
-	maxBatchedCalls = 48
+	maxBatchedCalls = 128
+
+	// maxPostponedCalls is how many of those calls may be ones that yield to starts; see behindStarts. They would otherwise
+	// take every free permit at the end of a burst, and slow each round trip of its last starts.
+	maxPostponedCalls = 12
 )
 
 // errInterrupted is the cause of a shutdown that Runner.Interrupt began.
@@ -79,6 +82,7 @@ func New(store Store, config Config) *Runner {
 		r.calls, r.shardWatch = newGate(maxWatchedCalls), &shardWatch{store: watcher, subscribers: map[string]*subscriber{}}
 	}
 	r.batching, r.batchedCalls = jobstore.Batching(store), newGate(maxBatchedCalls)
+	r.batchedCalls.postponed = newGate(maxPostponedCalls)
 	r.maxUnrecorded = unrecordedLimit()
 	r.interrupt = sync.OnceFunc(func() { close(r.interrupted) })
 	return r

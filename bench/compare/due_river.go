@@ -13,8 +13,8 @@ import (
 
 const (
 	riverWorkers = 100 // per replica
-	// riverStartTime covers River's election, and the random delay of up to a second before its leader reads the schedule.
-	riverStartTime = 3 * time.Second
+	// riverStartTime covers a repeated election of River, and the random delay of up to a second before its leader reads the schedule.
+	riverStartTime = 7 * time.Second
 )
 
 type riverJob struct{ Job int }

@@ -56,7 +56,9 @@ func ParseMark(data []byte) (m Mark, ok bool) {
 		nanos, _ := strconv.ParseInt(digits[12:boundDigits], 10, 64)
 		return time.Unix(seconds+time.Time{}.Unix(), nanos).UTC()
 	}
-	for rest := text[min(len(text), len(markLayout)):]; len(rest) > 2*boundDigits; rest = rest[2*boundDigits:] {
+	rest := text[min(len(text), len(markLayout)):]
+	m.gaps = slices.Grow(m.gaps, len(rest)/(2*boundDigits))
+	for ; len(rest) > 2*boundDigits; rest = rest[2*boundDigits:] {
 		m.gaps = append(m.gaps, gap{bound(rest), bound(rest[boundDigits:])})
 	}
 	return m, true
@@ -64,7 +66,8 @@ func ParseMark(data []byte) (m Mark, ok bool) {
 
 // Encode returns the stored form of m.
 func (m Mark) Encode() []byte {
-	data := m.Latest.UTC().AppendFormat([]byte(markPrefix), markLayout)
+	data := make([]byte, 0, len(markPrefix)+len(markLayout)+len(m.gaps)*2*boundDigits+1)
+	data = m.Latest.UTC().AppendFormat(append(data, markPrefix...), markLayout)
 	for _, g := range m.gaps {
 		for _, t := range []time.Time{g.from, g.to} {
 			data = fmt.Appendf(data, "%012d%09d", t.Unix()-time.Time{}.Unix(), t.Nanosecond())
