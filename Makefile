@@ -52,7 +52,7 @@ periods: ## tenants change their schedules in a rollout and an outage, and every
 	go test ./test/external/periods -v -count=1 -timeout 10m -parallel 4 -periods
 
 TENANTS ?= 5000
-fullsize: ## TENANTS cron jobs on three processes without disks, through a rollout, bad nights, a full stop and the repair; needs PostgreSQL
+fullsize: ## TENANTS cron jobs on three processes without disks, through a rollout, bad nights, a full stop and the repair; needs PostgreSQL; about 9 minutes
 	go test ./test/external/fullsize -v -count=1 -timeout 19m -fullsize.tenants=$(TENANTS)
 
 stops: ## 200 orderly stops of real processes without disks, in ten services at once; needs PostgreSQL
