@@ -46,7 +46,11 @@ func (w *world) checkCancels(h history) {
 			}
 			recorded := h.runs[c.token]
 			endedByItself := c.outcome != jobrecord.Interrupted && c.outcome == recorded.Outcome
-			if recorded.Outcome != jobrecord.Canceled && !endedByItself {
+			// A shutdown can reach the run before a poll shows the cancel. The run must still not start again.
+			stoppedFirst := recorded.Outcome == jobrecord.Interrupted && slices.ContainsFunc(w.faults, func(f interval) bool {
+				return strings.HasPrefix(f.what, deployment) && !f.from.After(c.end) && !f.until.Before(c.end)
+			})
+			if recorded.Outcome != jobrecord.Canceled && !endedByItself && !stoppedFirst {
 				w.t.Errorf("the call %+v was canceled at %v, but is recorded as %s", *c, cancel.until, recorded.Outcome)
 			}
 			w.checkNotRetried(h, recorded)
