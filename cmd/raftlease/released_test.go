@@ -135,7 +135,8 @@ func TestReleased_SurfaceStillExists(t *testing.T) {
 	}
 }
 
-// A SQLite table written by each release keeps its rows and its token order.
+// A SQLite table written by each release keeps its rows and its token order. One that it has sealed grants nothing until it
+// is unsealed.
 func TestReleased_SQLTablesOpen(t *testing.T) {
 	tables, _ := filepath.Glob("testdata/released/*.sqlite")
 	if len(tables) < 3 {
@@ -155,6 +156,10 @@ func TestReleased_SQLTablesOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		env := map[string]string{"RAFTLEASE_STORE": "sqlite:" + path}
+		if strings.HasSuffix(golden, "-sealed.sqlite") {
+			runCLI(t, env, "acquire", "kept", "--owner", "successor").want(t, exitUnavailable, "sealed")
+			runCLI(t, env, "sql", "unseal").want(t, exitOK)
+		}
 		runCLI(t, env, "sql", "create").want(t, exitOK)
 		if got := runCLI(t, env, "get", "kept", "--raw").want(t, exitOK).out; got != "cursor 7" {
 			t.Errorf("%s: data %q, want cursor 7", golden, got)

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -22,6 +23,8 @@ type jobCase struct {
 	name    string // "KIND/CASE"; a cron job runs every hour, and a sharded job has two shards
 	state   string // the state at 03:10
 	options jobs.Options
+	// firstSchedule, if set, is the schedule of a cron job's first replica.
+	firstSchedule string
 	// behavior is what the function does after it has saved a checkpoint: "succeed", "fail" or "block". A cron job
 	// succeeds before 03:00, unless the behavior is "fail-always". With "block-scheduled", a trigger succeeds.
 	behavior string
@@ -29,7 +32,11 @@ type jobCase struct {
 	events []string
 	// next lists the calls from 03:10 to 04:10 if every call succeeds, as describeRun formats them.
 	next string
+	// retired means that only earlier releases can reach the state, so it is no longer recorded.
+	retired bool
 }
+
+const hourly = "0 * * * *"
 
 var everyTime = jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour}
 
@@ -59,7 +66,7 @@ var jobCases = []jobCase{
 	{name: "cron/unfinished", state: "failed", behavior: "fail-always", next: "04:00#1=03:00"},
 	{name: "cron/unfinished-rerun", state: "overdue", behavior: "fail-always", events: []string{"3h5m stop", "3h6m rerun-unfinished"}, next: "01:00#1=03:00 02:00#1=03:00 03:00#1=03:00 04:00#1=03:00"},
 	// The checkpoint of 03:00 is parked, because a trigger ran between that run and its restart.
-	{name: "cron/parked", state: "overdue", behavior: "block-scheduled", options: jobs.Options{Restartable: true}, events: []string{"3h4m pause", "3h5m stop", "3h6m trigger", "3h7m start", "3h8m stop", "3h9m resume"}, next: "03:00#1=03:00 04:00#1=03:00"},
+	{name: "cron/parked", retired: true, state: "overdue", behavior: "block-scheduled", options: jobs.Options{Restartable: true}, events: []string{"3h4m pause", "3h5m stop", "3h6m trigger", "3h7m start", "3h8m stop", "3h9m resume"}, next: "03:00#1=03:00 04:00#1=03:00"},
 	// With EveryTime, the checkpoint of each time that fails is parked.
 	{name: "cron/every-time-failed", state: "failed", behavior: "fail-always", options: everyTime, next: "04:00#1="},
 	{name: "cron/every-time-rerun", state: "overdue", behavior: "fail-always", options: everyTime, events: []string{"3h5m stop", "3h6m rerun-unfinished"}, next: "01:00#1=01:00 02:00#1=02:00 03:00#1=03:00 04:00#1="},
@@ -68,6 +75,16 @@ var jobCases = []jobCase{
 	{name: "cron/every-time-restarting", state: "overdue", behavior: "block", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Restartable: true}, events: []string{"3h5m stop"}, next: "03:00#1=03:00 04:00#1="},
 	{name: "cron/every-time-overdue", state: "overdue", behavior: "succeed", options: everyTime, events: []string{"1h30m stop"}, next: "02:00#1= 03:00#1= 04:00#1="},
 	{name: "cron/every-time-paused", state: "paused", behavior: "succeed", options: everyTime, events: []string{"1h30m pause-2h"}, next: "02:00#1= 03:00#1= 04:00#1="},
+
+	// Releases before a80d177e have neither periods nor backfills. A backfill is for 22:00 through midnight.
+	{name: "cron/period-next", state: "idle", behavior: "succeed", options: everyTime, firstSchedule: "30 * * * *", events: []string{"2h40m stop", "3h5m start"}, next: "02:30-04:00#1="},
+	{name: "cron/period-rerun", state: "overdue", behavior: "fail-always", options: everyTime, firstSchedule: "30 * * * *", events: []string{"1h40m stop", "1h41m start", "3h5m stop", "3h6m rerun-unfinished"}, next: "00:30#1=00:30 01:30#1=01:30 01:30-02:00#1=02:00 03:00#1=03:00 04:00#1="},
+	{name: "cron/period-crashed", state: "crashed", behavior: "block", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Attempts: 2}, firstSchedule: "30 * * * *", events: []string{"2h40m stop", "2h41m start", "3h5m kill"}, next: "02:30-03:00#2=03:00 04:00#1="},
+	{name: "cron/backfill", state: "overdue", behavior: "succeed", options: everyTime, events: []string{"3h5m stop", "3h6m backfill"}, next: "22:00#1= 23:00#1= 00:00#1= 04:00#1="},
+	{name: "cron/backfill-restarting", state: "overdue", behavior: "block", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Restartable: true}, events: []string{"3h1m cancel", "3h3m backfill", "3h5m stop"}, next: "22:00#1=22:00 23:00#1= 00:00#1= 04:00#1="},
+	{name: "cron/backfill-retrying", state: "retrying", behavior: "fail", options: jobs.Options{EveryTime: true, CatchUp: 24 * time.Hour, Attempts: 2, Backoff: 20 * time.Minute}, events: []string{"3h5m backfill"}, next: "03:00#2=03:00 22:00#2=22:00 23:00#2=23:00 04:00#1="},
+	// The trigger waits for the restart.
+	{name: "cron/restart-before-trigger", state: "overdue", behavior: "block-scheduled", options: jobs.Options{Restartable: true}, events: []string{"3h4m pause", "3h5m stop", "3h6m trigger", "3h7m start", "3h8m stop", "3h9m resume"}, next: "03:00#1=03:00 03:06#1=03:00 04:00#1=03:00"},
 
 	{name: "loop/running", state: "running", behavior: "block", next: "#1=saved"},
 	{name: "loop/crashed", state: "crashed", behavior: "block", events: []string{"3h5m kill"}, next: "#1=saved"},
@@ -115,7 +132,7 @@ func (s *severedStore) Release(ctx context.Context, g lease.Grant) error {
 }
 
 // start runs the job on a replica of its own. The returned function stops or crashes that replica.
-func (c jobCase) start(store *memstore.Store, replica string, f func(context.Context, *jobs.Run) error) (stop func(crash bool)) {
+func (c jobCase) start(store *memstore.Store, replica, schedule string, f func(context.Context, *jobs.Run) error) (stop func(crash bool)) {
 	connection := &severedStore{Store: store}
 	runner := jobs.New(struct {
 		*severedStore
@@ -123,7 +140,7 @@ func (c jobCase) start(store *memstore.Store, replica string, f func(context.Con
 	}{connection, store}, jobs.Config{Replica: replica, URL: "http://" + replica, TTL: time.Minute, Logger: slog.New(slog.DiscardHandler)})
 	switch c.kind() {
 	case "cron":
-		runner.Cron(c.name, "0 * * * *", f, c.options)
+		runner.Cron(c.name, schedule, f, c.options)
 	case "loop":
 		runner.Loop(c.name, f, c.options)
 	case "shards":
@@ -163,14 +180,14 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 		}
 		return errors.New("the database is down")
 	}
-	stop = c.start(store, "old", f)
+	stop = c.start(store, "old", cmp.Or(c.firstSchedule, hourly), f)
 	for _, event := range c.events {
 		at, action, _ := strings.Cut(event, " ")
 		after, err := time.ParseDuration(at)
 		time.Sleep(time.Until(midnight.Add(after)))
 		switch action {
 		case "start":
-			stop = c.start(store, "old", f)
+			stop = c.start(store, "old", hourly, f)
 		case "stop", "kill":
 			stop(action == "kill")
 		case "pause":
@@ -183,6 +200,8 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 			_, err = jobs.Rerun(t.Context(), store, c.name, time.Time{})
 		case "rerun-unfinished":
 			_, err = jobs.RerunUnfinished(t.Context(), store, c.name, time.Time{}, time.Time{})
+		case "backfill":
+			_, err = jobs.RerunRange(t.Context(), store, c.name, midnight.Add(-2*time.Hour), midnight)
 		case "dismiss":
 			_, err = jobs.Dismiss(t.Context(), store, c.name, time.Time{})
 		case "cancel":

@@ -40,7 +40,8 @@ func saveJobs(t *testing.T, path string) {
 	defer store.Close()
 	var saved savedJobs
 	var replicas sync.WaitGroup
-	for _, c := range jobCases {
+	cases := slices.DeleteFunc(slices.Clone(jobCases), func(c jobCase) bool { return c.retired })
+	for _, c := range cases {
 		end := time.Now().Add(recordedAfter + time.Second)
 		replicas.Go(func() {
 			stop := c.play(t, store)
@@ -56,7 +57,7 @@ func saveJobs(t *testing.T, path string) {
 	for _, l := range leases {
 		saved.Leases = append(saved.Leases, savedLease{l.Name, l.Owner, l.Token, string(l.Data)})
 	}
-	for _, c := range jobCases {
+	for _, c := range cases {
 		status, err := jobs.Get(t.Context(), store, c.name)
 		if err != nil || status.State != c.state {
 			t.Fatalf("%s is %s (%v), want %s", c.name, status.State, err, c.state)
@@ -164,11 +165,15 @@ func wantContained(t *testing.T, path string, got, want any) {
 	}
 }
 
-// describeRun returns "TIME#ATTEMPT=CHECKPOINT". Only a cron job has a time.
+// describeRun returns "TIME#ATTEMPT=CHECKPOINT". Only a cron job has a time. A period that is neither empty nor an hour
+// long is shown as "START-TIME".
 func describeRun(run *jobs.Run) string {
 	text := fmt.Sprintf("#%d=%s", run.Attempt, run.LastCheckpoint())
 	if !run.ScheduledAt.IsZero() {
 		text = run.ScheduledAt.Format("15:04") + text
+	}
+	if period := run.ScheduledAt.Sub(run.PeriodStart); period != 0 && period != time.Hour {
+		text = run.PeriodStart.Format("15:04-") + text
 	}
 	return text
 }
@@ -185,7 +190,7 @@ func TestGolden_JobsContinue(t *testing.T) {
 			replicas.Go(func() {
 				var mu sync.Mutex
 				var calls []string
-				stop := c.start(store, "new", func(ctx context.Context, run *jobs.Run) error {
+				stop := c.start(store, "new", hourly, func(ctx context.Context, run *jobs.Run) error {
 					mu.Lock()
 					calls = append(calls, describeRun(run))
 					mu.Unlock()

@@ -2,10 +2,13 @@ package backup
 
 import (
 	"bytes"
+	"encoding/base64"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/test/golden"
@@ -30,5 +33,29 @@ func TestGolden_Header(t *testing.T) {
 	got.State = want.State
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("this build reads %+v, %v; want %+v", got, err, want)
+	}
+}
+
+// A copy that release a80d177e has saved without the history of jobs opens with their unfinished times and checkpoints.
+func TestGolden_SavedDataWithoutHistory(t *testing.T) {
+	k := tenants{jobs: 1, failing: true, everyTime: true}.keeper(t)
+	b := k.backupOf(k.State(), k.State().Index(), savedAt)
+	b.omitted = jobrecord.OmitRanges
+	compressed, _ := compress(b, membership.MaxSavedBytes)
+	current := base64.StdEncoding.AppendEncode(nil, seal(compressed, testKeys, "origin"))
+
+	b, err := readSaved(string(golden.File(t, "a80d177e-without-history.txt", current)), testKeys, "origin")
+	if err != nil || b.omitted != jobrecord.OmitRanges {
+		t.Fatalf("the copy reports the omission %d, %v; want %d", b.omitted, err, jobrecord.OmitRanges)
+	}
+	var data []byte
+	for l := range b.State.All("") {
+		if strings.HasSuffix(l.Name, jobrecord.Suffix) {
+			data = l.Data
+		}
+	}
+	r, err := jobrecord.Decode(data)
+	if err != nil || len(r.Recent) != 0 || len(r.Parked) != 3 || len(r.Unfinished) != 1 || r.Unfinished[0].Times != 3 {
+		t.Errorf("got %+v, %v; want no results, and three unfinished times with their checkpoints", r, err)
 	}
 }

@@ -40,11 +40,11 @@ func TestReleases_StoredTableOpens(t *testing.T) {
 	}
 }
 
-// G1, G2: a replica of each released commit creates the table, and then shares it with this version, until that
+// G1, G2: a replica of the first two releases and of the latest creates the table, and then shares it with this version, until that
 // seals it.
 func TestReleases_ShareATable(t *testing.T) {
 	skipIfShort(t)
-	for _, commit := range []string{"91b0821", "4d25bd2"} {
+	for _, commit := range []string{"91b0821", "4d25bd2", "a80d177e"} {
 		t.Run(commit, func(t *testing.T) {
 			program := buildReplica(t, commit)
 			forEachDatabaseIn(t, []string{"sqlite in C", "postgres", "mariadb"}, func(t *testing.T, d database) {
