@@ -40,7 +40,8 @@ type Config struct {
 	// Ephemeral states that Dir ends with the process, as in a container without a volume. Close then hands over the
 	// vote, saves the lease data if this node is the last voter, and declares Dir lost; a later start empties it. A voter
 	// that cannot reach the database keeps Dir, and so does a last voter that cannot save. With a kept Dir, the node waits
-	// for the database or a leader. Set it only with sqlstore.Cluster, which cannot detect a lost directory.
+	// for the database or a leader, and keeps Dir again if it is closed meanwhile. Set it only with sqlstore.Cluster, which
+	// cannot detect a lost directory.
 	Ephemeral bool
 
 	// FirstToken is the lowest fencing token of a new cluster. It has no effect on a cluster that has

@@ -120,6 +120,9 @@ type Declarer interface {
 type Resigner interface {
 	// Resign records that no process will run with the volume of self again. Gone then returns true for
 	// its place, and Find omits its address. Resign is safe to retry.
+	//
+	// A last voter that could not save the lease data may return with its volume all the same. If its call of Find
+	// withdraws the resignation, it continues with that data. Otherwise it starts empty, as a new server.
 	Resign(ctx context.Context, self Replica) error
 }
 

@@ -115,6 +115,12 @@ func (n *localNode) recordLeaderSeen() {
 	n.leaderSeenAt = time.Now()
 }
 
+func (n *localNode) hasSeenLeader() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.leaderSeenAt.After(n.startedAt)
+}
+
 // timeWithoutLeader returns the time since this node last knew a leader, or else since it started.
 func (n *localNode) timeWithoutLeader() time.Duration {
 	n.mu.Lock()

@@ -102,6 +102,12 @@ func (k *recordKeeper) checkRecord(record cluster.Record) error {
 	return nil
 }
 
+func foreignRecordError(record cluster.Record, id raftstore.Identity) error {
+	return fmt.Errorf("the record names cluster %s, but this node is in cluster %s: "+
+		"correct the Cluster setting (--cluster) if the record is another service's, "+
+		"or delete the record if its cluster no longer exists", record.Cluster, id.Cluster)
+}
+
 // refresh writes the current voters to the cluster record as the leader of term. It returns only fatal errors, and
 // keeps any other failure for isWritable and the warnings.
 func (k *recordKeeper) refresh(ctx context.Context, term uint64) error {
@@ -177,9 +183,7 @@ func (k *recordKeeper) writeVotersOver(
 	k.mu.Unlock()
 	switch {
 	case k.classify(record) == recordForeign:
-		return fmt.Errorf("the record names cluster %s, but this node is in cluster %s: "+
-			"correct the Cluster setting (--cluster) if the record is another service's, "+
-			"or delete the record if its cluster no longer exists", record.Cluster, id.Cluster)
+		return foreignRecordError(record, id)
 	case record.Cluster == id.Cluster && record.Term > term:
 		return errors.New("a later leader has written the record")
 	}

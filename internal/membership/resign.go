@@ -13,11 +13,14 @@ import (
 // lateSaveTimeout is the part of the time to resign that a further attempt to save the data may take.
 const lateSaveTimeout = retireTimeout / 3
 
+const goneAdvice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log`
+
 // Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
 // have stopped, and Retire must have returned, because the next cluster may form at once. saved is the result of Retire.
 //
 // A voter that has not saved may have the only copy of the data, so it resigns only once the registry works. If the
-// registry stays unavailable, the voter stops as if it had crashed, and continues if its directory returns.
+// registry stays unavailable, the voter stops as if it had crashed, and continues if its directory returns. So does a member
+// that has returned and still waits for its cluster, because it has had no chance to pass its data on.
 func (m *Membership) Resign(saved bool) {
 	id, self := m.ids.identity(), m.local.describeForRegistry()
 	resigner, ok := m.cfg.Cluster.Registry().(cluster.Resigner)
@@ -25,8 +28,15 @@ func (m *Membership) Resign(saved bool) {
 		return
 	}
 	voter := hasMember(m.roster.voters(), id.ServerID)
+	started := m.local.currentReplica() != nil
+	waiting := !started || voter && len(m.roster.voters()) > 1 && !m.local.hasSeenLeader()
+	if waiting && (voter || id.Member) && !id.ResetOnStart && m.local.isLeavingForGood() {
+		m.cfg.Logger.Warn("keeping this data directory, because the node has not rejoined its cluster, which may need the data; " +
+			"start the node with it again, or, " + goneAdvice)
+		return
+	}
 	var deadline time.Time // only a voter that has run Raft waits for the registry
-	if voter && m.local.currentReplica() != nil {
+	if voter && started {
 		deadline = m.local.graceDeadline()
 	}
 	keep := voter && !saved && !id.ResetOnStart
@@ -44,13 +54,12 @@ func (m *Membership) Resign(saved bool) {
 		}
 		return resigner.Resign(ctx, self)
 	})
-	const advice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log`
 	switch {
 	case keep:
 		m.cfg.Logger.Warn("keeping this data directory, because it has a vote and the registry is unavailable; "+
-			"start the node with it again, or, "+advice, "err", err)
+			"start the node with it again, or, "+goneAdvice, "err", err)
 	case err != nil:
-		m.cfg.Logger.Warn("cannot record that this data directory is lost; "+advice, "err", err)
+		m.cfg.Logger.Warn("cannot record that this data directory is lost; "+goneAdvice, "err", err)
 	}
 }
 
@@ -70,7 +79,6 @@ func (m *Membership) disableDirectory(saved bool) error {
 	if voter && len(voters) == 1 && !saved && m.local.isLeavingForGood() {
 		m.cfg.Logger.Error("keeping this data directory, because it may have the only copy of the lease data; "+
 			"to keep the data, start the node with it before any other replica", "dir", m.cfg.Dir)
-		m.ids.enableWrites() // Raft may not have started
 		return m.ids.update(func(id *raftstore.Identity) bool {
 			id.RetiredTTL = max(id.RetiredTTL, minRecordedTTL)
 			return true

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"maps"
 	"time"
+
+	"github.com/raftlease/raftlease/cluster"
 )
 
 // ErrFounders stops a node whose list of founders is unusable or conflicts with the other nodes.
@@ -108,7 +110,9 @@ func (rs *clusterResolver) checkRejoin(ctx context.Context) (bool, error) {
 	if !rs.cfg.hasRegistry() {
 		return true, nil
 	}
-	if rs.cfg.Ephemeral && !rs.hasLiveLeader(responses) {
+	_, canResign := rs.cfg.Cluster.Registry().(cluster.Resigner)
+	mayHaveResigned := canResign && id.RetiredTTL != 0 // also if Ephemeral is no longer set
+	if (rs.cfg.Ephemeral || mayHaveResigned) && !rs.hasLiveLeader(responses) {
 		if confirmed, err := rs.confirmDirectory(ctx); !confirmed {
 			return false, err
 		}

@@ -23,9 +23,8 @@ var errStillDeclaredLost = errors.New("the registry reports it as lost, until th
 
 // directoryConfirmation is the progress of an ephemeral directory toward starting Raft.
 type directoryConfirmation struct {
-	throttle     throttle
-	leaderAlone  condition // set while a leader responds, but too few of its voters do
-	writeFailure condition // set while the registry only fails to write the record
+	throttle    throttle
+	leaderAlone condition // set while a leader responds, but too few of its voters do
 }
 
 // hasLiveLeader reports whether a majority of the voters runs without this server.
@@ -72,42 +71,57 @@ func (rs *clusterResolver) confirmDirectory(ctx context.Context) (bool, error) {
 
 // reassertRecord checks the record, and rewrites it if it names this server as a voter.
 //
-// A registry that accepts no writes must not stop the cluster for good. A founder gives up its attempt after
-// registryTimeout, so a load that follows the first failed write by that time also shows any claim that was in flight.
+// Reading alone is not enough, because a registry that accepts no writes may be a stale standby.
 func (rs *clusterResolver) reassertRecord(ctx context.Context) error {
 	registry, id := rs.cfg.Cluster.Registry(), rs.ids.identity()
-	writeFailure := rs.confirmation.writeFailure
-	rs.confirmation.writeFailure = condition{} // any other outcome restarts that time
-	claimsHaveEnded := writeFailure.duration() >= registryTimeout
-
 	loadCtx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	record, err := registry.Load(loadCtx)
 	if err != nil {
 		return fmt.Errorf("read the record: %w", err)
 	}
+	if err := rs.recordKeeper.checkRecord(record); err != nil {
+		return err
+	}
+	if rs.recordKeeper.classify(record) == recordForeign { // its leader may run where this node cannot reach it
+		return fmt.Errorf("%w; to join that cluster, start this node with an empty directory", foreignRecordError(record, id))
+	}
 	voters := slices.Concat(record.Voters...)
 	i := slices.IndexFunc(voters, func(v cluster.Voter) bool { return v.Server == id.ServerID })
 	if record.Cluster != id.Cluster || i < 0 {
-		return rs.recordKeeper.checkRecord(record)
+		return nil
 	}
 	ctx, cancel = context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
-	switch gone, err := registry.Gone(ctx, voters[i].Place); {
-	case err != nil:
-		return fmt.Errorf("look for a declaration: %w", err)
-	case gone:
-		return errStillDeclaredLost
-	case claimsHaveEnded:
-		return nil
+	if err := rs.withdrawDeclaration(ctx, voters[i].Place); err != nil {
+		return err
 	}
 	next := record
 	next.Change++
-	err = registry.Swap(ctx, record, next)
-	if err == nil || errors.Is(err, cluster.ErrChanged) {
-		return err
+	if err := registry.Swap(ctx, record, next); err != nil {
+		return fmt.Errorf("write the record: %w", err)
 	}
-	writeFailure.observe(err)
-	rs.confirmation.writeFailure = writeFailure
-	return fmt.Errorf("write the record: %w", err)
+	return nil
+}
+
+// withdrawDeclaration returns nil once the registry does not report place, which is this server's, as lost. If the server
+// has resigned and the registry treats that as final, the directory can never run again, and is reset.
+func (rs *clusterResolver) withdrawDeclaration(ctx context.Context, place string) error {
+	registry := rs.cfg.Cluster.Registry()
+	gone, err := registry.Gone(ctx, place)
+	if err == nil && gone {
+		if _, err := registry.Find(ctx, rs.local.describeForRegistry()); err != nil {
+			return fmt.Errorf("%w: %w", errStillDeclaredLost, err)
+		}
+		gone, err = registry.Gone(ctx, place)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("look for a declaration: %w", err)
+	case !gone:
+		return nil
+	case rs.ids.identity().RetiredTTL != 0:
+		return rs.ids.markForReset(errors.New("it has declared its data directory lost, and the registry treats that as final"))
+	}
+	return errStillDeclaredLost
 }

@@ -208,7 +208,7 @@ func TestKeptDirectory_OvertakesAFounder(t *testing.T) {
 	})
 }
 
-// A directory that can read the registry but not write it starts, unless it could not withdraw a declaration (G1).
+// G1: a directory waits until it can write the registry, because a read-only one may be a stale standby.
 func TestKeptDirectory_WithAReadOnlyRegistry(t *testing.T) {
 	for _, declared := range []bool{false, true} {
 		t.Run(fmt.Sprint("declared ", declared), func(t *testing.T) {
@@ -221,11 +221,8 @@ func TestKeptDirectory_WithAReadOnlyRegistry(t *testing.T) {
 				if declared {
 					table.declareGone(one)
 				}
-				p.openNode(one)
-				if declared {
-					p.assertGrantsNothing(one)
-					table.readOnly.Store(false)
-				}
+				p.assertGrantsNothing(p.openNode(one))
+				table.readOnly.Store(false)
 				p.assertData("checkpoint", "1")
 			})
 		})
@@ -282,23 +279,6 @@ func TestKeptDirectory_PersistentDisksRestartWithoutTheRegistry(t *testing.T) {
 	})
 }
 
-// Two of three kept directories are started and stopped without a majority, and report that they discard their data. One
-// of them then returns, and the third never does. Had it kept its data, it would wait for an operator.
-func TestKeptDirectory_IsDiscardedByAStopWithoutAMajority(t *testing.T) {
-	onPlatform(t, func(t *testing.T, p *platform) {
-		var table clusterTable
-		pods := p.startVoters(3, table.withoutDisk)
-		p.stopWithoutRegistry(true, pods...)
-		for _, one := range pods[:2] {
-			one.allowRegistry()
-			p.closePods(p.openNode(one))
-		}
-		p.assertLogged("ERROR", "may have the last copy of the lease data")
-		p.openNode(pods[0])
-		p.acquire("job", time.Second)
-	})
-}
-
 // The only voter cannot save, because it has no secret. Its directory continues if it returns first, and otherwise joins
 // the next cluster, which has needed no operator.
 func TestKeptDirectory_OfAVoterThatCannotSave(t *testing.T) {
@@ -325,11 +305,8 @@ func TestKeptDirectory_OfAVoterThatCannotSave(t *testing.T) {
 func TestKeptDirectory_OfAVoterThatCannotSaveIsRetired(t *testing.T) {
 	onPlatform(t, func(t *testing.T, p *platform) {
 		var table clusterTable
-		one := p.startVoters(1, table.withoutDisk)[0]
-		p.stopWithoutRegistry(true, one)
-		p.openNode(one)
-		one.allowRegistry()
-		p.closePods(one) // before Raft has started
+		one := p.startVoters(1, table.withoutDisk, func(one *pod) { one.cfg.Secret = "" })[0]
+		p.closePods(one)
 		one.denyRegistry()
 		one.cfg.Ephemeral = false
 		p.assertGrantsNothing(p.openNode(one))
