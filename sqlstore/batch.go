@@ -3,13 +3,13 @@ package sqlstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -31,19 +31,15 @@ const (
 	// does not wait.
 	batchLinger = 3 * time.Millisecond
 
-	// batchTimeout is how long the calls of a batch wait for its response. It is short, because a dead connection or a slow
-	// trigger on one row delays them all. The cause may also be an overload, which single statements would make worse. So
-	// the calls first join another batch, which gets twice the time.
-	batchTimeout = 2 * time.Second
+	// batchPatience is how long a batch counts against maxBatches. After that its connection may be dead, so later calls must
+	// be able to pass it. It is not canceled, because a slow commit or a slow connect looks the same.
+	batchPatience = 2 * time.Second
 
-	// maxSingles bounds the statements that follow failed batches, which leaves connections for renewals.
-	maxSingles = 2
+	// maxSpare bounds the further connections for slow batches, and for the single statements that follow failed ones.
+	maxSpare = 2
 )
 
-var (
-	errBatchTimeout = errors.New("the batch has timed out")
-	errRowLocked    = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
-)
+var errRowLocked = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
 
 // batchKind is one kind of statement, with the calls that wait for it.
 type batchKind struct {
@@ -58,7 +54,6 @@ type batchRequest struct {
 	ctx     context.Context
 	args    []any // those of the single statement; the first is the lease's name
 	queued  time.Time
-	timeout time.Duration // its batch gets at least this long
 	done    chan struct{} // closed when the batch has ended
 	sent    bool          // guarded by batcher.mu
 	err     error         // of the whole batch
@@ -74,7 +69,7 @@ type batcher struct {
 	read    *batchKind
 	writes  map[string]*batchKind // by the text of the single statement
 	kinds   []*batchKind
-	singles chan struct{} // a semaphore
+	spare   chan struct{} // a semaphore of size maxSpare
 	senders sync.WaitGroup
 
 	mu       sync.Mutex
@@ -84,6 +79,7 @@ type batcher struct {
 
 // tryBatch executes a statement as part of a batch if ctx allows that, and returns the request with its result. Otherwise, or if
 // the batch fails, it returns nil and the error of single, which must execute the statement alone. kind may be nil.
+// ctx must be that of runAttempt, which ends with the attempt.
 //
 // A batch never waits for a locked row, which would delay its other rows. The call tries again instead, and so it does not
 // occupy a connection either.
@@ -91,21 +87,17 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 	if kind == nil || !rowdata.IsBatching(ctx) {
 		return nil, single()
 	}
-	for delay, timeout := (backoff{}), batchTimeout; ; {
-		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), timeout: timeout, done: make(chan struct{})}
+	for delay := (backoff{}); ; {
+		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{})}
 		if err := c.batcher.await(kind, r); err != nil {
 			return nil, err
 		}
 		if r.err != nil {
 			c.noteFailure(kind.effect, r.err)
-			if timeout == batchTimeout && errors.Is(r.err, errBatchTimeout) {
-				timeout *= 2
-				continue
-			}
 			if errors.Is(r.err, lease.ErrClosed) {
 				return nil, r.err
 			}
-			if errors.As(r.err, new(notSentError)) && !errors.Is(r.err, errBatchTimeout) {
+			if errors.As(r.err, new(notSentError)) {
 				return nil, r.err // the server refuses connections, and single statements would ask for more
 			}
 			break
@@ -117,12 +109,20 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 			return nil, notSentError{error: errRowLocked}
 		}
 	}
-	select {
-	case c.batcher.singles <- struct{}{}:
-		defer func() { <-c.batcher.singles }()
-		return nil, single()
-	case <-ctx.Done():
+	c.batcher.occupySpare(ctx)
+	if ctx.Err() != nil {
 		return nil, notSentError{error: ctx.Err()}
+	}
+	return nil, single()
+}
+
+// occupySpare waits for a spare connection, and counts it as used until ctx ends. The end of the statement would be too late,
+// because lib/pq ignores the context while it waits on a dead connection.
+func (b *batcher) occupySpare(ctx context.Context) {
+	select {
+	case b.spare <- struct{}{}:
+		context.AfterFunc(ctx, func() { <-b.spare })
+	case <-ctx.Done():
 	}
 }
 
@@ -184,19 +184,24 @@ func (b *batcher) send() {
 		if kind == nil {
 			return
 		}
-		var timeout time.Duration
-		for _, r := range requests {
-			timeout = max(timeout, r.timeout)
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
-		err := b.store.runAttempt(ctx, func(ctx context.Context) error { return kind.execute(ctx, requests) })
-		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", errBatchTimeout, err)
-		}
-		cancel()
-		for _, r := range requests {
-			r.err = err
-			close(r.done)
+		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		go func() { // Close does not wait for this goroutine, because the driver may never return
+			defer cancel()
+			err := b.store.runAttempt(ctx, func(ctx context.Context) error { return kind.execute(ctx, requests) })
+			for _, r := range requests {
+				r.err = err
+				close(r.done)
+			}
+		}()
+		slow := wait.Sleep(ctx, batchPatience)
+		if slow {
+			b.senders.Go(func() { // the batch ends with the last of its calls
+				defer cancel()
+				for _, r := range requests {
+					<-r.ctx.Done()
+				}
+			})
+			b.occupySpare(ctx)
 		}
 	}
 }
@@ -231,7 +236,7 @@ func (b *batcher) take() (kind *batchKind, requests map[string]*batchRequest, ct
 	return kind, requests, ctx
 }
 
-// close waits for the batches in flight, which the end of the store's lifetime has canceled.
+// close waits for the senders, whose batches the end of the store's lifetime has canceled.
 func (b *batcher) close() {
 	b.mu.Lock() // a dispatch that has not seen that end has started its sender by now
 	if b.linger != nil {

@@ -79,7 +79,7 @@ func newBatchStatements(table, channel string) batchStatements {
 
 // newBatcher returns the batcher of s, which has no kinds unless s uses PostgreSQL.
 func newBatcher(s *Store) *batcher {
-	b := &batcher{store: s, singles: make(chan struct{}, maxSingles)}
+	b := &batcher{store: s, spare: make(chan struct{}, maxSpare)}
 	if s.dialect.name != Postgres.name {
 		return b
 	}

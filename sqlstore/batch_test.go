@@ -86,7 +86,7 @@ func TestBatch_BurstSharesFewStatementsAndConnections(t *testing.T) {
 	})
 }
 
-// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own join another one.
+// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own end as single ones would.
 func TestBatch_WithoutAResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := new(batchDB)
@@ -97,27 +97,71 @@ func TestBatch_WithoutAResponse(t *testing.T) {
 			return noRows
 		}
 		s := db.newStore(t)
-		first := make(chan time.Duration)
-		go func() { first <- releaseMany(t, s, 1) }()
+		began, first := time.Now(), make(chan error)
+		go func() { first <- s.Release(batching, grantA) }()
 		synctest.Wait()
 		if took := releaseMany(t, s, 10); took > batchLinger {
 			t.Errorf("later calls took %v", took)
 		}
-		if took := <-first; took != batchTimeout {
-			t.Errorf("the call of the batch took %v", took)
+		if err := <-first; !errors.Is(err, lease.ErrUnknownOutcome) || time.Since(began) != DefaultTimeout {
+			t.Errorf("the call of the batch returned %v after %v", err, time.Since(began))
 		}
 	})
 }
 
-// A slow server gets no more statements. If one row makes every batch hang, the calls continue alone.
+// A slow commit or connect succeeds within Config.Timeout, and causes no further statement.
 func TestBatch_Slow(t *testing.T) {
-	for duration, wantSingles := range map[time.Duration]int64{3 * batchTimeout / 2: 0, time.Hour: 1} {
+	for _, duration := range []time.Duration{2200 * time.Millisecond, 4 * time.Second, DefaultTimeout - time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &batchDB{onBatch: respondAfter(duration, noRows)}
-			releaseMany(t, db.newStore(t), 1)
-			if db.batches.Load() != 2 || db.singles.Load() != wantSingles {
-				t.Errorf("batches of %v: %d batches and %d single statements", duration, db.batches.Load(), db.singles.Load())
+			if took := releaseMany(t, db.newStore(t), 1); took != duration || db.batches.Load() != 1 || db.singles.Load() != 0 {
+				t.Errorf("batches of %v: %d batches and %d single statements in %v", duration, db.batches.Load(), db.singles.Load(), took)
 			}
+		})
+	}
+}
+
+func TestBatch_StalledServerGetsBoundedConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := (&batchDB{onBatch: respondAfter(time.Hour, noRows)}).newStore(t)
+		peak := 0
+		for range 100 {
+			go s.Release(batching, grantA)
+			time.Sleep(317 * time.Millisecond)
+			synctest.Wait()
+			peak = max(peak, s.db.Stats().InUse)
+		}
+		if peak != maxBatches+maxSpare {
+			t.Errorf("up to %d connections were in use, want %d", peak, maxBatches+maxSpare)
+		}
+	})
+}
+
+// Like lib/pq on a dead connection, the driver does not return when the context ends. Neither later calls nor Close wait for it.
+func TestBatch_DriverIgnoresTheContext(t *testing.T) {
+	for _, batchesFail := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var recovered atomic.Bool
+			db := &fakeDB{reply: func(_ context.Context, text string, _ []driver.NamedValue) response {
+				if batchesFail && strings.Contains(text, "unnest") {
+					return response{err: sqlState("40P01")}
+				}
+				if !recovered.Load() {
+					<-t.Context().Done()
+				}
+				return noRows
+			}}
+			s := db.newStore(t, Postgres, Config{})
+			for range maxBatches + maxSpare {
+				go s.Release(batching, grantA)
+				time.Sleep(time.Second)
+			}
+			time.Sleep(DefaultTimeout)
+			recovered.Store(true)
+			if took := releaseMany(t, s, 20); took > batchLinger {
+				t.Errorf("later calls took %v", took)
+			}
+			s.Close()
 		})
 	}
 }
@@ -126,8 +170,8 @@ func TestBatch_FailureIsFollowedByBoundedSingleStatements(t *testing.T) {
 	for _, failure := range []error{sqlState("40P01"), sqlState("23514"), sqlState("25006"), driver.ErrBadConn, errors.New("connection reset")} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &batchDB{onBatch: respondAfter(0, response{err: failure})}
-			if took := releaseMany(t, db.newStore(t), 10*maxSingles); db.singles.Load() != 10*maxSingles || took < 10*time.Millisecond {
-				t.Errorf("%v: %d single statements in %v, want one per call and %d at a time", failure, db.singles.Load(), took, maxSingles)
+			if took := releaseMany(t, db.newStore(t), 10*maxSpare); db.singles.Load() != 10*maxSpare || took < 10*time.Millisecond {
+				t.Errorf("%v: %d single statements in %v, want one per call and %d at a time", failure, db.singles.Load(), took, maxSpare)
 			}
 		})
 	}

@@ -40,7 +40,7 @@ type batchingKey struct{}
 // WithBatching returns a context whose calls to a store may share statements with the concurrent calls that have such a context. The
 // store then bounds the connections that they use. That applies to Get, Acquire, Put, Release and TryUpdate.
 //
-// The store repeats a write whose shared statement has no response, and that statement may still be executed later. So a Put with
+// The store repeats a write whose shared statement has failed, and that statement may still be executed later. So a Put with
 // this context must not be followed by another one under the same grant.
 func WithBatching(ctx context.Context) context.Context {
 	return context.WithValue(ctx, batchingKey{}, true)
