@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // This file has the code of docs/guides/jobs.md.
@@ -126,31 +127,57 @@ func TestExport_RepeatsNoBatchAfterADeployment(t *testing.T) {
 }
 
 func invoices(r *jobs.Runner, bill func(ctx context.Context, start, end time.Time) error) {
+	const margin = 5 * time.Minute
 	r.Cron("invoices", "0 3 * * *", func(ctx context.Context, run *jobs.Run) error {
-		return bill(ctx, run.PeriodStart, run.ScheduledAt) // the orders with start <= created < end
+		return bill(ctx, run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)) // the orders with start <= created < end
 	}, jobs.Options{
 		EveryTime: true, CatchUp: 72 * time.Hour,
 		Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute, Restartable: true,
 	})
 }
 
-func backfill(ctx context.Context, store jobs.Store) (int, error) {
-	times, err := jobs.RerunRange(ctx, store, "invoices", time.Now().AddDate(0, 0, -7), time.Now())
-	return times, err
-}
-
-func TestInvoices_BackfillBillsLastWeek(t *testing.T) {
+// An order is created every minute, and commits four minutes later.
+func TestInvoices_IncludeOrdersThatCommitLate(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
 		s.startReplicas(2, func(r *jobs.Runner, _ string) {
 			invoices(r, func(_ context.Context, start, end time.Time) error {
-				s.recordEvent("%d-%d", start.Day(), end.Day())
+				visible := 0
+				for created := start; created.Before(end) && time.Since(created) >= 4*time.Minute; created = created.Add(time.Minute) {
+					visible++
+				}
+				s.recordEvent("%d orders", visible)
 				return nil
 			})
 		})
-		if times, err := backfill(t.Context(), s.store); times != 7 || err != nil {
-			t.Fatalf("the backfill has %d times and the error %v, want 7", times, err)
+		sleepUntil(2 * day)
+		s.wantEvents("1440 orders", "1440 orders")
+	})
+}
+
+func backfill(ctx context.Context, store jobs.Store) error {
+	for ctx.Err() == nil {
+		_, err := jobs.RerunRange(ctx, store, "invoices/acme", time.Now().AddDate(0, 0, -7), time.Now())
+		if !errors.Is(err, lease.ErrNotFound) {
+			return err
 		}
-		sleepUntil(day)
+		time.Sleep(100 * time.Millisecond) // SetCron returns before the runner has stored the job
+	}
+	return ctx.Err()
+}
+
+func TestBackfill_BillsLastWeekRightAfterSetCron(t *testing.T) {
+	withAndWithoutWatch(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(*jobs.Runner, string) {})
+		readTable := func(context.Context) (map[string]string, error) {
+			return map[string]string{"invoices/acme": "0 3 * * *"}, nil
+		}
+		bill := func(_ context.Context, _ string, start, end time.Time) error {
+			s.recordEvent("%d-%d", start.Day(), end.Day())
+			return nil
+		}
+		s.must(tenantUpdater(s.store, s.replicas[0].runner, readTable, bill)(t.Context()))
+		s.must(backfill(t.Context(), s.store))
+		sleepUntil(4 * time.Hour)
 		s.wantEvents("24-25", "25-26", "26-27", "27-28", "28-29", "29-30", "30-31", "31-1")
 	})
 }

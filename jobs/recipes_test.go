@@ -80,8 +80,9 @@ type billFunc = func(ctx context.Context, tenant string, start, end time.Time) e
 
 // tenantUpdater returns the function that makes r follow a table of tenants.
 func tenantUpdater(store jobs.Store, r *jobs.Runner, readTable func(context.Context) (map[string]string, error), bill billFunc) func(context.Context) error {
+	const margin = 5 * time.Minute // for orders that commit late
 	invoice := func(ctx context.Context, run *jobs.Run) error {
-		return bill(ctx, strings.TrimPrefix(run.Name, "invoices/"), run.PeriodStart, run.ScheduledAt)
+		return bill(ctx, strings.TrimPrefix(run.Name, "invoices/"), run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin))
 	}
 	var known map[string]string // the expression of each job that may exist, by name
 	update := func(ctx context.Context) error {
@@ -164,25 +165,25 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 		start()
 		table = map[string]string{"invoices/acme": "15 * * * *", "invoices/bolt": "30 * * * *"}
 		followForAnHour(nil, "invoices/acme", "invoices/bolt")
-		s.wantEvents("23:15-00:15 acme", "23:30-00:30 bolt")
+		s.wantEvents("23:10-00:10 acme", "23:25-00:25 bolt")
 
 		table = map[string]string{"invoices/acme": "45 * * * *", "invoices/core": "15 * * * *", "invoices/typo": "61 * * * *"}
 		followForAnHour(lease.ErrInvalid, "invoices/acme", "invoices/core")
-		s.wantEvents("00:15-01:15 core", "00:15-01:45 acme")
+		s.wantEvents("00:10-01:10 core", "00:10-01:40 acme")
 
 		s.stopAll()
 		table = map[string]string{"invoices/core": "15 * * * *"}
 		start()
 		followForAnHour(nil, "invoices/core")
-		s.wantEvents("01:15-02:15 core")
+		s.wantEvents("01:10-02:10 core")
 
 		// An empty expression is an error, both for a new tenant and for one that keeps its previous schedule.
 		table = map[string]string{"invoices/core": "15 * * * *", "invoices/blank": ""}
 		followForAnHour(lease.ErrInvalid, "invoices/core")
-		s.wantEvents("02:15-03:15 core")
+		s.wantEvents("02:10-03:10 core")
 		table = map[string]string{"invoices/core": ""}
 		followForAnHour(lease.ErrInvalid, "invoices/core")
-		s.wantEvents("03:15-04:15 core")
+		s.wantEvents("03:10-04:10 core")
 	})
 }
 
@@ -210,7 +211,7 @@ func TestTenants_OutlastAnOutageOfAnHour(t *testing.T) {
 		readTable := func(context.Context) (map[string]string, error) {
 			return map[string]string{"invoices/acme": "0 3 * * *"}, nil
 		}
-		bill := func(_ context.Context, _ string, _, end time.Time) error { return providerDownFor(75*time.Minute, end) }
+		bill := func(_ context.Context, _ string, _, end time.Time) error { return providerDownFor(80*time.Minute, end) }
 		s.startReplicas(2, func(r *jobs.Runner, _ string) { s.must(tenantUpdater(s.store, r, readTable, bill)(t.Context())) })
 		sleepUntil(day)
 		if status := s.status("invoices/acme"); status.Counts.Succeeded != 1 || len(status.Problems) > 0 {

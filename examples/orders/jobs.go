@@ -19,6 +19,10 @@ const (
 	// terminationGracePeriodSeconds allows for it.
 	shutdownTimeout = 20 * time.Second
 
+	// commitMargin moves both bounds of a period back, so that all its orders have committed before the run reads them.
+	// It must exceed the longest transaction, plus any replication lag and difference between clocks.
+	commitMargin = 5 * time.Minute
+
 	invoicesPerNight = 60       // each takes a second
 	brokenSchema     = "broken" // the migration to this version fails
 )
@@ -75,7 +79,8 @@ func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 	if !run.PeriodStart.Before(run.ScheduledAt) {
 		return nil // a trigger has an empty period
 	}
-	since, night, written := run.PeriodStart.Format(time.RFC3339), run.ScheduledAt.Format(time.RFC3339), 0
+	since, before := run.PeriodStart.Add(-commitMargin).Format(time.RFC3339), run.ScheduledAt.Add(-commitMargin).Format(time.RFC3339)
+	night, written := run.ScheduledAt.Format(time.RFC3339), 0
 	if offset := string(run.LastCheckpoint()); offset != "" {
 		var err error
 		written, err = strconv.Atoi(offset)
@@ -89,8 +94,8 @@ func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		// A real service bills the next customer here, for the orders WHERE placed_at >= since AND placed_at < night.
-		w.log.Info("invoice written", "since", since, "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
+		// A real service bills the next customer here, for the orders WHERE placed_at >= since AND placed_at < before.
+		w.log.Info("invoice written", "since", since, "before", before, "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
 		// The invoice is written, so save the offset even if a shutdown has just ended ctx.
 		if err := run.Checkpoint(context.WithoutCancel(ctx), fmt.Append(nil, number)); err != nil {
 			return err

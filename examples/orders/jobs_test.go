@@ -14,17 +14,17 @@ import (
 )
 
 // A shutdown ends the run between an invoice and its checkpoint. The service then stays down for two more nights.
-// Each night's period starts where the one before it ends.
+// Each night's period starts where the one before it ends, five minutes before a scheduled time.
 func TestInvoices_AreWrittenOnceThroughAShutdownAndAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
 		var written int64
-		periodEnds := []string{"1999-12-31T00:01:00Z", "2000-01-01T00:01:00Z", "2000-01-02T00:01:00Z", "2000-01-03T00:01:00Z"}
+		periodEnds := []string{"1999-12-30T23:56:00Z", "1999-12-31T23:56:00Z", "2000-01-01T23:56:00Z", "2000-01-02T23:56:00Z"}
 		for range 2 {
 			ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 			checkInvoice := func(_ []string, a slog.Attr) slog.Attr {
-				if end := slices.Index([]string{"since", "night"}, a.Key); end >= 0 && !t.Failed() {
+				if end := slices.Index([]string{"since", "before"}, a.Key); end >= 0 && !t.Failed() {
 					if want := periodEnds[int(written/invoicesPerNight)+end]; a.Value.String() != want {
 						t.Errorf("invoice %d has %v, want %s", written+1, a, want)
 					}
