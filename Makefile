@@ -1,10 +1,12 @@
-# `make` alone runs the static checks and the quick tests.
-.PHONY: all generate check test test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight periods fullsize stops job-search
+.PHONY: all help generate check test test-jobs test-all bench compare demo fuzz sim regressions replay year operations mutants chaos drills hostile busy kubernetes kubernetes-jobs kubernetes-random vuln model release pin compat install-check move badnight periods fullsize stops job-search
 
 FUZZTIME ?= 30s
 RUNS ?= 1000
 
-all: check test
+all: check test ## the default: the static checks and the quick tests
+
+help: ## this list
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-18s %s\n", $$1, $$2 }' Makefile
 
 generate: ## protobuf code from proto/
 	tools/generate
@@ -15,10 +17,13 @@ check: ## formatting, vet, staticcheck, generated code, modules, the CI workflow
 test: ## the quick tier, which needs only Go
 	go test -short -vet=off ./... ./test/external/sql/quick
 
+test-jobs: ## package jobs, its rules, their search and the model; needs only Go
+	go test -vet=off ./jobs/... ./internal/jobstate/... ./test/jobmodel
+
 test-all: ## every test of every module, with the race detector
 	tools/test-all
 
-bench:
+bench: ## the benchmarks of the library and the command
 	go test -run '^$$' -bench . -benchmem ./... ./cmd/raftlease/...
 
 compare: ## the same load on raftlease, etcd, NATS, Redis and others, and scheduled jobs beside River; ARGS=-h lists the flags
@@ -94,9 +99,10 @@ replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
 model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
 	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
 
-job-search: ## every order of events on the rules of jobs, with three disturbances, and four of the basic ones; needs about 12 GB
+job-search: ## every order of events on the rules of jobs with three disturbances, random walks with more, and 2,000 tenants against a ledger; needs about 12 GB
 	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=3
-	go test ./internal/jobstate/jobrules -v -count=1 -timeout 2h -parallel 1 -run TestSearch -search.disturbances=4 -search.basic
+	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -run TestWalks -walks.count=200000
+	go test ./jobs -count=1 -timeout 1h -run TestLedger -ledger.seeds=2000
 
 release: ## the command for all systems, with checksums and SBOM, in dist/
 	tools/release
