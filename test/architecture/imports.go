@@ -108,7 +108,10 @@ var ImportRules = []ImportRule{
 	{Path: "internal/node/backup", Forbidden: heavyDeps, Allowed: []string{"internal/membership", "internal/disk/raftstore", "internal/consensus/replica", "internal/leases/state", "internal/jobstate/jobrecord", raft}},
 	{Path: "internal/node/web", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/leases/history", "internal/jobstate/jobrecord", "internal/jobstate/jobweb", "cluster"}},
 	{Path: "internal/jobstate/jobweb", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/jobrecord"}},
-	{Path: "jobs/jobspage", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/jobstate/jobrecord", "internal/jobstate/jobweb", "cluster", "jobs", "lease"}},
+	{Path: "jobs/jobspage", Forbidden: heavyOrConsensusDeps, Allowed: []string{
+		"internal/jobstate/cronexpr", "internal/jobstate/jobrecord", "internal/jobstate/jobrules", "internal/jobstate/jobstore", "internal/jobstate/jobweb",
+		"cluster", "jobs", "lease",
+	}},
 	{Path: "internal/node/testhook", Forbidden: heavyDeps, Allowed: []string{
 		"internal/node/dispatch", "internal/membership", "internal/node/monitor", "internal/disk/raftstore", "internal/consensus/replica", "internal/node/service", "internal/leases/state",
 	}},
