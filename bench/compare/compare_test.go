@@ -100,3 +100,15 @@ func TestReport_HasTheMedianOfEachNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestReport_LeadsWithTheLastOutcome(t *testing.T) {
+	s := schedulerResults{title: "x", Rounds: [][]burstResult{{
+		{LastOutcome: 5000, LastStart: 1000, CPUPerRun: 1.5},
+		{LastOutcome: 3000, LastStart: 2500, CPUPerRun: 1},
+		{LastOutcome: 4000, LastStart: 2000, CPUPerRun: 2},
+	}}}
+	got := report{Jobs: []int{1}, Schedulers: []schedulerResults{s}}.table()
+	if want := "| x | 4.00 (3.00 to 5.00) · 2.00 · 1.50 |"; !strings.Contains(got, want) {
+		t.Errorf("%s\nlacks %q", got, want)
+	}
+}

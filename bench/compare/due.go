@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"runtime/pprof"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/raftlease/raftlease/bench/load"
+	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // scheduler is a system that runs scheduled jobs. Each has one row in the table of scheduled jobs.
@@ -21,7 +25,8 @@ type scheduler struct {
 var schedulers = []scheduler{
 	{"raft", "raftlease on Raft", runJobsOnRaft},
 	{"postgres", "raftlease on PostgreSQL", runJobsOnPostgres},
-	{"river", "River on PostgreSQL", runRiver},
+	{"river", "River on PostgreSQL, 100 workers", riverSetup{workers: 100}.run},
+	{"river-2000", "River on PostgreSQL, 2,000 workers", riverSetup{workers: 2000}.run},
 }
 
 func findScheduler(name string) (scheduler, error) {
@@ -32,13 +37,21 @@ func findScheduler(name string) (scheduler, error) {
 	return schedulers[i], nil
 }
 
-const schedulerNames = "raft,postgres,river"
+const schedulerNames = "raft,postgres,river,river-2000"
+
+// The CPU time of a burst is measured from cpuLead before it is due until cpuTail after its last outcome, so that work
+// which a scheduler puts off counts too.
+const (
+	cpuLead = 100 * time.Millisecond
+	cpuTail = 3 * time.Second
+)
 
 // burst measures the runs of empty jobs that are all due at the same time. It is safe for concurrent use once schedule
 // has returned.
 type burst struct {
 	jobs     int
-	firstRun bool // the jobs have no history
+	firstRun bool   // the jobs have no history
+	profile  string // if set, the file for a CPU profile of the burst
 	due      time.Time
 	finished chan struct{} // receives a value for each run whose success is stored
 
@@ -47,11 +60,12 @@ type burst struct {
 	starts []int           // by job
 }
 
-// burstResult holds the delays of a burst, from the time at which its jobs were due.
+// burstResult holds the delays of a burst, from the time at which its jobs were due, and its cost.
 type burstResult struct {
 	MedianStart load.Milliseconds `json:"medianStart"`
 	LastStart   load.Milliseconds `json:"lastStart"`
 	LastOutcome load.Milliseconds `json:"lastOutcome"` // until the success of every run was stored
+	CPUPerRun   load.Milliseconds `json:"cpuPerRun"`   // of all replicas, without a database server
 }
 
 func newBurst(jobs int) *burst {
@@ -69,6 +83,40 @@ func (b *burst) recordStart(job int) {
 	defer b.mu.Unlock()
 	b.starts[job]++
 	b.delays = append(b.delays, time.Since(b.due))
+}
+
+// measure is like await, and also measures the CPU time.
+func (b *burst) measure(ctx context.Context) (result burstResult, err error) {
+	wait.Sleep(ctx, time.Until(b.due)-cpuLead)
+	if b.profile != "" {
+		file, err := os.Create(b.profile)
+		if err != nil {
+			return result, err
+		}
+		defer file.Close()
+		if err := pprof.StartCPUProfile(file); err != nil {
+			return result, err
+		}
+		defer pprof.StopCPUProfile()
+	}
+	before, err := readCPUTime()
+	if err == nil {
+		result, err = b.await(ctx)
+	}
+	if err != nil {
+		return result, err
+	}
+	wait.Sleep(ctx, cpuTail)
+	after, err := readCPUTime()
+	result.CPUPerRun = load.InMilliseconds((after - before) / time.Duration(b.jobs))
+	return result, errors.Join(err, context.Cause(ctx))
+}
+
+// readCPUTime returns the user and system time of this process.
+func readCPUTime() (time.Duration, error) {
+	var usage syscall.Rusage
+	err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), err
 }
 
 // await waits until every job has succeeded, and checks that each started once.

@@ -78,7 +78,7 @@ func runJobs(ctx context.Context, stores []jobs.Store, b *burst) (o turnResult, 
 		replicas.Go(func() { stop(r.Run(ctx)) })
 	}
 	o.Version = "raftlease " + raftlease.BuildVersion()
-	o.Burst, err = b.await(ctx)
+	o.Burst, err = b.measure(ctx)
 	return o, err
 }
 

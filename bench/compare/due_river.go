@@ -11,11 +11,13 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-const (
-	riverWorkers = 100 // per replica
-	// riverStartTime covers a repeated election of River, and the random delay of up to a second before its leader reads the schedule.
-	riverStartTime = 7 * time.Second
-)
+// riverStartTime covers a repeated election of River, and the random delay of up to a second before its leader reads the schedule.
+const riverStartTime = 7 * time.Second
+
+// riverSetup holds the settings of River that the benchmark varies.
+type riverSetup struct {
+	workers int // per replica
+}
 
 type riverJob struct{ Job int }
 
@@ -30,7 +32,7 @@ func (b *burst) Next(after time.Time) time.Time {
 	return b.due.Add(24 * time.Hour)
 }
 
-func runRiver(ctx context.Context, _ string, b *burst) (o turnResult, err error) {
+func (s riverSetup) run(ctx context.Context, _ string, b *burst) (o turnResult, err error) {
 	server, err := startPostgresServer()
 	if err != nil {
 		return o, err
@@ -55,7 +57,7 @@ func runRiver(ctx context.Context, _ string, b *burst) (o turnResult, err error)
 
 	b.schedule(riverStartTime)
 	for _, driver := range drivers {
-		client, err := river.NewClient(driver, riverConfig(b))
+		client, err := river.NewClient(driver, s.config(b))
 		if err != nil {
 			return o, err
 		}
@@ -72,14 +74,14 @@ func runRiver(ctx context.Context, _ string, b *burst) (o turnResult, err error)
 		defer client.Stop(context.WithoutCancel(ctx))
 	}
 	o.Version = "River " + moduleVersion("github.com/riverqueue/river")
-	o.Burst, err = b.await(ctx)
+	o.Burst, err = b.measure(ctx)
 	return o, err
 }
 
-// riverConfig returns River's default configuration, with the jobs of b as periodic jobs.
-func riverConfig(b *burst) *river.Config {
+// config returns River's default configuration, with the jobs of b as periodic jobs.
+func (s riverSetup) config(b *burst) *river.Config {
 	config := &river.Config{
-		Queues:  map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: riverWorkers}},
+		Queues:  map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: s.workers}},
 		Workers: river.NewWorkers(), Logger: newWarningLogger(),
 	}
 	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, j *river.Job[riverJob]) error {

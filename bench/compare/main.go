@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,6 +43,7 @@ type compareOptions struct {
 	schedulers []scheduler
 	jobs       []int
 	firstRun   bool
+	profile    bool
 	rounds     int
 	duration   time.Duration
 	out        string
@@ -55,6 +57,7 @@ func parseOptions(args []string) (compareOptions, error) {
 	schedulerList := flags.String("schedulers", schedulerNames, "the systems whose scheduled jobs are measured; empty for none")
 	jobs := flags.String("jobs", "1000,5000", "the numbers of scheduled jobs")
 	flags.BoolVar(&p.firstRun, "first-run", false, "measure the first run of new scheduled jobs, whose records have no history")
+	flags.BoolVar(&p.profile, "profile", false, "write a CPU profile of each scheduler's last burst to NAME.pprof in -out")
 	flags.IntVar(&p.rounds, "rounds", 3, "how many turns each system gets")
 	flags.DurationVar(&p.duration, "duration", time.Second, "the length of one measurement; a quarter as much warm-up comes first")
 	flags.StringVar(&p.out, "out", "results", "the `directory` for compare.md, compare.svg and compare.json")
@@ -153,13 +156,17 @@ func compareJobs(ctx context.Context, p compareOptions, r *report, progress io.W
 					continue
 				}
 				s := &results[i]
-				o, err := turn{System: s.Name, Jobs: jobs, FirstRun: p.firstRun}.spawn(ctx, progress)
+				t := turn{System: s.Name, Jobs: jobs, FirstRun: p.firstRun}
+				if p.profile {
+					t.Profile = filepath.Join(p.out, s.Name+".pprof")
+				}
+				o, err := t.spawn(ctx, progress)
 				if err != nil {
 					errs[i] = fmt.Errorf("the scheduled jobs of %s are left out: %w", s.Name, err)
 					continue
 				}
 				s.Version, s.Rounds[size] = o.Version, append(s.Rounds[size], o.Burst)
-				fmt.Fprintf(progress, "round %d of %d  %-14s%9s: last start after %v ms\n", round+1, p.rounds, s.Name, plural(jobs, "job"), o.Burst.LastStart)
+				fmt.Fprintf(progress, "round %d of %d  %-14s%9s: last outcome after %v ms\n", round+1, p.rounds, s.Name, plural(jobs, "job"), o.Burst.LastOutcome)
 			}
 		}
 	}

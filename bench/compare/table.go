@@ -29,21 +29,22 @@ func (r report) jobTable() string {
 		text += " " + formatThousands(float64(n)) + " jobs |"
 	}
 	text += "\n|---|" + strings.Repeat("---|", len(r.Jobs)) + "\n"
-	lastStart := func(b burstResult) float64 { return float64(b.LastStart) / 1000 }
-	byLastStart := func(a, b burstResult) int { return cmp.Compare(a.LastStart, b.LastStart) }
+	lastOutcome := func(b burstResult) float64 { return float64(b.LastOutcome) / 1000 }
+	byLastOutcome := func(a, b burstResult) int { return cmp.Compare(a.LastOutcome, b.LastOutcome) }
 	for _, s := range r.Schedulers {
 		versions = append(versions, s.Version)
 		text += "| " + s.title + " |"
 		for _, rounds := range s.Rounds {
-			text += fmt.Sprintf(" %.2f (%.2f to %.2f) · %.2f |", median(rounds, lastStart),
-				lastStart(slices.MinFunc(rounds, byLastStart)), lastStart(slices.MaxFunc(rounds, byLastStart)),
-				median(rounds, func(b burstResult) float64 { return float64(b.LastOutcome) / 1000 }))
+			text += fmt.Sprintf(" %.2f (%.2f to %.2f) · %.2f · %.2f |", median(rounds, lastOutcome),
+				lastOutcome(slices.MinFunc(rounds, byLastOutcome)), lastOutcome(slices.MaxFunc(rounds, byLastOutcome)),
+				median(rounds, func(b burstResult) float64 { return float64(b.LastStart) / 1000 }),
+				median(rounds, func(b burstResult) float64 { return float64(b.CPUPerRun) }))
 		}
 		text += "\n"
 	}
 	return fmt.Sprintf("Empty jobs that are due in the same second, on %d replicas.\nMedians of %s. %s\n%s.\n"+
 		"River keeps its schedule only in its leader's memory, and raftlease in the store.\n\n"+
-		"Seconds until the last start (in the fastest and the slowest round) · until the last outcome is stored:\n\n%s",
+		"Seconds until the last outcome is stored (in the fastest and the slowest round) · until the last start · ms of CPU per run:\n\n%s",
 		members, plural(r.Rounds, "round"), r.describeMachine(), strings.Join(slices.Compact(versions), ", "), text)
 }
 

@@ -22,8 +22,9 @@ type turn struct {
 	System   string
 	Workers  []int
 	Duration time.Duration
-	Jobs     int  // if not 0, System names a scheduler, which runs this many jobs
-	FirstRun bool // those jobs have no history
+	Jobs     int    // if not 0, System names a scheduler, which runs this many jobs
+	FirstRun bool   // those jobs have no history
+	Profile  string // if set, the file for a CPU profile of their burst
 	Dir      string
 }
 
@@ -93,7 +94,7 @@ func (t turn) measureJobs(ctx context.Context) (turnResult, error) {
 		return turnResult{}, err
 	}
 	b := newBurst(t.Jobs)
-	b.firstRun = t.FirstRun
+	b.firstRun, b.profile = t.FirstRun, t.Profile
 	return s.run(ctx, t.Dir, b)
 }
 
