@@ -62,7 +62,8 @@ type Options struct {
 	//   - Startup: in the whole cluster, before Run returns the error. Defaults to no limit.
 	//   - Loop and Shards: only failed runs, in a row on one replica, before another goes first. Defaults to 3.
 	//
-	// An error marked with [Permanent] gives up the remaining attempts.
+	// An error marked with [Permanent] gives up the remaining attempts. A run that is interrupted before its function is called
+	// uses up none, and starts again.
 	Attempts int
 
 	// Restartable makes a run of a cron job or a start-up task start again on another replica if an orderly shutdown

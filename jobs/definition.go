@@ -46,12 +46,10 @@ func (j *job) register(ctx context.Context) error {
 	var inherited string // the times that EveryTime turns into a problem
 	err := j.awaitRoom(ctx, func() error {
 		// Replicas that start together all find the same records missing, and most have been written by the time of their turn.
-		since := time.Now()
-		if defined, err := j.isDefined(ctx, since); defined || err != nil {
+		if defined, err := j.isDefined(ctx); defined || err != nil {
 			return err
 		}
-		since = since.Add(-1) // ahead of the reads that still wait, even on a coarse clock
-		return j.update(ctx, since, nil, func(c *jobrules.Change) error {
+		return j.update(ctx, registerCall, nil, func(c *jobrules.Change) error {
 			turnsOn := j.options.EveryTime && !c.Record.EveryTime
 			c.Register()
 			if turnsOn {
@@ -86,8 +84,8 @@ func describeUnfinished(r *jobrecord.Record) string {
 }
 
 // isDefined reads the record, and reports whether it has this replica's definition.
-func (j *job) isDefined(ctx context.Context, since time.Time) (defined bool, err error) {
-	err = j.calls.call(ctx, since, func(ctx context.Context) error {
+func (j *job) isDefined(ctx context.Context) (defined bool, err error) {
+	err = j.calls.call(ctx, ordinaryCall, func(ctx context.Context) error {
 		seen := j.feed.latest.Load()
 		companion, err := jobstore.GetLease(ctx, j.store, j.name+jobrecord.Suffix)
 		if err != nil {
@@ -133,7 +131,7 @@ func (j *job) displaceRival(ctx context.Context) time.Duration {
 	j.rival.displaceAt, j.rival.orphan = time.Now().Add(displaceRetryTime), 0
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_ = j.update(ctx, time.Now(), nil, func(c *jobrules.Change) error { // a failure is retried
+	_ = j.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error { // a failure is retried
 		if key, _ := j.rules.Rival(c.Record, c.Now); key != j.rival.key || j.active.Err() != nil {
 			return nil
 		}

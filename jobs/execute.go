@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,12 @@ import (
 // function called. This order guarantees that every scheduled time gets an outcome. execute returns the outcome, or "" if
 // there was nothing to run.
 func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.Plan) string {
-	record, jobLease := p.startRun(ctx, g, p.unavailable, func(c *jobrules.Change, data []byte) *jobrecord.Task {
+	starting, started := outlast(ctx, startGrace)
+	defer started()
+	record, jobLease := p.startRun(starting, g, p.unavailable, func(c *jobrules.Change, jobLease lease.Record) *jobrecord.Task {
 		turn := p.turns.at(c)
-		once, _ := slotmark.ParseMark(data)
+		once, _ := slotmark.ParseMark(jobLease.Data)
+		c.YieldToOnce(once, jobLease.DataToken)
 		plan := c.Plan(func(t jobrecord.Task) (wait, own time.Duration) {
 			wait, own = turn(t)
 			if t.Reason == jobrecord.Scheduled { // the replica has had its turn, even if a later time is due by now
@@ -30,7 +34,7 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 			}
 			return wait, own
 		}, once)
-		if preview.Task == nil {
+		if preview.Task == nil || ctx.Err() != nil {
 			return nil
 		}
 		return plan.Task
@@ -39,6 +43,13 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 		return ""
 	}
 	current := *record.Current
+	if p.kind == jobrecord.KindCron && !current.Manual {
+		if err := p.writeMark(starting, g, jobLease.Data, current.ScheduledAt); err != nil {
+			p.finishRun(ctx, p.end(ctx, current, jobrecord.Interrupted, cmp.Or(context.Cause(ctx), err)).uncalled(jobrules.Unmarked))
+			return jobrecord.Interrupted
+		}
+	}
+	started()
 	run := &Run{Name: p.name, Kind: p.kind, Grant: g, Manual: current.Manual, Attempt: current.Attempt, checkpoint: record.Checkpoint}
 	run.saveCheckpoint = func(ctx context.Context, data []byte) error { return p.saveCheckpoint(ctx, g, data) }
 	stopHeartbeat := p.startHeartbeat(ctx, current)
@@ -47,11 +58,6 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 	if p.kind == jobrecord.KindCron {
 		start, _ := record.StoredPeriodStart(current.ScheduledAt)
 		run.PeriodStart, run.ScheduledAt = start.In(p.schedule.location), current.ScheduledAt.In(p.schedule.location)
-	}
-	if p.kind == jobrecord.KindCron && !current.Manual {
-		if err := p.writeMark(ctx, g, jobLease.Data, current.ScheduledAt); err != nil {
-			cancel(err)
-		}
 	}
 	o := p.callFunction(ctx, run, current, func(ctx context.Context) {
 		if p.awaitCancellation(ctx, g.Token) {
@@ -81,7 +87,7 @@ func (p *planner) startHeartbeat(ctx context.Context, run Result) (stop func()) 
 	beating.Go(func() {
 		for wait.Sleep(ctx, interval) {
 			_ = p.retry(ctx, func() error { // fails only when ctx ends
-				return p.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+				return p.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error {
 					c.Heartbeat(run.Token)
 					return nil
 				})
@@ -121,7 +127,7 @@ func (p *planner) writeMark(ctx context.Context, g lease.Grant, data []byte, at 
 	}
 	mark = mark.With(at)
 	return p.retry(ctx, func() error {
-		return p.calls.call(ctx, urgent, func(ctx context.Context) error {
+		return p.calls.call(ctx, startCall, func(ctx context.Context) error {
 			err := p.store.Put(ctx, g, mark.Encode())
 			switch {
 			case !jobstore.IsFull(err):
@@ -138,7 +144,7 @@ func (p *planner) writeMark(ctx context.Context, g lease.Grant, data []byte, at 
 func (p *planner) saveCheckpoint(ctx context.Context, g lease.Grant, data []byte) error {
 	var lost error
 	err := p.withRoom(ctx, func() error {
-		return p.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+		return p.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error {
 			_, lost = p.checkHolder(ctx, g)
 			if lost == nil && !c.IsCurrent(g.Token) {
 				lost = &lease.LostError{Name: g.Name, Owner: g.Owner, Token: g.Token, Reason: lease.ReasonReleased}

@@ -95,7 +95,7 @@ func (r *Runner) pollRecords(ctx context.Context, lister *jobstore.Lister) error
 	r.mu.Lock()
 	prefix := r.prefix
 	r.mu.Unlock()
-	return r.calls.call(ctx, urgent, func(ctx context.Context) error {
+	return r.calls.call(ctx, pollCall, func(ctx context.Context) error {
 		names, seen := make([]string, len(jobs)), make([]*seenRecord, len(jobs))
 		for i, j := range jobs {
 			names[i], seen[i] = j.name, j.feed.latest.Load()

@@ -5,34 +5,31 @@ import (
 	"container/heap"
 	"context"
 	"sync"
-	"time"
 )
 
-// gate is a semaphore that admits its waiters in the order of their times.
+// gate is a semaphore that admits its waiters in the order of their ranks.
 type gate struct {
 	mu       sync.Mutex
 	free     int
 	waiters  waiterHeap
 	arrivals uint64
-
-	postponed *gate // if not nil, a lower limit for the callers whose time is in the future
 }
 
 type waiter struct {
-	since    time.Time
-	arrival  uint64 // orders the waiters that have the same since
+	rank     int64
+	arrival  uint64 // orders the waiters that have the same rank
 	index    int    // in the heap; -1 once the waiter has left it
 	admitted chan struct{}
 }
 
-// waiterHeap is a heap.Interface with the earliest waiter on top. Thousands of jobs can wait at once, and in a sorted slice
+// waiterHeap is a heap.Interface with the lowest rank on top. Thousands of jobs can wait at once, and in a sorted slice
 // each would move all the others.
 type waiterHeap []*waiter
 
 func (h waiterHeap) Len() int { return len(h) }
 
 func (h waiterHeap) Less(i, j int) bool {
-	return cmp.Or(h[i].since.Compare(h[j].since), cmp.Compare(h[i].arrival, h[j].arrival)) < 0
+	return cmp.Or(cmp.Compare(h[i].rank, h[j].rank), cmp.Compare(h[i].arrival, h[j].arrival)) < 0
 }
 
 func (h waiterHeap) Swap(i, j int) {
@@ -54,29 +51,9 @@ func (h *waiterHeap) Pop() any {
 
 func newGate(size int) *gate { return &gate{free: size} }
 
-// enter waits for a permit, behind the waiters whose since is not later. It returns nil if ctx ends or wake receives a
+// enter waits for a permit, behind the waiters whose rank is not higher. It returns nil if ctx ends or wake receives a
 // value first. Otherwise it returns an idempotent function that gives the permit back.
-func (g *gate) enter(ctx context.Context, since time.Time, wake <-chan struct{}) (leave func()) {
-	if g.postponed == nil || !since.After(time.Now()) {
-		return g.takePermit(ctx, since, wake)
-	}
-	leavePostponed := g.postponed.takePermit(ctx, since, wake)
-	if leavePostponed == nil {
-		return nil
-	}
-	leaveGate := g.takePermit(ctx, since, wake)
-	if leaveGate == nil {
-		leavePostponed()
-		return nil
-	}
-	return func() {
-		leaveGate()
-		leavePostponed()
-	}
-}
-
-// takePermit is enter without the limit for postponed callers.
-func (g *gate) takePermit(ctx context.Context, since time.Time, wake <-chan struct{}) (leave func()) {
+func (g *gate) enter(ctx context.Context, rank int64, wake <-chan struct{}) (leave func()) {
 	g.mu.Lock()
 	if g.free > 0 {
 		g.free--
@@ -84,7 +61,7 @@ func (g *gate) takePermit(ctx context.Context, since time.Time, wake <-chan stru
 		return sync.OnceFunc(g.leave)
 	}
 	g.arrivals++
-	w := &waiter{since: since, arrival: g.arrivals, admitted: make(chan struct{})}
+	w := &waiter{rank: rank, arrival: g.arrivals, admitted: make(chan struct{})}
 	heap.Push(&g.waiters, w)
 	g.mu.Unlock()
 	select {

@@ -14,7 +14,6 @@ import (
 )
 
 const (
-	callTimeout     = 10 * time.Second // the timeout of one read or update of a record
 	firstRetryDelay = 50 * time.Millisecond
 
 	// maxIdleTime is the longest time that a job sleeps. It limits how late the job wakes up after the clock was
@@ -22,15 +21,11 @@ const (
 	maxIdleTime = time.Minute
 )
 
-// urgent puts a call to the store ahead of all others. It is for the calls between acquiring a job's lease and starting its
-// function, so that a runner completes the starts that it has begun before it begins more.
-var urgent time.Time
-
 // job is one registered job on one replica.
 type job struct {
 	runner   *Runner
 	store    Store
-	calls    *gate // limits the calls to store
+	calls    scheduler // for the calls to store
 	config   Config
 	options  Options
 	name     string
@@ -76,22 +71,9 @@ func (j *job) run(ctx context.Context) {
 	}
 }
 
-// call makes one request, or a few that belong together, within a limit on calls. It waits behind the
-// callers whose since is not later.
-func (g *gate) call(ctx context.Context, since time.Time, f func(context.Context) error) error {
-	leave := g.enter(ctx, since, nil)
-	if leave == nil {
-		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
-	}
-	defer leave()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	return onNewStack(func() error { return f(ctx) })
-}
-
 // getLease reads a lease within the runner's limit on calls.
 func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err error) {
-	err = j.calls.call(ctx, time.Now(), func(ctx context.Context) error {
+	err = j.calls.call(ctx, ordinaryCall, func(ctx context.Context) error {
 		l, err = jobstore.GetLease(ctx, j.store, name)
 		return err
 	})
@@ -112,6 +94,7 @@ func (j *job) retryEvery(ctx context.Context, maxPause time.Duration, f func() e
 		if err == nil || ctx.Err() != nil || j.stopIfPermanent(err) {
 			return err
 		}
+		j.runner.runs.noteOutage()
 		if !logged {
 			logged = true
 			j.config.Logger.Warn("cannot read or write the job's record, retrying", "job", j.name, "error", err)

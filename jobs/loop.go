@@ -104,7 +104,7 @@ func (j *job) runRepeatedly(ctx context.Context, failures *int, run func(attempt
 // runLoop calls a loop's function once and records the run. It returns nil if it did not call the function, for example
 // because the job is paused.
 func (j *job) runLoop(ctx context.Context, g lease.Grant, attempt int) *outcome {
-	record, jobLease := j.startRun(ctx, g, false, func(c *jobrules.Change, _ []byte) *jobrecord.Task {
+	record, jobLease := j.startRun(ctx, g, false, func(c *jobrules.Change, _ lease.Record) *jobrecord.Task {
 		if c.Record.Pause.Active(c.Now) {
 			return nil
 		}
@@ -157,7 +157,7 @@ func (j *job) runShard(ctx context.Context, g lease.Grant, shard, attempt int) *
 // none of the job's leases. Those replicas are gone, because lease.Spread holds at least one lease for each running
 // replica.
 func (j *job) advertiseURL(ctx context.Context, key string) error {
-	return j.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+	return j.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error {
 		if c.Record.URLs[key] == j.config.URL {
 			return nil
 		}
@@ -181,7 +181,7 @@ func (j *job) newLoopRun(g lease.Grant, jobLease lease.Record, attempt int) *Run
 	}
 	run.saveCheckpoint = func(ctx context.Context, data []byte) error {
 		return j.withRoom(ctx, func() error {
-			return j.calls.call(ctx, time.Now(), func(ctx context.Context) error { return j.store.Put(ctx, g, data) })
+			return j.calls.call(ctx, ordinaryCall, func(ctx context.Context) error { return j.store.Put(ctx, g, data) })
 		})
 	}
 	return run

@@ -1,9 +1,6 @@
 package jobs
 
 import (
-	"runtime/debug"
-	"time"
-
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
@@ -36,21 +33,3 @@ func shareTexts(r *jobrecord.Record) {
 		}
 	}
 }
-
-// unrecordedLimit returns how many ended runs may wait for the store behind the starts of others. Each keeps about 32 KiB, and
-// together they get at most 64 MiB, or a thirty-second of GOMEMLIMIT.
-func unrecordedLimit() int64 {
-	return min(64<<20, debug.SetMemoryLimit(-1)/32) / (32 << 10) // a negative argument only reads the limit
-}
-
-// cleanupTime returns the time by which a call that ends a run waits for the store: behind the starts that are waiting, unless too many
-// runs have ended meanwhile.
-func (r *Runner) cleanupTime() time.Time {
-	if r.unrecorded.Load() > r.maxUnrecorded {
-		return urgent.Add(1)
-	}
-	return behindStarts()
-}
-
-// behindStarts returns a time that puts a call behind the starts that are waiting, and those whose turn is about to come.
-func behindStarts() time.Time { return time.Now().Add(turnSpread) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -17,11 +18,36 @@ import (
 // If the cluster has no quorum, a shutdown is delayed by this much.
 const shutdownGrace = 3 * time.Second
 
+// startGrace is the part of shutdownGrace in which a start that has begun may complete its writes.
+const startGrace = time.Second
+
+// outlast returns a context that ends d after ctx does.
+func outlast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		wait.Sleep(longer, d)
+		cancel(context.Cause(ctx))
+	})
+	return longer, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
 // outcome is a result with what only the replica that produced it knows.
 type outcome struct {
 	Result
 	err   error // the value of Result.Error
 	cause jobrules.Cause
+}
+
+// uncalled marks o as the outcome of a run whose function was never called. cause is jobrules.Uncalled or jobrules.Unmarked.
+func (o outcome) uncalled(cause jobrules.Cause) outcome {
+	if o.Outcome == jobrecord.Interrupted {
+		o.cause, o.err = cause, fmt.Errorf("%s%w", jobrecord.ReasonUncalled, o.err)
+		o.Error = o.err.Error()
+	}
+	return o
 }
 
 // end completes an outcome.
@@ -40,13 +66,13 @@ func (j *job) end(ctx context.Context, result Result, verdict string, err error)
 	return o
 }
 
-// startRun starts the task that choose returns, under the grant g. choose also receives the data of the job's lease, and is
+// startRun starts the task that choose returns, under the grant g. choose also receives the job's lease, and is
 // not called once the shutdown has begun. startRun returns the record and that lease, or nil if no run has started.
 //
 // If an earlier holder left a run without an outcome, startRun first records it as crashed. That holder may be alive and have
 // finished while the store was down, so it gets time to say so: a few of its retries, and after an outage that this replica has
 // seen, also the time for a call that hangs.
-func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, choose func(*jobrules.Change, []byte) *jobrecord.Task) (
+func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, choose func(*jobrules.Change, lease.Record) *jobrecord.Task) (
 	started *jobrecord.Record, jobLease lease.Record,
 ) {
 	var proposed *Result // the last run written to the record; it may have been stored even if the update failed
@@ -76,7 +102,7 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 			c.Crash(c.Now.Add(-min(grace, j.rules.BackoffAfter(1)))) // the wait is part of the backoff
 		}
 		if r.Current == nil && j.active.Err() == nil { // a current run means that an earlier attempt at this update was stored
-			if task := choose(c, jobLease.Data); task != nil {
+			if task := choose(c, jobLease); task != nil {
 				c.Start(*task, g.Owner, g.Token)
 			}
 		}
@@ -86,9 +112,9 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 		return nil
 	}
 	err := j.retry(ctx, func() error {
-		err := j.update(ctx, urgent, nil, start)
+		err := j.update(ctx, startCall, nil, start)
 		for err == nil && waiting && wait.Sleep(j.active, j.config.pollInterval()/2) {
-			err = j.update(ctx, time.Now(), nil, start)
+			err = j.update(ctx, ordinaryCall, nil, start)
 		}
 		if lost != nil || j.active.Err() != nil && proposed == nil {
 			started = nil
@@ -103,7 +129,7 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 		return started, jobLease
 	}
 	if proposed != nil { // record it as interrupted, because a stored run without an outcome would count as a crash
-		j.finishRun(ctx, j.end(ctx, *proposed, jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err)))
+		j.finishRun(ctx, j.end(ctx, *proposed, jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err)).uncalled(jobrules.Unmarked))
 	}
 	return nil, jobLease
 }
@@ -112,21 +138,16 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 // retrying even after the job's lease is lost, and gives up shutdownGrace after a shutdown has canceled the runs.
 func (j *job) finishRun(ctx context.Context, o outcome) {
 	j.logOutcome(ctx, o)
-	j.runner.unrecorded.Add(1)
-	defer j.runner.unrecorded.Add(-1)
-	ctx, cancel := context.WithCancel(context.WithoutCancel(j.runner.runCtx))
-	defer cancel()
-	limit := j.runner.runCtx
+	limit, grace := j.runner.runCtx, shutdownGrace
 	if j.kind == jobrecord.KindLoop || j.kind == jobrecord.KindShards {
 		limit = j.runner.active
+	} else if o.cause == jobrules.Unmarked {
+		grace -= startGrace
 	}
-	stop := context.AfterFunc(limit, func() {
-		wait.Sleep(ctx, shutdownGrace)
-		cancel()
-	})
-	defer stop()
+	ctx, cancel := outlast(limit, grace)
+	defer cancel()
 	err := j.retryEvery(ctx, j.config.pollInterval()/4, func() error {
-		return j.update(ctx, j.runner.cleanupTime(), &o, func(c *jobrules.Change) error {
+		return j.update(ctx, outcomeCall, &o, func(c *jobrules.Change) error {
 			if o.Shard == "" {
 				c.End(o.Result, o.cause)
 			} else if !c.Record.Has(o.Result) { // an earlier attempt at this update may have been stored
@@ -165,7 +186,7 @@ func (j *job) logOutcome(ctx context.Context, o outcome) {
 		return
 	case o.Outcome == jobrecord.Failed || o.Outcome == jobrecord.Crashed:
 		level = slog.LevelError
-	case j.kind == jobrecord.KindLoop || byShutdown && j.options.Restartable:
+	case j.kind == jobrecord.KindLoop || o.cause == jobrules.Uncalled || byShutdown && j.options.Restartable:
 		level = slog.LevelInfo // the work continues on another replica
 	case byShutdown && j.config.ShutdownTimeout == 0:
 		hint = "set Config.ShutdownTimeout (--shutdown-timeout) to let a run finish, and Options.Restartable (--restartable) to continue it on another replica"

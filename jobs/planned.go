@@ -19,6 +19,7 @@ import (
 type planner struct {
 	*job
 	turns       turns
+	queued      queuedTime
 	unavailable bool // the last attempt to get the lease has failed because of the store
 	warnedClock bool // the log already says that the clock is before the job's first time
 }
@@ -45,6 +46,9 @@ func (p *planner) run(ctx context.Context) {
 		if unavailable && !p.unavailable {
 			p.config.Logger.Warn("cannot acquire the lease, retrying", "job", p.name, "error", err)
 		}
+		if unavailable {
+			p.runner.runs.noteOutage()
+		}
 		p.unavailable = unavailable
 		if err != nil {
 			p.idle(ctx, p.untilNextCheck(ctx, record))
@@ -70,14 +74,13 @@ func (p *planner) awaitWork(ctx context.Context) (*jobrecord.Record, jobrules.Pl
 			preview := onNewStack(func() jobrules.Plan {
 				c := p.rules.Begin(record.Clone(), jobrecord.Now(ctx))
 				p.checkClock(c)
-				plan := c.Plan(p.turns.at(c), slotmark.Mark{})
-				if p.kind == jobrecord.KindCron && plan.Task == nil && !record.Next.IsZero() {
-					p.rules.Next(record.Next) // memoized, so that thousands of jobs need not compute it when they are all due
-				}
-				return plan
+				return c.Plan(p.turns.at(c), slotmark.Mark{})
 			})
 			if preview.Task != nil || preview.Changed || preview.Finished {
 				return record, preview
+			}
+			if record.Pause != nil || preview.Wait > p.runner.noticeTime() { // more than its turn keeps the job out of the queue
+				p.queued = queuedTime{}
 			}
 			pause := cmp.Or(preview.Wait, maxIdleTime)
 			if len(p.turns.yielded) > 0 {
@@ -130,8 +133,8 @@ func (p *planner) isHeld(ctx context.Context) bool {
 // compete acquires the job's lease and calls execute. If the lease is held or left to another replica, it returns
 // lease.ErrHeld instead of waiting. It returns nil without the lease if the preview is outdated.
 func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview jobrules.Plan) error {
-	if p.kind == jobrecord.KindCron && preview.Task != nil {
-		leaveRuns := p.runner.runs.enter(ctx, p.name, preview.DueSince, p.feed.changed)
+	if p.kind == jobrecord.KindCron && preview.Task != nil && p.runner.runs != nil {
+		leaveRuns := p.runner.runs.enter(ctx, p.name, p.rankRun(record, jobrecord.Now(ctx), preview), p.feed.changed)
 		if leaveRuns == nil {
 			return nil
 		}
@@ -145,7 +148,7 @@ func (p *planner) compete(ctx context.Context, record *jobrecord.Record, preview
 		}
 	}
 	defer p.turns.reconsider()
-	leaveCalls := p.calls.enter(ctx, time.Now(), p.feed.changed)
+	leaveCalls := p.calls.admit(ctx, ordinaryCall)
 	if leaveCalls == nil {
 		return nil
 	}

@@ -77,7 +77,7 @@ func (j *job) shortenRecord(ctx context.Context) bool {
 	if short, err := record.EncodeWithin(nil, record.Reserved()); err != nil || len(short) >= seen.size {
 		return false
 	}
-	return nil == j.calls.call(ctx, time.Now(), func(ctx context.Context) error {
+	return nil == j.calls.call(ctx, ordinaryCall, func(ctx context.Context) error {
 		writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Shorten: true}
 		_, err := writer.Commit(ctx, func(r *jobrecord.Record) error {
 			jobrules.Reconcile(r, parseRange) // while the record still has its history

@@ -2,11 +2,8 @@ package jobs
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
-	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
@@ -18,16 +15,8 @@ import (
 // the record.
 func (j *job) readRecord(ctx context.Context) (record *jobrecord.Record, err error) {
 	err = j.retry(ctx, func() error {
-		// When many jobs are due, the runs that wait for the store go first. Decoding every change at once would take a fifth of
-		// the processor time that they need, and a later version often replaces it in the meantime.
-		leave := j.calls.enter(ctx, behindStarts(), nil)
-		if leave == nil {
-			return context.Cause(ctx)
-		}
-		defer leave()
 		seen := j.feed.latest.Load()
 		if seen == nil {
-			leave()
 			companion, err := j.getLease(ctx, j.name+jobrecord.Suffix)
 			if err != nil {
 				return err
@@ -64,7 +53,7 @@ func (j *job) loadRecord(ctx context.Context) (*jobrecord.Record, error) {
 
 // update makes one attempt to commit an event. It logs the outcomes that the event records before the write, as report
 // describes, and passes them to the hooks after it.
-func (j *job) update(ctx context.Context, since time.Time, own *outcome, event func(*jobrules.Change) error) error {
+func (j *job) update(ctx context.Context, class callClass, own *outcome, event func(*jobrules.Change) error) error {
 	select {
 	case j.feed.writing <- struct{}{}:
 	case <-ctx.Done():
@@ -73,16 +62,12 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 	var recorded []outcome
 	var seen *seenRecord
 	var stored []byte
-	var companion lease.Grant
 	writer := jobstore.Writer{Store: j.store, Name: j.name, TTL: j.config.TTL, Decode: j.feed.decode}
 	// The start and the end of a run rarely meet another writer. All replicas make the other changes at once, and each would
 	// report the same outcomes.
-	writer.Optimistic = since.Equal(urgent) || own != nil
-	if since.Equal(urgent) {
-		writer.ReleaseLater = func(g lease.Grant) { companion = g }
-	}
+	writer.Optimistic = class == startCall || class == outcomeCall
 	err := jobstore.AwaitOtherWriters(ctx, func() error {
-		return j.calls.call(ctx, since, func(ctx context.Context) (err error) {
+		return j.calls.call(ctx, class, func(ctx context.Context) (err error) {
 			stored, err = writer.Commit(ctx, func(r *jobrecord.Record) error {
 				for _, o := range j.unconfirmed { // the response to the previous write was lost
 					if r.Has(o.Result) {
@@ -104,35 +89,13 @@ func (j *job) update(ctx context.Context, since time.Time, own *outcome, event f
 		recorded, j.unconfirmed = append(recorded, j.unconfirmed...), nil
 		j.feed.replace(seen, stored)
 	}
-	j.unlock(ctx, companion)
+	<-j.feed.writing
 	for _, o := range recorded {
 		for _, hook := range j.runner.hooks {
 			hook(j.name, j.kind, o.Result, o.err)
 		}
 	}
 	return err
-}
-
-// unlock ends an update. If the companion lease is still held, it releases that in the background. A run then need not
-// wait for the release, and when many jobs are due, the release waits behind their starts.
-func (j *job) unlock(ctx context.Context, companion lease.Grant) {
-	if companion.Token == 0 {
-		<-j.feed.writing
-		return
-	}
-	j.runner.jobsReturned.Go(func() {
-		_ = j.calls.call(context.WithoutCancel(ctx), j.runner.cleanupTime(), func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, jobstore.ReleaseTimeout) // after that, the lease is left to expire
-			defer cancel()
-			for {
-				err := j.store.Release(ctx, companion)
-				if err == nil || errors.Is(err, lease.ErrClosed) || !wait.Sleep(ctx, firstRetryDelay) {
-					return err
-				}
-			}
-		})
-		<-j.feed.writing
-	})
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.

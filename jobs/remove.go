@@ -57,7 +57,7 @@ func (r *Runner) remove(ctx context.Context, name string) error {
 	}
 	r.changesJobs.Store(true)
 	var abandoned string
-	err := writer.update(ctx, time.Now(), nil, func(c *jobrules.Change) error {
+	err := writer.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error {
 		abandoned = ""
 		if c.Record.EveryTime && c.Record.Removed.IsZero() {
 			abandoned = describeUnfinished(c.Record)
@@ -83,7 +83,7 @@ func (r *Runner) deleteRemovedJobs(ctx context.Context) {
 			continue
 		}
 		var leases []lease.Record
-		_ = r.calls.call(ctx, time.Now(), func(ctx context.Context) (err error) {
+		_ = r.calls.call(ctx, ordinaryCall, func(ctx context.Context) (err error) {
 			leases, err = r.store.List(ctx, "")
 			return err
 		})
@@ -93,7 +93,7 @@ func (r *Runner) deleteRemovedJobs(ctx context.Context) {
 				continue
 			}
 			if record, err := jobrecord.Decode(l.Data); err == nil && expired(record) {
-				_ = r.calls.call(ctx, time.Now(), func(ctx context.Context) error { return forget(ctx, r.store, name, expired) })
+				_ = r.calls.call(ctx, ordinaryCall, func(ctx context.Context) error { return forget(ctx, r.store, name, expired) })
 			}
 		}
 	}

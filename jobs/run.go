@@ -96,9 +96,6 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 		ctx, cancel = context.WithTimeoutCause(ctx, j.options.Timeout, timeout)
 		defer cancel()
 	}
-	if run.Grant.Check() != nil || ctx.Err() != nil {
-		return j.judge(ctx, run, result, timeout, nil)
-	}
 
 	// The function runs on its own goroutine, so that a call of runtime.Goexit is a failure instead of the end of the job.
 	running, returned := context.WithCancel(ctx)
@@ -107,6 +104,10 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 	go func() {
 		defer close(done)
 		defer returned()
+		if run.Grant.Check() != nil || ctx.Err() != nil {
+			o = j.judge(ctx, run, result, timeout, nil).uncalled(jobrules.Uncalled)
+			return
+		}
 		aborted := errors.New("the function called runtime.Goexit")
 		defer func() {
 			if value := recover(); value != nil {

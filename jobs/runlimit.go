@@ -7,18 +7,21 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 )
 
 // stuckWarningInterval is the least time between two warnings about a runLimit.
 const stuckWarningInterval = 15 * time.Minute
 
-// runLimit enforces Config.MaxRuns. A nil runLimit admits every run.
+// runLimit enforces Config.MaxRuns.
 type runLimit struct {
-	gate *gate
+	gate    *gate
+	outages atomic.Int64 // the calls that the store has failed
 
 	mu      sync.Mutex
 	holders map[string]bool // the jobs that have a permit
@@ -34,10 +37,7 @@ func newRunLimit(maxRuns int) *runLimit {
 
 // enter is gate.enter for a run of the named job.
 func (l *runLimit) enter(ctx context.Context, name string, since time.Time, wake <-chan struct{}) (leave func()) {
-	if l == nil {
-		return func() {}
-	}
-	leaveGate := l.gate.enter(ctx, since, wake)
+	leaveGate := l.gate.enter(ctx, since.UnixMilli(), wake)
 	if leaveGate == nil {
 		return nil
 	}
@@ -51,6 +51,50 @@ func (l *runLimit) enter(ctx context.Context, name string, since time.Time, wake
 		l.mu.Unlock()
 		leaveGate()
 	}
+}
+
+// noteOutage notes that a call to the store has failed. l may be nil.
+func (l *runLimit) noteOutage() {
+	if l != nil {
+		l.outages.Add(1)
+	}
+}
+
+// queuedTime is the last scheduled time with which a job has waited for a permit.
+type queuedTime struct {
+	scheduledAt time.Time
+	rank        time.Time // but not before the job joined the queue
+	outages     int64     // runLimit.outages at that moment
+}
+
+// rankRun returns since when the preview's run counts as waiting for a permit.
+//
+// A job that has just run waits behind the others, which gives it one run in each round of the queue. With EveryTime, a job that is due
+// more often would fall behind until it skips times. So a run moves it back by only half its interval, or by the length of a round
+// of such runs if that is more. Only time in the queue counts, so an outage or a pause lets no job pass others.
+func (p *planner) rankRun(r *jobrecord.Record, now time.Time, preview jobrules.Plan) time.Time {
+	l, task, last, rank := p.runner.runs, preview.Task, p.queued, preview.DueSince
+	if !p.rules.EveryTime || task.Reason != jobrecord.Scheduled {
+		return rank
+	}
+	p.queued = queuedTime{task.ScheduledAt, now, l.outages.Load()}
+	if last.rank.IsZero() || last.outages != p.queued.outages || r.LastSuccess == nil {
+		return rank
+	}
+	p.queued.rank = last.rank
+	if interval := task.ScheduledAt.Sub(last.scheduledAt); interval != 0 {
+		run := r.LastSuccess
+		if r.LastRunFailed() {
+			run = r.LastFailure
+		}
+		round := run.Ended.Sub(run.Started) * time.Duration(2+l.gate.countWaiters()/p.config.MaxRuns)
+		step := max(interval/2, round, task.At.Sub(last.rank))
+		p.queued.rank = last.rank.Add(min(step, now.Sub(last.rank)))
+	}
+	if p.queued.rank.Before(rank) {
+		return p.queued.rank
+	}
+	return rank
 }
 
 // warnWhileStuck logs the jobs that have all permits if none of them has ended for so long that a waiting job is overdue. The

@@ -14,20 +14,6 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// The limits on a runner's concurrent calls to the store, apart from those that keep leases. They leave room for
-// renewals in the connection pool of a SQL store, and in the calls that a node accepts.
-const (
-	maxPolledCalls  = 8
-	maxWatchedCalls = 128
-
-	// maxBatchedCalls applies to the calls that share statements, and so a few connections.
-	maxBatchedCalls = 128
-
-	// maxPostponedCalls is how many of those calls may be ones that yield to starts; see behindStarts. They would otherwise
-	// take every free permit at the end of a burst, and slow each round trip of its last starts.
-	maxPostponedCalls = 12
-)
-
 // errInterrupted is the cause of a shutdown that Runner.Interrupt began.
 var errInterrupted = fmt.Errorf("the runner was interrupted: %w", context.Canceled)
 
@@ -37,7 +23,7 @@ var errInterrupted = fmt.Errorf("the runner was interrupted: %w", context.Cancel
 type Runner struct {
 	store        Store
 	config       Config
-	calls        *gate       // limits the calls to the store
+	calls        scheduler
 	runs         *runLimit   // nil without Config.MaxRuns
 	shardWatch   *shardWatch // nil unless the store is a lease.Watcher
 	middleware   []func(context.Context, *Run, func(context.Context, *Run) error) error
@@ -50,11 +36,8 @@ type Runner struct {
 	health       health
 	jobsReturned sync.WaitGroup
 
-	batching     Store // the store of cron jobs if their calls can share statements, and otherwise nil
-	batchedCalls *gate // takes the place of calls for that store
-
-	unrecorded    atomic.Int64 // the runs that have ended and whose outcome is not stored yet
-	maxUnrecorded int64        // see cleanupTime
+	batching     Store     // the store of cron jobs if their calls can share statements, and otherwise nil
+	batchedCalls scheduler // takes the place of calls for that store
 
 	// Run sets the following before it starts a job.
 	startedAt time.Time
@@ -75,15 +58,13 @@ type Runner struct {
 // New returns a Runner without jobs. It does not call the store.
 func New(store Store, config Config) *Runner {
 	r := &Runner{
-		store: store, config: config.withDefaults(store), calls: newGate(maxPolledCalls), runs: newRunLimit(config.MaxRuns), jobs: map[string]*job{},
+		store: store, config: config.withDefaults(store), calls: newScheduler(maxPolledCalls), runs: newRunLimit(config.MaxRuns), jobs: map[string]*job{},
 		ready: make(chan struct{}), interrupted: make(chan struct{}), prefixGrew: make(chan struct{}, 1),
 	}
 	if watcher, ok := store.(lease.Watcher); ok {
-		r.calls, r.shardWatch = newGate(maxWatchedCalls), &shardWatch{store: watcher, subscribers: map[string]*subscriber{}}
+		r.calls, r.shardWatch = newScheduler(maxWatchedCalls), &shardWatch{store: watcher, subscribers: map[string]*subscriber{}}
 	}
-	r.batching, r.batchedCalls = jobstore.Batching(store), newGate(maxBatchedCalls)
-	r.batchedCalls.postponed = newGate(maxPostponedCalls)
-	r.maxUnrecorded = unrecordedLimit()
+	r.batching, r.batchedCalls = jobstore.Batching(store), newScheduler(maxBatchedCalls)
 	r.interrupt = sync.OnceFunc(func() { close(r.interrupted) })
 	return r
 }

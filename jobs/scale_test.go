@@ -3,7 +3,6 @@ package jobs_test
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,16 +10,19 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// slowStore takes a millisecond for a read or a put, so that calls wait for each other.
-type slowStore struct{ jobs.Store }
+// slowStore delays each read and put, so that calls wait for each other.
+type slowStore struct {
+	jobs.Store
+	delay time.Duration
+}
 
 func (s slowStore) Get(ctx context.Context, name string) (lease.Record, error) {
-	time.Sleep(time.Millisecond)
+	time.Sleep(s.delay)
 	return s.Store.Get(ctx, name)
 }
 
 func (s slowStore) Put(ctx context.Context, g lease.Grant, data []byte) error {
-	time.Sleep(time.Millisecond)
+	time.Sleep(s.delay)
 	return s.Store.Put(ctx, g, data)
 }
 
@@ -36,7 +38,7 @@ func doNothing(context.Context, *jobs.Run) error { return nil }
 func TestRegister_WritesEachRecordOnce(t *testing.T) {
 	const jobCount, writesPerCommit = 400, 3
 	withService(t, func(t *testing.T, s *service) {
-		s.withoutWatch, s.wrap = true, func(store jobs.Store) jobs.Store { return slowStore{store} }
+		s.withoutWatch, s.wrap = true, func(store jobs.Store) jobs.Store { return slowStore{store, time.Millisecond} }
 		register := func(r *jobs.Runner, _ string) { addTenants(r, jobCount, doNothing) }
 		s.startReplicas(4, register)
 		if writes := s.writeCount.Swap(0); writes > 2*writesPerCommit*jobCount {
@@ -63,34 +65,5 @@ func TestRegister_BacksOffWhileTheQuotaIsFull(t *testing.T) {
 		q.setLimit(func(int) int { return 1 << 20 })
 		time.Sleep(time.Minute)
 		s.wantStatus("tenant/0", "idle {1 0 0 0 0}")
-	})
-}
-
-// A run keeps its memory until its outcome is stored.
-func TestBurst_BoundsTheRunsThatWaitForTheStore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs thousands of jobs")
-	}
-	const jobCount, want = 2500, 2100
-	withService(t, func(t *testing.T, s *service) {
-		s.withoutWatch, s.wrap = true, func(store jobs.Store) jobs.Store { return slowStore{store} }
-		var started, recorded atomic.Int64
-		s.startReplicas(1, func(r *jobs.Runner, _ string) {
-			r.OnResult(func(string, string, jobs.Result, error) { recorded.Add(1) })
-			addTenants(r, jobCount, func(context.Context, *jobs.Run) error {
-				if waiting := started.Add(1) - recorded.Load(); waiting > want {
-					return fmt.Errorf("%d runs have no outcome", waiting)
-				}
-				return nil
-			})
-		})
-		sleepUntil(time.Minute + 10*time.Second)
-		all, err := jobs.List(t.Context(), s.store, "")
-		s.must(err)
-		for _, job := range all {
-			if job.Counts.Succeeded != 1 {
-				t.Fatalf("%s has not succeeded once: %+v", job.Name, job.LastFailure)
-			}
-		}
 	})
 }

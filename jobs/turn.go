@@ -84,13 +84,13 @@ func (t *turns) forWaiting(task jobrecord.Task, now time.Time, failed bool) (wai
 		t.seen[task] = seen
 	}
 	var backoff time.Duration
-	switch task.Reason {
-	case jobrecord.Restart:
+	switch {
+	case task.Reason == jobrecord.Restart && j.options.Restartable:
 		turn = restartTurn(seen.Sub(j.runner.startedAt))
 		if failed {
 			turn += maxRestartTurn
 		}
-	case jobrecord.Retried:
+	case task.Reason == jobrecord.Retried:
 		backoff = j.rules.BackoffAfter(task.Attempt - 1)
 	}
 	if failed {

@@ -50,7 +50,7 @@ func (h *health) observe(outcome string) {
 // yields reports whether this replica should leave a task of a cron job to the others for now.
 func (p *planner) yields(r *jobrecord.Record, now time.Time, task jobrecord.Task) bool {
 	isRetry, isLast := task.Reason == jobrecord.Retried, task.Attempt >= p.rules.Attempts
-	if p.config.MaxRuns == 0 || !isRetry && !isLast {
+	if !isRetry && !isLast {
 		return false
 	}
 	patience := maxYield // and at most half of the time after which the task would be lost

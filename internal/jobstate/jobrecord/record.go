@@ -56,6 +56,9 @@ const ReasonLate = "it would have started more than "
 // ReasonOnce is the reason of a time that was skipped because its work was done outside package jobs.
 const ReasonOnce = "a caller of lease.Once or lease.RunSchedule has run this or a later time"
 
+// ReasonUncalled starts the error of a run that was interrupted before its function was called.
+const ReasonUncalled = "the function was not called: "
+
 // ReasonDismissed is the reason of an owed time that an operator has given up.
 const ReasonDismissed = "an operator dismissed it before it started"
 

@@ -17,6 +17,9 @@ type stored struct {
 	Parked  []storedParked `json:"parked,omitempty"`
 	Noted   Position       `json:"noted,omitzero"`
 
+	Unmarked      []Task `json:"unmarked,omitempty"`
+	UnmarkedAfter uint64 `json:"unmarkedAfter,omitempty"` // the token of the latest run; a run on an earlier release voids Unmarked
+
 	Borrowed uint64 `json:"borrowed,omitempty"` // only the third release uses it; declared so that it is not preserved
 }
 
@@ -48,6 +51,8 @@ func (r *Record) toStored() *stored {
 		switch {
 		case t.Reason == Triggered:
 			s.Trigger = t.ScheduledAt
+		case t.Unmarked:
+			s.Unmarked, s.UnmarkedAfter = append(s.Unmarked, t), r.LatestToken()
 		case follows && t.Reason == Retried:
 			s.Retry = &storedRetry{t.At}
 		case follows && t.Reason == Restart && t.At.Equal(f.Ended):
@@ -88,9 +93,16 @@ func (s *stored) toRecord() *Record {
 	switch {
 	case f == nil || KindOf(*f) != r.Kind:
 	case s.Restart == f.Token && r.Current == nil && r.LastRunFailed():
-		r.Tasks = append(r.Tasks, Task{Restart, f.ScheduledAt, f.Manual, f.Attempt, f.Ended, retryAt})
+		r.Tasks = append(r.Tasks, Task{Restart, f.ScheduledAt, f.Manual, f.Attempt, f.Ended, retryAt, false})
 	case s.Retry != nil:
 		r.Tasks = append(r.Tasks, Task{Reason: Retried, ScheduledAt: f.ScheduledAt, Manual: f.Manual, Attempt: f.Attempt + 1, At: retryAt})
+	}
+	for _, t := range s.Unmarked {
+		isListed := slices.ContainsFunc(r.Unfinished, func(g Range) bool { return g.Spans(t.ScheduledAt) })
+		if s.UnmarkedAfter == r.LatestToken() && !r.IsActive(t.ScheduledAt) && (isListed || r.Dropped > 0) {
+			t.Unmarked = true
+			r.Tasks = append(r.Tasks, t)
+		}
 	}
 	r.Tasks = slices.DeleteFunc(r.Tasks, r.isObsolete)
 	for _, p := range s.Parked {

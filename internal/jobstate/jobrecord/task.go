@@ -11,7 +11,7 @@ const (
 	Triggered = "trigger"   // an operator asked for an extra run
 	Rerun     = "rerun"     // an operator asked for the time again
 	Retried   = "retry"     // an attempt did not succeed
-	Restart   = "restart"   // an orderly shutdown interrupted an attempt
+	Restart   = "restart"   // an orderly shutdown interrupted an attempt, or its function was never called
 )
 
 // Task is a run that waits to start. ScheduledAt identifies its work, and is zero for a start-up task.
@@ -24,6 +24,10 @@ type Task struct {
 
 	// RetryAt is, for a restart, when the next attempt would be due instead. It is zero if no attempt is left.
 	RetryAt time.Time `json:"-"`
+
+	// Unmarked is set for the restart of a time that a caller of lease.Once may run first, and that must not run twice. Releases up to
+	// a80d177e would not check that, so it is stored where they do not look.
+	Unmarked bool `json:"-"`
 }
 
 // IsRequest reports whether t is the first run after an operator's request.
@@ -59,3 +63,13 @@ type Parked struct {
 
 // Size returns the bytes that p counts towards the limit on a job's checkpoints.
 func (p Parked) Size() int { return len(p.Data) + len(p.Version) + 64 }
+
+// LatestToken returns the token of the latest run of a cron job, or 0.
+func (r *Record) LatestToken() (token uint64) {
+	for _, o := range []*Result{r.Current, r.LastSuccess, r.LastFailure} {
+		if o != nil {
+			token = max(token, o.Token)
+		}
+	}
+	return token
+}

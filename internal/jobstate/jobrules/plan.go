@@ -102,6 +102,7 @@ func (c *Change) isTooLate(t jobrecord.Task) bool {
 // dropLateTasks applies CatchUp to the tasks that no pause holds.
 func (c *Change) dropLateTasks() {
 	isLate := func(t jobrecord.Task) bool { return !c.isHeld(t) && c.isTooLate(t) }
+	c.retryUncalled(isLate)
 	c.TooLate = append(c.TooLate, filter(c.Record.Tasks, func(t jobrecord.Task) bool { return !isScheduled(t) && isLate(t) })...)
 	c.dropTasks(c.replica.LateReason(), isLate)
 }

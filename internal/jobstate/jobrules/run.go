@@ -90,12 +90,19 @@ const (
 	Ordinary   Cause = iota
 	ByShutdown       // an orderly shutdown interrupted the run
 	Permanent        // the function failed with an error that no further attempt can fix
+	Uncalled         // the run was interrupted before its function was called
+	Unmarked         // the same, and the mark of lease.Once may lack its time
 )
 
 // End records the outcome of a run, unless it has one.
 func (c *Change) End(result jobrecord.Result, cause Cause) {
+	e := ending{Result: result, at: result.Ended, permanent: cause == Permanent, unmarked: cause == Unmarked}
+	uncalled := cause == Uncalled || cause == Unmarked
+	e.restarts = uncalled || cause == ByShutdown && c.replica.Restartable
 	if c.IsCurrent(result.Token) {
-		c.end(ending{Result: result, at: result.Ended, restarts: cause == ByShutdown && c.replica.Restartable, permanent: cause == Permanent})
+		c.end(e)
+	} else if uncalled {
+		c.restartCrashed(e)
 	}
 }
 
@@ -112,8 +119,8 @@ func (c *Change) Crash(ended time.Time) {
 // ending is an outcome with the facts that decide what follows it.
 type ending struct {
 	jobrecord.Result
-	at                            time.Time // from when the backoff counts
-	restarts, permanent, canceled bool
+	at                                      time.Time // from when the backoff counts
+	restarts, permanent, canceled, unmarked bool
 }
 
 // end replaces the current run by its outcome, and decides whether its work runs again.
@@ -122,6 +129,9 @@ func (c *Change) end(e ending) {
 	control := r.CurrentControl()
 	e.canceled = control != nil && control.Canceled
 	r.Current, r.Control, r.URLs = nil, nil, nil
+	if e.canceled && e.Outcome == jobrecord.Crashed {
+		r.Control = control // for restartCrashed
+	}
 	c.endVersion(e)
 
 	kind := jobrecord.KindOf(e.Result)
@@ -156,6 +166,9 @@ func (c *Change) restartAfter(e ending) jobrecord.Task {
 	restart := jobrecord.Task{Reason: jobrecord.Restart, ScheduledAt: e.ScheduledAt, Manual: e.Manual, Attempt: e.Attempt, At: e.at}
 	if c.hasAttemptAfter(e) {
 		restart.RetryAt = c.attemptAfter(e).At
+	}
+	if c.isAtMostOnce(restart) { // this will be its first call, so CatchUp counts from the scheduled time
+		restart.At, restart.Unmarked = earlier(e.at, e.ScheduledAt.Add(c.replica.Offset)), e.unmarked
 	}
 	return restart
 }

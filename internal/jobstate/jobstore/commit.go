@@ -26,9 +26,6 @@ type Writer struct {
 	// Decode, if not nil, replaces jobrecord.Decode. Commit does not modify its result.
 	Decode func(data []byte) (*jobrecord.Record, error)
 
-	// ReleaseLater, if not nil, receives the grant of the companion lease, and the caller must release it.
-	ReleaseLater func(lease.Grant)
-
 	// MinSize is the least size of the record, even if the quota is full.
 	MinSize int
 
@@ -58,12 +55,8 @@ func (w Writer) Commit(ctx context.Context, change func(*jobrecord.Record) error
 			return data, err
 		}
 	}
-	var locks lease.Store = w.Store
-	if w.ReleaseLater != nil {
-		locks = postponedRelease{w.Store, w.ReleaseLater}
-	}
 	locked := false
-	err = WithLease(ctx, locks, w.Name+jobrecord.Suffix, w.TTL, func(ctx context.Context, g lease.Grant) error {
+	err = WithLease(ctx, w.Store, w.Name+jobrecord.Suffix, w.TTL, func(ctx context.Context, g lease.Grant) error {
 		locked = true
 		companion, err := w.Store.Get(ctx, g.Name)
 		if err != nil {
@@ -128,15 +121,4 @@ func AwaitOtherWriters(ctx context.Context, commit func() error) error {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}
-}
-
-// postponedRelease is a store that only passes on the grant that it is asked to release.
-type postponedRelease struct {
-	lease.Store
-	receive func(lease.Grant)
-}
-
-func (s postponedRelease) Release(_ context.Context, g lease.Grant) error {
-	s.receive(g)
-	return nil
 }

@@ -1,0 +1,58 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// The limits on a runner's concurrent calls to the store, apart from those that keep leases. They leave room for
+// renewals in the connection pool of a SQL store, and in the calls that a node accepts. They also bound what a crash costs.
+const (
+	maxPolledCalls  = 8
+	maxWatchedCalls = 128
+	maxBatchedCalls = 128 // these share statements, and so a few connections
+)
+
+// callTimeout is the timeout of one read or update of a record.
+const callTimeout = 10 * time.Second
+
+// callClass is the priority of a call to the store.
+//
+// A crash loses a run whose start is stored and whose function is not called yet, and repeats one whose outcome is not stored. Both
+// go before any new start, so there are never many more of them than concurrent calls. No class can starve the ordinary calls,
+// because a runner has one poll, and each of the other calls follows an ordinary one.
+type callClass int
+
+// The classes, the most urgent first.
+const (
+	pollCall     callClass = iota // reads all records, which shows cancellations and saves futile starts
+	startCall                     // completes the start of a run whose lease is held
+	outcomeCall                   // stores the outcome of a run
+	registerCall                  // writes a definition that a read has just found missing, before other replicas do the same
+	ordinaryCall                  // everything else, such as competing for a run or saving a checkpoint
+)
+
+// scheduler admits a limited number of calls to the store, by class and then in the order of their arrival.
+type scheduler struct{ gate *gate }
+
+func newScheduler(limit int) scheduler { return scheduler{newGate(limit)} }
+
+// admit waits for a permit, and returns an idempotent function that gives it back. It returns nil if ctx ends first.
+func (s scheduler) admit(ctx context.Context, class callClass) (leave func()) {
+	return s.gate.enter(ctx, int64(class), nil)
+}
+
+// call makes one request, or a few that belong together.
+func (s scheduler) call(ctx context.Context, class callClass, f func(context.Context) error) error {
+	leave := s.admit(ctx, class)
+	if leave == nil {
+		return fmt.Errorf("%w: %w", lease.ErrUnavailable, context.Cause(ctx))
+	}
+	defer leave()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return onNewStack(func() error { return f(ctx) })
+}
