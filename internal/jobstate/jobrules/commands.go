@@ -71,11 +71,17 @@ func (c *Change) Cancel() error {
 	default:
 		c.dropTasks("", cancelable)
 	}
+	c.withdrawRanges()
+	return nil
+}
+
+// withdrawRanges ends the backfills, and the reruns of unfinished ranges.
+func (c *Change) withdrawRanges() {
+	r := c.Record
 	for _, g := range r.TakeUnfinished(time.Time{}, endOfTime) {
 		g.Rerun = time.Time{}
 		r.AddUnfinished(g)
 	}
 	r.Backfill = nil
 	c.prunePeriods()
-	return nil
 }
