@@ -17,7 +17,7 @@ import (
 
 // BenchmarkEmbedding compares the three services in testdata: a plain HTTP server, that server with an embedded node,
 // and that server with a client. The last two each hold one lease. It reports the size of each binary, the median
-// resident memory, and the median time from the start of a process to its first grant. For a node, that time is
+// anonymous memory, and the median time from the start of a process to its first grant. For a node, that time is
 // measured on the last of the three processes that form a new cluster.
 func BenchmarkEmbedding(b *testing.B) {
 	bin := b.TempDir()
@@ -66,10 +66,10 @@ func measureServices(b *testing.B, bin string, record func(unit string, value fl
 	plain.awaitRunning()
 
 	<-time.After(5 * time.Second)
-	record("plain-resident-MB", plain.residentMB())
-	record("client-resident-MB", client.residentMB())
+	record("plain-anonymous-MB", plain.anonymousMB())
+	record("client-anonymous-MB", client.anonymousMB())
 	for _, n := range nodes {
-		record("node-resident-MB", n.residentMB())
+		record("node-anonymous-MB", n.anonymousMB())
 	}
 }
 
@@ -93,15 +93,15 @@ func (p *serviceProcess) awaitRunning() float64 {
 	return time.Since(p.startedAt).Seconds() * 1000
 }
 
-// residentMB returns the resident memory in MB, including the pages of the binary.
-func (p *serviceProcess) residentMB() float64 {
-	var size, resident int
+// anonymousMB returns the resident memory in MB, without mapped files, which the kernel can reclaim.
+func (p *serviceProcess) anonymousMB() float64 {
+	var size, resident, mapped int
 	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	if err == nil {
-		_, err = fmt.Sscan(string(statm), &size, &resident)
+		_, err = fmt.Sscan(string(statm), &size, &resident, &mapped)
 	}
 	if err != nil {
 		p.tb.Fatal(err)
 	}
-	return float64(resident*os.Getpagesize()) / 1e6
+	return float64((resident-mapped)*os.Getpagesize()) / 1e6
 }

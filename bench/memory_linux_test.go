@@ -14,15 +14,16 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 )
 
-// BenchmarkDueMemory reports the peak resident memory of a process whose only node runs 5,000 empty jobs with full histories, all due
+// BenchmarkDueMemory reports the peak anonymous memory of a process whose only node runs 5,000 empty jobs with full histories, all due
 // in the same second. Run it with -benchtime 1x, and with the GOMEMLIMIT in question.
 func BenchmarkDueMemory(b *testing.B) {
 	for b.Loop() {
 		debug.FreeOSMemory()
 		c := openClusterAt(b, raftlease.Open, loopback.Addr(b))
-		c.must(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)) // resets the peak
-		storeFullRecords(c)
 		ctx, cancel := context.WithCancel(b.Context())
+		peakKiB := make(chan float64, 1)
+		go func() { peakKiB <- samplePeakMemory(ctx, b) }()
+		storeFullRecords(c)
 		var starts atomic.Int64
 		first := time.Now().Truncate(time.Second).Add(duePeriod)
 		scheduleWithRunner(ctx, &countingNode{c.nodes[0], b, new(atomic.Int64)}, first, func(time.Time) {
@@ -31,14 +32,27 @@ func BenchmarkDueMemory(b *testing.B) {
 			}
 		})
 		cancel()
-		status, err := os.ReadFile("/proc/self/status")
-		c.must(err)
-		_, peak, _ := strings.Cut(string(status), "VmHWM:")
-		var kib float64
-		_, err = fmt.Sscan(peak, &kib)
-		c.must(err)
-		b.ReportMetric(kib/1024, "peak-MiB")
+		b.ReportMetric(<-peakKiB/1024, "peak-MiB")
 		c.must(c.nodes[0].Close())
 	}
 	b.ReportMetric(0, "ns/op")
+}
+
+// samplePeakMemory returns the most anonymous memory that the process has until ctx ends. The kernel's own peak includes
+// mapped files, which it can reclaim.
+func samplePeakMemory(ctx context.Context, b *testing.B) (peakKiB float64) {
+	for tick := time.Tick(10 * time.Millisecond); ctx.Err() == nil; <-tick {
+		var kib float64
+		status, err := os.ReadFile("/proc/self/status")
+		if err == nil {
+			_, value, _ := strings.Cut(string(status), "RssAnon:")
+			_, err = fmt.Sscan(value, &kib)
+		}
+		if err != nil {
+			b.Error(err)
+			break
+		}
+		peakKiB = max(peakKiB, kib)
+	}
+	return peakKiB
 }

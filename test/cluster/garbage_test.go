@@ -23,7 +23,7 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	lead := b.Nodes[before.Leader]
-	fds, memory := openFileCount(lead), residentBytes(lead)
+	fds, memory := openFileCount(lead), anonymousBytes(lead)
 	ctx, stop := context.WithCancel(context.Background())
 	var slowSenders sync.WaitGroup
 	for _, payload := range garbagePayloads[1:] {
@@ -35,7 +35,7 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 			t.Errorf("acquire: %v", err)
 		}
 	}
-	peakFDs, peakMemory := openFileCount(lead), residentBytes(lead)
+	peakFDs, peakMemory := openFileCount(lead), anonymousBytes(lead)
 	closeConns()
 	stop()
 	slowSenders.Wait()
@@ -47,7 +47,7 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	if peakMemory > memory+256<<20 {
 		t.Errorf("memory went from %d to %d MiB", memory>>20, peakMemory>>20)
 	}
-	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, openFileCount(lead), memory>>20, peakMemory>>20, residentBytes(lead)>>20)
+	t.Logf("file descriptors %d, %d, %d; memory %d, %d, %d MiB", fds, peakFDs, openFileCount(lead), memory>>20, peakMemory>>20, anonymousBytes(lead)>>20)
 }
 
 // openFileCount returns the number of the process's open file descriptors.
@@ -56,12 +56,12 @@ func openFileCount(p *process.Process) int {
 	return len(open)
 }
 
-// residentBytes returns the resident memory of the process.
-func residentBytes(p *process.Process) int64 {
-	var size, resident int64
+// anonymousBytes returns the resident memory of the process without mapped files, which the kernel can reclaim.
+func anonymousBytes(p *process.Process) int64 {
+	var size, resident, mapped int64
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
-	_, _ = fmt.Sscan(string(b), &size, &resident)
-	return resident * int64(os.Getpagesize())
+	_, _ = fmt.Sscan(string(b), &size, &resident, &mapped)
+	return (resident - mapped) * int64(os.Getpagesize())
 }
 
 // garbagePayloads are the first bytes of invalid connections.

@@ -272,11 +272,7 @@ func (t *table) commit(changes Records) (err error) {
 	if err := t.applyChanges(tx, changes); err != nil {
 		return errors.Join(err, tx.Rollback())
 	}
-	if err := tx.Commit(); err != nil {
-		return err
-	}
-	unmapPages(t.db)
-	return nil
+	return tx.Commit()
 }
 
 func (t *table) applyChanges(tx *bbolt.Tx, changes Records) error {
