@@ -122,3 +122,27 @@ func BenchmarkRun_ContextErr(b *testing.B) {
 		b.Error(err)
 	}
 }
+
+// Another goroutine notices first that the outer lease has expired. Err of the inner context must not return nil while that
+// cancellation is on its way. The many derived contexts only widen the race.
+func TestRun_InnerErrDuringTheOuterCancellation(t *testing.T) {
+	for i := 0; i < 150 && !t.Failed(); i++ {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+			_ = lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(outer context.Context, g lease.Grant) error {
+				for range 2000 {
+					_, cancel := context.WithCancel(outer)
+					defer cancel()
+				}
+				return lease.Run(outer, s, lease.Job{Name: "y", TTL: 10 * ttl}, func(inner context.Context, _ lease.Grant) error {
+					s.clock.jump(ttl, ttl)
+					go g.Check()
+					<-outer.Done()
+					if inner.Err() == nil {
+						t.Error("Err is nil after the deadline of the outer lease")
+					}
+					return nil
+				})
+			})
+		})
+	}
+}

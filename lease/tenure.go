@@ -40,8 +40,14 @@ func (t *tenure) jobGrant() Grant {
 // depend on the renewer's timer (G4). ctx is the context that t.cancel cancels, and parent is its parent.
 func (t *tenure) jobContext(ctx, parent context.Context) context.Context {
 	return wait.WithCheck(ctx, func() error {
-		// The parent may belong to another tenure, as in RunAll. Its Err then checks that deadline and cancels ctx.
+		// The parent may belong to another tenure, as in RunAll. Its Err then checks that deadline. If another goroutine
+		// has canceled the parent, that cancellation may still be on its way to ctx. Waiting for it preserves its error.
 		_ = parent.Err()
+		select {
+		case <-parent.Done():
+			<-ctx.Done()
+		default:
+		}
 		return t.check()
 	})
 }
