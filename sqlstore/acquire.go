@@ -34,7 +34,7 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 		}
 		var token uint64
 		var sendTime lease.Anchor
-		err = c.retry(ctx, effectWrite, func(ctx context.Context) error {
+		err = c.retryWrite(ctx, func(ctx context.Context) (bool, error) {
 			sendTime = lease.AnchorOn(c.config.Holder)
 			text, args := c.grantStatement(name, owner, ttl, seen)
 			batched, err := c.tryBatch(ctx, c.batcher.writes[text], args, func() error {
@@ -46,7 +46,7 @@ func (c *call) acquire(ctx context.Context, name, owner string, ttl time.Duratio
 			if batched != nil {
 				token = uint64(batched.token)
 			}
-			return err
+			return token != 0, err
 		})
 		switch {
 		case err != nil:

@@ -44,15 +44,15 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 			return nil, err
 		}
 		var grants []lease.Grant
-		err := c.retry(ctx, effectWrite, func(ctx context.Context) error {
+		err := c.retryWrite(ctx, func(ctx context.Context) (bool, error) {
 			err := c.withSession(ctx, transactionAccess, func(in session) (err error) {
 				grants, err = c.tryGrantAll(ctx, in, names, owner, ttl, seen)
 				return err
 			})
 			if errors.Is(err, errPreconditionFailed) {
-				return nil
+				return false, nil
 			}
-			return err
+			return err == nil, err
 		})
 		switch {
 		case err != nil:

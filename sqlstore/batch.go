@@ -94,7 +94,7 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 		}
 		if r.err != nil {
 			c.noteFailure(kind.effect, r.err)
-			if errors.Is(r.err, lease.ErrClosed) {
+			if errors.Is(r.err, lease.ErrClosed) || isSealed(r.err) {
 				return nil, r.err
 			}
 			if errors.As(r.err, new(notSentError)) {

@@ -71,7 +71,7 @@ func (c *call) updateLiveGrant(ctx context.Context, g lease.Grant, sendTime *lea
 // writeWithRetries executes a write and reports whether it changed a row. If sendTime is not nil, *sendTime is set to
 // the current time before each attempt.
 func (c *call) writeWithRetries(ctx context.Context, sendTime *lease.Anchor, text string, args ...any) (changed bool, err error) {
-	err = c.retry(ctx, effectWrite, func(ctx context.Context) error {
+	err = c.retryWrite(ctx, func(ctx context.Context) (bool, error) {
 		if sendTime != nil {
 			*sendTime = lease.AnchorOn(c.config.Holder)
 		}
@@ -82,7 +82,7 @@ func (c *call) writeWithRetries(ctx context.Context, sendTime *lease.Anchor, tex
 		if batched != nil {
 			changed = batched.token != 0
 		}
-		return err
+		return changed, err
 	})
 	return changed, err
 }

@@ -217,3 +217,18 @@ func TestSharedPool_IsNamedWhenItIsFull(t *testing.T) {
 		}
 	})
 }
+
+func TestPool_ConnectThatUsesUpTheTimeNamesConnectTimeout(t *testing.T) {
+	for delay, want := range map[time.Duration]bool{time.Second: false, DefaultTimeout: true} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &fakeDB{onConnect: func() error {
+				time.Sleep(delay)
+				return errors.New("dial: i/o timeout")
+			}}
+			_, err := db.newStore(t, Postgres, Config{}).Get(bg, "job")
+			if !errors.Is(err, lease.ErrUnavailable) || strings.Contains(err.Error(), "connect_timeout") != want {
+				t.Errorf("after %v: error %v, want lease.ErrUnavailable, with the advice: %t", delay, err, want)
+			}
+		})
+	}
+}

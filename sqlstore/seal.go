@@ -37,7 +37,7 @@ func (s *Store) Seal(ctx context.Context) error {
 }
 
 // Unseal undoes [Store.Seal], and needs the same privileges. Processes that are still running on
-// the table resume their work at once. It is idempotent.
+// the table succeed with their next write. It is idempotent.
 func (s *Store) Unseal(ctx context.Context) error {
 	if err := s.setSeal(ctx, false); err != nil {
 		return fmt.Errorf("unseal table %s: %w", s.table.quoted, err)
@@ -145,9 +145,11 @@ func (s *Store) tryInsert(ctx context.Context) error {
 	})
 }
 
+func isSealed(err error) bool { return err != nil && strings.Contains(err.Error(), sealMarker) }
+
 // markSealed wraps err in ErrSealed if the seal has caused it.
 func markSealed(err error) error {
-	if errors.Is(err, ErrSealed) || !strings.Contains(err.Error(), sealMarker) {
+	if errors.Is(err, ErrSealed) || !isSealed(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrSealed, err)

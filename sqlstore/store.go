@@ -22,6 +22,7 @@ type Store struct {
 	config     Config // with defaults
 	listener   releaseListener
 	batcher    *batcher
+	seal       sealBackoff
 	dataOffer
 
 	lifetime context.Context // canceled by Close

@@ -158,7 +158,7 @@ func (c *call) readKeys(ctx context.Context, t *table, query func(schema, table,
 // explainRejection checks whether a defect of table t may have caused the database to reject a statement with err. If
 // so, it returns an ErrUnsafeTable that describes the defect. Otherwise it returns err.
 func (c *call) explainRejection(ctx context.Context, t *table, err error) error {
-	if !c.isRejected(err) || c.isMissingTable(err) {
+	if !c.isRejected(err) || c.isMissingTable(err) || isSealed(err) {
 		return err
 	}
 	if defect := c.verifyTable(ctx, t); errors.Is(defect, ErrUnsafeTable) {

@@ -11,9 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
-
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
@@ -162,7 +159,10 @@ func TestBatch_GrantsEachLeaseOnce(t *testing.T) {
 
 // Fenced transactions outlast the grants of more leases than the pool has connections. Those leases wait, and no others.
 func TestBatch_LockedRowsDelayNoOthers(t *testing.T) {
-	d := openPostgres(t)
+	forEachPostgresDriver(t, testLockedRowsDelayNoOthers)
+}
+
+func testLockedRowsDelayNoOthers(t *testing.T, d database) {
 	s := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{Timeout: time.Hour})
 	tx, locked := d.begin(t), numbered("locked/", 40)
 	for _, name := range locked {
@@ -189,8 +189,9 @@ func TestBatch_LockedRowsDelayNoOthers(t *testing.T) {
 }
 
 // One name is rejected by a trigger, and an open transaction has inserted another.
-func TestBatch_BadRowsFailAlone(t *testing.T) {
-	d := openPostgres(t)
+func TestBatch_BadRowsFailAlone(t *testing.T) { forEachPostgresDriver(t, testBadRowsFailAlone) }
+
+func testBadRowsFailAlone(t *testing.T, d database) {
 	s := d.newStoreWithConfig(t, sqlstore.Config{Timeout: time.Hour})
 	d.addTrigger(t, "IF NEW.name = 'job/7' THEN RAISE 'not this one'; END IF")
 	tx := d.begin(t)
@@ -246,17 +247,16 @@ func (c *resettingConn) Read(p []byte) (int, error) {
 }
 
 // The server executes every batch write, and no response arrives. Only an update cannot find out that it has succeeded.
-func TestBatch_LostResponses(t *testing.T) {
-	d := openPostgres(t)
-	config, err := pgx.ParseConfig(d.dsn + " default_query_exec_mode=exec")
-	must(t, err)
+func TestBatch_LostResponses(t *testing.T) { forEachPostgresDriver(t, testLostResponses) }
+
+func testLostResponses(t *testing.T, d database) {
+	// Each driver then sends a statement and its arguments in one write.
+	d.dsn += map[string]string{"pgx": " default_query_exec_mode=exec", "postgres": " binary_parameters=yes"}[d.driver]
 	var losses atomic.Int64
-	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+	pool := d.newPoolWithDialer(t, func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, address)
 		return &resettingConn{Conn: c, losses: &losses}, err
-	}
-	pool := stdlib.OpenDB(*config)
-	defer pool.Close()
+	})
 	s := d.newStoreOnPool(t, pool, sqlstore.Config{})
 	losses.Store(1 << 30)
 	must(t, concurrently(numbered("job/", 20), func(name string) error {
@@ -275,22 +275,51 @@ func TestBatch_LostResponses(t *testing.T) {
 	}
 }
 
-// The pool's connection goes silent, as after a failover. A single statement would wait for Config.Timeout.
-func TestBatch_LeavesASilentConnection(t *testing.T) {
-	d := openPostgres(t)
-	config, err := pgx.ParseConfig(d.dsn)
-	must(t, err)
-	var silent atomic.Bool
-	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, network, address)
-		if silent.Load() {
-			return c, err
+// Batches hang on connections that have gone silent, as after a failover. Later calls pass them, and Close does not wait.
+func TestBatch_PassesSilentConnections(t *testing.T) {
+	forEachPostgresDriver(t, func(t *testing.T, d database) {
+		var silent atomic.Bool
+		pool := d.newPoolWithDialer(t, func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err != nil || silent.Load() {
+				return c, err
+			}
+			context.AfterFunc(t.Context(), func() { c.Close() })
+			return silencedConn{c, &silent}, nil
+		})
+		s := d.newStoreOnPool(t, pool, sqlstore.Config{Timeout: time.Hour})
+		first, err := pool.Conn(bg)
+		must(t, err)
+		must(t, errors.Join(pool.Ping(), first.Close())) // leaves two idle connections
+		silent.Store(true)
+		var hanging sync.WaitGroup
+		for i := range 2 {
+			hanging.Go(func() { _, _ = s.Get(batching, "unlucky") })
+			eventually(t, "a batch on a silent connection", func() bool { return pool.Stats().InUse > i })
 		}
-		return silencedConn{c, &silent}, err
-	}
-	pool := stdlib.OpenDB(*config)
-	defer pool.Close()
-	s := d.newStoreOnPool(t, pool, sqlstore.Config{Timeout: time.Hour})
-	silent.Store(true)
-	must(t, concurrently(numbered("job/", 20), func(name string) error { return useLease(s, name) }))
+		must(t, concurrently(numbered("job/", 20), func(name string) error { return useLease(s, name) }))
+		must(t, s.Close())
+		hanging.Wait()
+	})
+}
+
+// A connect takes 2.2 s, as behind a silent first host, and so does a write, as with a lagging standby. Neither is repeated.
+func TestBatch_AwaitsASlowServer(t *testing.T) {
+	forEachPostgresDriver(t, func(t *testing.T, d database) {
+		t.Parallel()
+		g := acquire(t, d.newStore(t), "job", "a", time.Hour)
+		d.addTrigger(t, "PERFORM pg_sleep(2.2)")
+		var dials atomic.Int64
+		pool := d.newPoolWithDialer(t, func(ctx context.Context, network, address string) (net.Conn, error) {
+			dials.Add(1)
+			time.Sleep(2200 * time.Millisecond)
+			return new(net.Dialer).DialContext(ctx, network, address)
+		})
+		s, err := sqlstore.Config{Table: d.table, Timeout: time.Hour}.Open(pool, d.dialect)
+		must(t, err)
+		must(t, s.Put(batching, g, []byte("x")))
+		if n := dials.Load(); n != 1 {
+			t.Errorf("the call opened %d connections, want 1", n)
+		}
+	})
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/fence"
@@ -106,19 +104,18 @@ func checkSwitchover(t *testing.T, db *sql.DB, d sqlstore.Dialect, name *switcha
 	}
 }
 
-func TestFailover_PostgresSwitchover(t *testing.T) {
+func TestFailover_PostgresSwitchover(t *testing.T) { forEachPostgresDriver(t, testPostgresSwitchover) }
+
+func testPostgresSwitchover(t *testing.T, d database) {
 	primary, standby := startPrimaryAndStandby(t)
 	var name switchableDialer
-	config, err := pgx.ParseConfig(primary.DSN)
-	must(t, err)
-	config.DialFunc = name.dial
-	db := stdlib.OpenDB(*config)
-	defer db.Close()
+	d.dsn = primary.DSN
+	db := d.newPoolWithDialer(t, name.dial)
 	checkSwitchover(t, db, sqlstore.Postgres, &name, filepath.Join(standby.Dir, postgresSocket), filepath.Join(primary.Dir, postgresSocket))
 
 	t.Run("the documented DSN skips the standby", func(t *testing.T) {
 		dsn := servers.PostgresAt(standby.Dir+","+primary.Dir) + " target_session_attrs=read-write connect_timeout=30"
-		acquire(t, open(t, sqlstore.Postgres, "pgx", dsn, sqlstore.DefaultTable).newStore(t), "other", "a", time.Minute)
+		acquire(t, open(t, sqlstore.Postgres, d.driver, dsn, sqlstore.DefaultTable).newStore(t), "other", "a", time.Minute)
 	})
 }
 
