@@ -4,8 +4,20 @@
 //
 // A run is derived from its seed, which determines the kinds of faults, when and where they occur, and what the
 // holders do. The last faults are held for a while, with a majority connected. Then all faults are repaired, and the
-// cluster must make progress. Package oracle checks what holders and callers observed. Raft's invariants are checked at
-// every disk write and every applied entry, and the availability guarantee after every fault.
+// cluster must make progress. Package oracle checks what holders and callers observed. Each run requires that:
+//
+//   - no two holders overlap on the reference clock, and tokens increase;
+//   - a grant that has failed Check never passes it again;
+//   - each name's history is linearizable, as checked by Porcupine;
+//   - whenever the conditions of G9 hold, the majority grants a lease on each of its nodes within the bound;
+//   - some node obtains a grant while the faults are held;
+//   - every call returns soon after its context ends;
+//   - replicas have the same state after every entry, and their logs satisfy Raft's invariants after every write;
+//   - the cluster record covers the final tokens and TTLs;
+//   - no goroutine leaks.
+//
+// The suite fails if the conditions of a bound never lasted as long as that bound. The simulation avoids the known ways
+// to get a second cluster (docs/design/lifecycle.md). Its scheduling delay slows messages and disk writes, but not timers.
 //
 // The simulation uses these terms:
 //
