@@ -36,12 +36,12 @@ func Get(ctx context.Context, store Store, name string) (Status, error) {
 	}
 	statuses, err := listStatuses(ctx, store, name, func(other string) bool { return other == name })
 	if err == nil && len(statuses) == 0 {
-		err = notFoundError{}
+		err = notFoundError{removed: record != nil && !record.Removed.IsZero()}
 	}
 	if err != nil {
 		return Status{}, fmt.Errorf("get job %q: %w", name, err)
 	}
-	status := statuses[0]
+	status := jobrecord.WithPeriods(statuses[0], parseEachOnce())
 	if record != nil && !status.Next.IsZero() {
 		schedule, offset := operator.RecordedSchedule(record), record.Offset()
 		for t := status.Next.Add(-offset); !t.IsZero() && len(status.Upcoming) < 3; t = schedule(t) {
@@ -139,7 +139,13 @@ func existingRecord(ctx context.Context, store Store, name string) (*jobrecord.R
 
 // notFoundError matches lease.ErrNotFound but has its own text. The text of lease.ErrNotFound would be misleading if an
 // ordinary lease with the job's name exists.
-type notFoundError struct{}
+type notFoundError struct{ removed bool }
 
-func (notFoundError) Error() string        { return "no runner has registered a job with this name" }
+func (e notFoundError) Error() string {
+	if e.removed {
+		return "the job was removed"
+	}
+	return "no runner has registered a job with this name"
+}
+
 func (notFoundError) Is(target error) bool { return target == lease.ErrNotFound }

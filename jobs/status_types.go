@@ -12,6 +12,7 @@ import "github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 //	Holder   string   // the owner of the job's lease; empty for shards
 //	URL      string   // the holder's Config.URL
 //	Conflict string   // another definition of the job, if replicas have disagreed for ten minutes or more
+//	Removed  bool     // the job was removed, and is listed only until its run ends
 //
 //	Schedule     string      // the cron expression
 //	Zone         string      // its time zone
@@ -21,13 +22,20 @@ import "github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 //	Upcoming     []time.Time // Next and the two times after it; only in a result of Get
 //	RetryAt      time.Time   // when the next attempt or restart is due
 //	Triggered    bool        // a run that an operator has requested has not started yet
+//	Requested    int         // the number of times that wait to run at an operator's request, even during a pause
+//	Blocking     bool        // a due time has waited for the run in progress for over a minute
 //	Restarting   bool        // a run that a shutdown has interrupted waits for its restart
 //	PausedSince  time.Time
 //	PausedUntil  time.Time   // zero if the pause has no limit
 //
 //	Owed              []Range // the missed times that EveryTime will run, and the rest of each backfill; the oldest first
-//	Unfinished        []Range // the times that have an outcome but no success; at most 100 ranges, the oldest first
+//	Expired           []Range // the missed times that are older than CatchUp, and will become unfinished
+//	Unfinished        []Range // the times that have an outcome but no success, and are not dismissed; at most 100 ranges, the oldest first
 //	UnfinishedDropped int     // the number of such times for which the record had no room
+//
+//	// The start of the period of a scheduled time, where the record tells it. List has the stored periods. Get adds
+//	// those that follow from Recent, and that of the first time of each range.
+//	PeriodStarts map[time.Time]time.Time
 //
 //	Shards     int
 //	ShardsHeld int

@@ -76,6 +76,14 @@ type Status struct {
 	UnfinishedDropped int     `json:"unfinishedDropped,omitempty"` // the number of such times for which the record had no room
 	Owed              []Range `json:"owed,omitempty"`              // the missed times that EveryTime will run, and those of backfills; the oldest first
 
+	Expired   []Range `json:"expired,omitempty"`   // the missed times that are older than CatchUp, and will become unfinished
+	Requested int     `json:"requested,omitempty"` // the number of times that wait to run at an operator's request, even during a pause
+	Blocking  bool    `json:"blocking,omitempty"`  // a due time has waited for the run in progress for longer than OverdueAfter
+	Removed   bool    `json:"removed,omitempty"`   // the job was removed, and is listed only until its run ends
+
+	// PeriodStarts maps a scheduled time in UTC to the start of its period, where the record tells it. See WithPeriods.
+	PeriodStarts map[time.Time]time.Time `json:"periodStarts,omitempty"`
+
 	Triggered   bool      `json:"triggered,omitempty"`  // a requested run has not started yet
 	Restarting  bool      `json:"restarting,omitempty"` // a run that a shutdown has interrupted waits for its restart
 	PausedSince time.Time `json:"pausedSince,omitzero"` // zero unless the job is paused

@@ -98,9 +98,10 @@ func (d *reader) deriveStatus(name string, r *jobrecord.Record) jobrecord.Status
 		v.ShardsHeld = countHeld(leases, jobrecord.ShardPrefix(name))
 	case jobrecord.KindCron:
 		v.EveryTime, v.Unfinished, v.UnfinishedDropped, v.Owed = r.EveryTime, r.Unfinished, r.Dropped, d.owedTimes(r)
+		v.Expired, v.Requested, v.PeriodStarts = d.expiredTimes(r, v.Owed), v.countRequested(), v.storedPeriodStarts()
 	}
 	v.addWaitingRuns()
-	v.State = v.state()
+	v.State, v.Blocking, v.Removed = v.state(), v.isBlocking(), !r.Removed.IsZero()
 	v.Problems = jobrecord.Problems(v.Status)
 	if v.hidesFailure() {
 		v.Problems = slices.Insert(v.Problems, 0, r.Failing.State)

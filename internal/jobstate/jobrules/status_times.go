@@ -1,0 +1,56 @@
+package jobrules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+)
+
+// expiredTimes returns Status.Expired: the times that were already owed one CatchUp ago.
+func (d *reader) expiredTimes(r *jobrecord.Record, owed []jobrecord.Range) []jobrecord.Range {
+	if !r.EveryTime || r.CatchUp() == 0 {
+		return nil
+	}
+	then, unlimited := *d, *r
+	then.now, unlimited.CatchUpMillis, unlimited.Backfill = d.now.Add(-r.CatchUp()-1), 0, nil
+	missed := then.owedTimes(&unlimited)
+	missed = unlimited.Take(&missed, time.Time{}, then.now.Add(-r.Offset()))
+	// A reader that cannot evaluate the schedule knows only the next time, and lists it as owed.
+	return filter(missed, func(g jobrecord.Range) bool { return !slices.Contains(owed, g) })
+}
+
+// storedPeriodStarts returns the periods that the record stores, and that of its next time if it has passed.
+func (v *view) storedPeriodStarts() map[time.Time]time.Time {
+	r, starts := v.record, map[time.Time]time.Time{}
+	if isBy(r.Next, v.now) && isBy(r.PeriodEnd, r.Next.Add(-1)) {
+		starts[r.Next.UTC()] = r.PeriodEnd
+	}
+	for _, p := range r.Periods {
+		starts[p.End.UTC()] = p.Start
+	}
+	return starts
+}
+
+// countRequested returns Status.Requested. A time counts once, however many requests have it.
+func (v *view) countRequested() int {
+	r, scratch := v.record, jobrecord.Record{Parse: v.record.Parse}
+	ranges := filter(r.Unfinished, jobrecord.Range.IsRequested)
+	if r.Current != nil {
+		scratch.Take(&ranges, r.Current.ScheduledAt, r.Current.ScheduledAt)
+	}
+	for _, g := range r.Backfill {
+		overlap := scratch.Take(&ranges, g.From, g.Through)
+		ofOtherSchedules := filter(overlap, func(o jobrecord.Range) bool { return !r.Contains(g, o.From) })
+		ranges = append(append(ranges, ofOtherSchedules...), g)
+	}
+	single := filter(r.Tasks, func(t jobrecord.Task) bool {
+		return t.Manual && !slices.ContainsFunc(ranges, func(g jobrecord.Range) bool { return r.Contains(g, t.ScheduledAt) })
+	})
+	return jobrecord.CountTimes(ranges) + len(single)
+}
+
+// isBlocking returns Status.Blocking.
+func (v *view) isBlocking() bool {
+	return v.Current != nil && !v.Next.IsZero() && v.PausedSince.IsZero() && v.isLate(later(v.Next, v.Current.Started))
+}
