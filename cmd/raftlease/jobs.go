@@ -35,16 +35,17 @@ func (c *cli) jobsCommand() *cobra.Command {
 state is the first that applies:
 
 ` + states.String() + `
-A scheduled time is unfinished if it has an outcome but no success. That is the
-problem "unfinished" in a job with --every-time, once no attempt is left. A time
-is owed if it will run and has not started: a job with --every-time has missed
-it, or a backfill includes it.
+A time is unfinished if it has an outcome other than success, and is not
+dismissed. That is the problem "unfinished" in a job with --every-time, once no
+attempt is left. A time is owed if the job will still start it by itself, because
+of --every-time or a backfill. A missed time that is older than --catch-up is
+expired, and becomes unfinished when the job goes on.
 
 --prefix and --state select many jobs. --state also matches the problems
 unfinished and conflict. --state owed matches a cron job with an owed time, a
 requested run or a further attempt. --timeout then applies to each job. If a
 change fails for some jobs, the command reports each and exits with 1. Repeating
-it never reruns a time that has succeeded.
+it never reruns a time whose latest run has succeeded.
 
 With access rules, list and show need the right to read the job's name, and the
 other commands need the right to hold it.`,
@@ -115,7 +116,10 @@ func (c *cli) jobsShowCommand() *cobra.Command {
 		Long: `Shows the state of the job NAME, its next three times, its unfinished and owed
 times, and its recent runs, the newest first. It summarizes a long list of
 times, which -o json has in full. The times of a cron job are in its time zone,
-and those of other jobs are local.`,
+and those of other jobs are local.
+
+A run covers the period up to its scheduled time. PERIOD FROM is the start of
+that period, or "-" if the job's record does not tell it.`,
 		Example: "  raftlease jobs show nightly",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {

@@ -46,7 +46,7 @@ type bulkResult struct {
 	Name    string         `json:"name"`
 	Changed bool           `json:"changed"`
 	Times   int            `json:"times,omitempty"`
-	Ranges  []jobs.Range   `json:"ranges,omitempty"` // the times, in a dry run
+	Ranges  []jobs.Range   `json:"ranges,omitempty"` // the times
 	Error   map[string]any `json:"error,omitempty"`
 
 	err        error
@@ -151,9 +151,9 @@ func (c *cli) applyToEach(ctx context.Context, backend store, b bulkChange, sele
 		if b.repair != nil {
 			r.Times = n
 		}
-		if b.repair != nil && b.dryRun && r.Changed {
+		if b.repair != nil && r.Changed {
 			r.Ranges = b.repair.selectTimes(job)
-			r.rangesText = jobview.DescribeRanges(r.Ranges, job)
+			r.rangesText = jobview.DescribeRanges(r.Ranges, job) + "." + describeCoverage(r.Ranges, job)
 		}
 		finished <- r
 	}
@@ -208,13 +208,15 @@ func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, 
 	switch {
 	case selected == 0:
 		message = "Nothing was changed." + note
+	case changed+failed == 0 && len(results) == selected && b.repair != nil && b.repair.flags.hasBounds():
+		message = fmt.Sprintf("Nothing was changed, because that matches %s in %s.%s", b.repair.describeCount(0), text.Plural(selected, "selected job"), note)
 	case changed+failed == 0 && len(results) == selected:
 		message = fmt.Sprintf("Nothing was changed, because there was nothing to do in %s.%s", text.Plural(selected, "selected job"), note)
 	case b.dryRun:
 		message = dryRunPreface + "act on " + scope + "." + note
 	}
 	err := c.showWrapped(map[string]any{"message": message, "dryRun": b.dryRun, "selected": selected, "jobs": results}, func(w io.Writer) {
-		if b.dryRun {
+		if b.dryRun || b.repair != nil {
 			fmt.Fprint(w, rows.String())
 		}
 		fmt.Fprintln(w, message)
@@ -225,13 +227,13 @@ func (c *cli) showBulkResults(b bulkChange, results []bulkResult, selected int, 
 	return err
 }
 
-// describeRow returns the row of a job in the output of a dry run.
+// describeRow returns the row of a job in the output of a dry run or a repair.
 func (b bulkChange) describeRow(r bulkResult) string {
 	row := text.EscapeLine(r.Name)
 	if r.Times > 0 {
 		row += "\t" + b.repair.describeCount(r.Times)
 	}
-	if r.rangesText != "" {
+	if len(r.Ranges) > 0 {
 		row += ": " + r.rangesText
 	}
 	return row

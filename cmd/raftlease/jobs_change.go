@@ -44,7 +44,8 @@ pause survives restarts. Pausing again replaces the time limit.
 Loops and shards are stopped, but the command does not wait for that. A run of a
 cron job or a start-up task may finish. Scheduled times during the pause are
 recorded as skipped, and run later only through "raftlease jobs rerun". A job
-with --every-time runs them after the pause, within its --catch-up.`,
+with --every-time runs them after the pause, within its --catch-up. Triggers,
+reruns and backfills go on during a pause; "raftlease jobs cancel" ends them.`,
 		Example: "  raftlease jobs pause nightly --for 2h",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -70,9 +71,16 @@ with --every-time runs them after the pause, within its --catch-up.`,
 		case job.Kind == jobrecord.KindStartup:
 			message += " Replicas with a new version of this start-up task wait until then."
 		}
-		return message, jobs.Pause(ctx, backend, job.Name, limit)
+		return message + jobview.DescribeRequested(job.Requested), jobs.Pause(ctx, backend, job.Name, limit)
 	})
-	return c.addBulkForm(cmd, bulkChange{done: "Paused", apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
+	noteRequested := func(selected []jobs.Status, _ []string) (string, error) {
+		n := 0
+		for _, job := range selected {
+			n += job.Requested
+		}
+		return jobview.DescribeRequested(n), nil
+	}
+	return c.addBulkForm(cmd, bulkChange{done: "Paused", prepare: noteRequested, apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
 		return 1, jobs.Pause(ctx, backend, job.Name, limit)
 	}})
 }
@@ -91,11 +99,11 @@ use "raftlease jobs dismiss NAME --through now" before this command.`,
 			if job.PausedSince.IsZero() {
 				message = fmt.Sprintf("Job %q is not paused.", job.Name)
 			}
-			return message + describeOwed(jobrecord.CountTimes(job.Owed)), jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
+			return message + describeOwed(job), jobs.Resume(ctx, backend, job.Name) // resume even if the job does not seem paused: a replica's clock may be behind ours
 		}),
 	}
 	noteOwed := func(selected []jobs.Status, _ []string) (string, error) {
-		return describeOwed(countOwed(slices.DeleteFunc(slices.Clone(selected), func(job jobs.Status) bool { return job.PausedSince.IsZero() }))), nil
+		return describeOwed(slices.DeleteFunc(slices.Clone(selected), func(job jobs.Status) bool { return job.PausedSince.IsZero() })...), nil
 	}
 	return c.addBulkForm(cmd, bulkChange{done: "Resumed", prepare: noteOwed, apply: func(ctx context.Context, backend store, job jobs.Status) (int, error) {
 		if job.PausedSince.IsZero() {
@@ -105,12 +113,19 @@ use "raftlease jobs dismiss NAME --through now" before this command.`,
 	}})
 }
 
-// describeOwed returns a sentence, with a leading space, about the n times that run after a pause, or "" if n is 0.
-func describeOwed(n int) string {
-	if n == 0 {
-		return ""
+// describeOwed returns sentences, each with a leading space, about what becomes of the times that paused jobs have missed.
+func describeOwed(paused ...jobs.Status) (note string) {
+	if n := countOwed(paused); n > 0 {
+		note = fmt.Sprintf(" %s will run.", text.Plural(n, "owed time"))
 	}
-	return fmt.Sprintf(" %s will run.", text.Plural(n, "owed time"))
+	if len(paused) == 1 {
+		note += describeCoverage(paused[0].Owed, paused[0])
+	}
+	expired := 0
+	for _, job := range paused {
+		expired += jobrecord.CountTimes(job.Expired)
+	}
+	return note + jobview.DescribeExpired(expired)
 }
 
 func (c *cli) jobsTriggerCommand() *cobra.Command {
@@ -132,6 +147,7 @@ repeat the work of a past time, use "raftlease jobs rerun".`,
 			if job.Triggered && !slices.ContainsFunc(unfinishedAndOwed(job), jobs.Range.IsRequested) {
 				message = fmt.Sprintf("A run of job %q is already requested.", job.Name)
 			}
+			message += ` Its period is empty; "raftlease jobs rerun" covers a past one.`
 			return message + describeStartDelay(job), jobs.Trigger(ctx, backend, job.Name)
 		}),
 	}
@@ -146,6 +162,8 @@ func describeStartDelay(job jobs.Status) (note string) {
 		note = " An interrupted run restarts and finishes first."
 	}
 	switch {
+	case job.Removed:
+		note += " The job was removed, so the run starts only if a replica still has it."
 	case job.Current != nil:
 		note += fmt.Sprintf(" It starts after the run in progress on %s.", text.EscapeLine(job.Current.Replica))
 	case job.State == jobrecord.StateOverdue || job.State == jobrecord.StateCrashed:
@@ -180,6 +198,9 @@ run is on a replica whose version cannot cancel it.`,
 			message := fmt.Sprintf("Canceled the waiting runs of job %q.", job.Name)
 			if job.Current != nil {
 				message = fmt.Sprintf("Asked %s to cancel the run of job %q.", text.EscapeLine(job.Current.Replica), job.Name)
+			}
+			if slices.ContainsFunc(job.Owed, jobs.Range.IsRequested) {
+				message += " The backfill has ended." + billedAgainNote
 			}
 			if job.State == jobrecord.StateHung {
 				message += " The run has already ignored a request to stop, so restart that replica."

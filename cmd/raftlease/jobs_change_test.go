@@ -62,7 +62,7 @@ func TestJobs_CancelsAndRerunsATime(t *testing.T) {
 			}
 			awaitJobs(t, storeFlags, fmt.Sprintf("%d succeeded, 0 failed, 0 interrupted, 0 crashed, 0 skipped, 1 canceled", i), "show", "report")
 		}
-		awaitJobs(t, storeFlags, printed+" (triggered) canceled", "show", "report")
+		awaitJobs(t, storeFlags, printed+" (rerun) canceled", "show", "report")
 	})
 }
 

@@ -23,18 +23,20 @@ func (c *cli) jobsRerunCommand() *cobra.Command {
 		Long: `Requests a run of the cron job NAME for a past time of its schedule, even during
 a pause, and does not wait for it. The run gets that scheduled time and its own
 attempts. The default is the latest unfinished time. With NAME and TIME, a time
-that has succeeded runs again.
+that has succeeded runs again. A run covers the period that ends at its time, so
+the time 1 November of a monthly job covers October. --dry-run shows the period.
 
 NAME with --from and --through is a backfill of up to 10,000 times. Every time
 of the range runs, the oldest first, even if it has succeeded or precedes the
-job. Repeating the command can therefore repeat runs. Due times run in between,
+job. Repeating the command can therefore repeat runs. Due times go first,
 and "raftlease jobs cancel" ends the backfill. With --unfinished, --prefix or
 --state, only unfinished times run, and a range may be open.
 
 Times are in the job's time zone, as in "raftlease jobs show", unless they end
 with a zone. A time of day alone means its latest occurrence. A day alone is
 enough as TIME for a job that runs at most once a day. A range includes both
-ends, and all of a day that is given alone. An end may also be "now".
+ends, and all of a day that is given alone. An end may also be "now". Give both
+ends a day if they are a day or more apart.
 
 The command fails if the replicas' version cannot rerun a time. A version that
 lists no unfinished times ignores a request with --unfinished, --prefix or
@@ -57,11 +59,15 @@ lists no unfinished times ignores a request with --unfinished, --prefix or
 		}
 		return changedTimes{
 			object: fmt.Sprintf("a rerun of job %q for %s", job.Name, jobview.FormatTime(at, job)), count: 1, ranges: oneTime(at),
-			notes: describeStartDelay(job) + describeEarlierSuccess(job, at),
+			notes: describeCoverage(oneTime(at), job) + describeStartDelay(job) + describeEarlierSuccess(job, at) + warnOfOverlap(oneTime(at), job),
 		}, err
 	})
 	return c.addBulkForm(cmd, newBulkRerun(times))
 }
+
+// billedAgainNote warns of what the record cannot tell: it forgets old successes.
+const billedAgainNote = " A backfilled time that fails or is canceled is unfinished even if it had succeeded before;" +
+	" dismiss such a time, or it is billed again by rerun --unfinished."
 
 // backfill requests every time of the range that the flags give.
 func backfill(ctx context.Context, backend store, job jobs.Status, times *timeFlags) (changedTimes, error) {
@@ -77,8 +83,26 @@ func backfill(ctx context.Context, backend store, job jobs.Status, times *timeFl
 	ranges := jobview.ScheduledBetween(job, span.from, span.through)
 	return changedTimes{
 		object: fmt.Sprintf("a backfill of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges,
-		notes: " That includes times that have succeeded, so repeating it can repeat runs." + describeStartDelay(job),
+		notes: describeCoverage(ranges, job) + " Times that have succeeded run again, and bill again, so repeating the command can repeat runs." +
+			billedAgainNote + describeStartDelay(job) + warnOfOverlap(ranges, job),
 	}, err
+}
+
+// describeCoverage returns a sentence, with a leading space, about the periods of ranges, or "" if there are none.
+func describeCoverage(ranges []jobs.Range, job jobs.Status) string {
+	if len(ranges) == 0 {
+		return ""
+	}
+	return " That covers " + jobview.DescribePeriods(ranges, job) + "."
+}
+
+// warnOfOverlap returns sentences, with a leading space, if rerunning both ranges and the unfinished times covers a period twice.
+func warnOfOverlap(ranges []jobs.Range, job jobs.Status) string {
+	if !slices.ContainsFunc(ranges, func(g jobs.Range) bool { return jobview.OverlapsUnfinished(g, job) }) {
+		return ""
+	}
+	return " Warning: that period overlaps unfinished times of a former schedule, and running both bills it twice." +
+		" Use --unfinished instead, which runs those times with their own periods."
 }
 
 // describeEarlierSuccess returns a sentence, with a leading space, if a rerun of at may repeat finished work. A time that
@@ -120,10 +144,13 @@ owed times stay. Times are written as in "raftlease jobs rerun".`,
 			return changedTimes{}, err
 		}
 		dismissed, err := jobs.Dismiss(ctx, backend, job.Name, at)
-		if exitCode(err) == exitUsage && len(jobview.Between(job.Owed, at, at)) > 0 {
+		if exitCode(err) == exitUsage && len(jobview.Between(slices.Concat(job.Expired, job.Owed), at, at)) > 0 {
 			err = usageError{fmt.Errorf("%w\nTo drop times that are owed and have not started, use --from and --through", err)}
 		}
-		return changedTimes{object: fmt.Sprintf("the time %s of job %q", jobview.FormatTime(dismissed, job), job.Name), count: 1, ranges: oneTime(dismissed)}, err
+		return changedTimes{
+			object: fmt.Sprintf("the time %s of job %q", jobview.FormatTime(dismissed, job), job.Name), count: 1, ranges: oneTime(dismissed),
+			notes: describeCoverage(oneTime(dismissed), job),
+		}, err
 	})
 	return c.addBulkForm(cmd, newBulkDismiss(times))
 }
@@ -139,7 +166,10 @@ func dismissRange(ctx context.Context, backend store, job jobs.Status, times *ti
 		return changedTimes{notes: fmt.Sprintf(" Job %q has no unfinished or owed time %s.", job.Name, span.describe(job))}, err
 	}
 	ranges := span.selectFrom(unfinishedAndOwed(job), job)
-	return changedTimes{object: fmt.Sprintf("the work of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges}, err
+	return changedTimes{
+		object: fmt.Sprintf("the work of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges,
+		notes: describeCoverage(ranges, job),
+	}, err
 }
 
 // describeResolved says which n times a command has taken from span. ranges has them, unless the job has changed since it

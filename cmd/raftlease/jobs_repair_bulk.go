@@ -27,11 +27,23 @@ func newBulkRerun(flags *timeFlags) bulkChange {
 	r := &bulkRepair{flags: flags}
 	return r.change("Requested a rerun of", jobs.RerunUnfinished, func(selected []jobs.Status, words []string) (string, error) {
 		note, err := r.resolve(selected, words)
-		restarting := 0
+		rerun, restarting, rescheduled := 0, 0, 0
 		for _, job := range selected {
-			if restartGoesFirst(job) && len(r.selectTimes(job)) > 0 {
+			times := r.selectTimes(job)
+			rerun += len(times)
+			rescheduled += min(len(jobview.OfFormerSchedules(times, job)), 1)
+			if restartGoesFirst(job) && len(times) > 0 {
 				restarting++
 			}
+		}
+		if !flags.unfinished {
+			note += " With --prefix or --state, only unfinished times run. To backfill or repeat other times, run the command for each job's NAME."
+		}
+		if rerun > 0 {
+			note += billedAgainNote
+		}
+		if rescheduled > 0 {
+			note += fmt.Sprintf(" Warning: times of %s belong to a former schedule. If a backfill has covered their periods, dismiss them instead.", text.Plural(rescheduled, "job"))
 		}
 		if restarting > 0 {
 			note += fmt.Sprintf(" In %s, an interrupted run restarts and finishes first, even during a pause.", text.Plural(restarting, "job"))
@@ -83,7 +95,10 @@ func (r *bulkRepair) candidates(job jobs.Status) []jobs.Range {
 
 // selectTimes returns the times of job on which the command acts.
 func (r *bulkRepair) selectTimes(job jobs.Status) []jobs.Range {
-	return r.spanByJob[job.Name].selectFrom(r.candidates(job), job)
+	if span, ok := r.spanByJob[job.Name]; ok {
+		return span.selectFrom(r.candidates(job), job)
+	}
+	return nil
 }
 
 // describeCount returns a phrase such as "3 unfinished times".

@@ -89,7 +89,8 @@ func requireLoopbackHost(h http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.Loopback(r.Host) && !secure.Loopback(r.Host+":80") {
 			log.Warn("request for a foreign host refused", "host", r.Host, "method", r.Method)
-			http.Error(w, fmt.Sprintf("Host is %q, want localhost or a loopback address.", r.Host), http.StatusForbidden)
+			http.Error(w, fmt.Sprintf("Host is %q, want localhost or a loopback address. This page has no login, so a proxy must add one, "+
+				"serve HTTPS, and send \"Host: localhost\"; see docs/operations/jobs-page.md.", r.Host), http.StatusForbidden)
 			return
 		}
 		h.ServeHTTP(w, r)

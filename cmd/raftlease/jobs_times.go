@@ -85,9 +85,9 @@ func (s timeSpan) selectFrom(ranges []jobs.Range, job jobs.Status) []jobs.Range 
 	return jobview.WithoutRunning(jobview.Between(ranges, s.from, s.through), job)
 }
 
-// unfinishedAndOwed returns both kinds of time, the oldest range first.
+// unfinishedAndOwed returns both kinds of time and the expired ones, the oldest range first.
 func unfinishedAndOwed(job jobs.Status) []jobs.Range {
-	ranges := slices.Concat(job.Unfinished, job.Owed)
+	ranges := slices.Concat(job.Unfinished, job.Expired, job.Owed)
 	slices.SortStableFunc(ranges, func(a, b jobs.Range) int { return a.From.Compare(b.From) })
 	return ranges
 }

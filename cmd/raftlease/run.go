@@ -62,14 +62,17 @@ triggers or cancels runs. The expression has five fields, or six with seconds fi
 --every-time. A non-zero exit code or exceeding --max is a failed run, which is logged
 and does not end the command. The environment also has RAFTLEASE_ATTEMPT,
 RAFTLEASE_SCHEDULED_AT and RAFTLEASE_PERIOD_START, which is the scheduled time before
-it. Input and signals are handled as with --shards.
+it. Both are in UTC whatever --zone is. Input and signals are handled as with --shards.
+With GNU date, a script gets the local day like this:
+
+  TZ=Europe/Berlin date -d "$RAFTLEASE_PERIOD_START" +%F
 
 By default, stopping the command interrupts a run of --cron and uses up its attempt. With
 --shutdown-timeout, the run goes on for up to that long, or until a second signal. With
 --restartable, an interrupted run starts again on the next available host, so the program
 must be safe to repeat. Give the service manager a stop timeout of at least
 --shutdown-timeout plus --grace plus 10s, and let it signal only this command (systemd:
-KillMode=mixed).
+KillMode=mixed). Otherwise a program that exits with 0 on SIGTERM counts as succeeded.
 
 With --once, cron can start a job on several hosts and only one runs it. Use it if you
 must keep a crontab; --cron also catches up on a missed time and counts attempts. The slot is

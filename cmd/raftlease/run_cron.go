@@ -33,7 +33,7 @@ type cronOptions struct {
 }
 
 var (
-	flagsRequiringCron       = []string{"zone", "attempts", "catch-up", "every-time", "jitter", "max-backoff", "restartable", "shutdown-timeout"}
+	flagsRequiringCron       = []string{"zone", "attempts", "backoff", "catch-up", "every-time", "jitter", "max-backoff", "restartable", "shutdown-timeout"}
 	flagsConflictingWithCron = []string{"shards", "count", "wait", "no-wait", "slots", "once", "until-success", "at-least", "on-lost", "conflict-exit-code"}
 )
 
@@ -41,7 +41,8 @@ func (o *cronOptions) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.expression, "cron", "", "stay running, and run the program on one host at each time of this cron `expression`")
 	flags.StringVar(&o.zone, "zone", "", "with --cron: time zone of the expression, such as Europe/Berlin (default: UTC)")
 	flags.IntVar(&o.options.Attempts, "attempts", 1, "with --cron: attempts for each scheduled time, on all hosts together")
-	flags.DurationVar(&o.options.MaxBackoff, "max-backoff", 0, "with --cron: longest delay between attempts, which doubles from 1s (default: 1m)")
+	flags.DurationVar(&o.options.Backoff, "backoff", time.Second, "with --cron: delay before the second attempt; further delays double")
+	flags.DurationVar(&o.options.MaxBackoff, "max-backoff", 0, "with --cron: longest delay between attempts (default: 1m, or --backoff if longer)")
 	flags.DurationVar(&o.options.CatchUp, "catch-up", 0, "with --cron: how late a missed time may still run; 0 means no limit")
 	flags.BoolVar(&o.options.EveryTime, "every-time", false, "with --cron and --catch-up: run every missed time, and report a failed one until it is rerun or dismissed")
 	flags.DurationVar(&o.options.Jitter, "jitter", 0, "with --cron: delay every run by a fixed offset below this, which depends on NAME alone")
@@ -77,8 +78,11 @@ func (o *cronOptions) parse(cmd *cobra.Command) error {
 	} else if o.options.CatchUp != 0 && o.options.CatchUp < time.Second {
 		f.Add("catch-up", o.options.CatchUp, "1s or more, or 0 for no limit")
 	}
-	if o.options.MaxBackoff != 0 && o.options.MaxBackoff < time.Second {
-		f.Add("max-backoff", o.options.MaxBackoff, "1s or more, such as 30m")
+	if o.options.Backoff <= 0 {
+		f.Add("backoff", o.options.Backoff, "a positive duration, such as 1m")
+	}
+	if o.options.MaxBackoff != 0 && o.options.MaxBackoff < o.options.Backoff {
+		f.Add("max-backoff", o.options.MaxBackoff, fmt.Sprintf("at least --backoff (%v)", o.options.Backoff))
 	}
 	f.NotNegative("jitter", o.options.Jitter)
 	f.NotNegative("shutdown-timeout", o.shutdownTimeout)
@@ -133,7 +137,8 @@ func (c *cli) runCron(ctx context.Context, interrupt context.CancelCauseFunc, ba
 			"RAFTLEASE_ATTEMPT=" + strconv.Itoa(run.Attempt),
 		}
 		running.Store(o.job.Name, p)
-		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt.UTC(), "attempt", run.Attempt, "token", run.Grant.Token)
+		log.Info("run started", "job", o.job.Name, "scheduled", run.ScheduledAt.UTC(), "periodStart", run.PeriodStart.UTC(),
+			"attempt", run.Attempt, "token", run.Grant.Token)
 		if o.cron.shutdownTimeout > 0 {
 			defer context.AfterFunc(ctx, func() {
 				log.Info("waiting for the run to end; a second signal stops it", "job", o.job.Name, "timeout", o.cron.shutdownTimeout)

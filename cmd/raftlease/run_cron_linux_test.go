@@ -27,6 +27,9 @@ func TestRunCron_RejectsBadInput(t *testing.T) {
 		"--catch-up is required":             {"--cron", "@daily", "--every-time"},
 		"--max-backoff requires --cron":      {"--max-backoff", "1m"},
 		"--max-backoff is 10ms":              {"--cron", "@daily", "--max-backoff", "10ms"},
+		"--backoff requires --cron":          {"--backoff", "1m"},
+		"--backoff is -1s":                   {"--cron", "@daily", "--backoff", "-1s"},
+		"at least --backoff (2m0s)":          {"--cron", "@daily", "--backoff", "2m", "--max-backoff", "1m"},
 		"--jitter requires --cron":           {"--jitter", "1m"},
 		`"0 9,17 * * *"`:                     {"--cron", "0 9, 17 * * *"},
 		"--zone requires --cron":             {"--zone", "UTC"},
@@ -109,4 +112,17 @@ func TestRunCron_RecordsTimeoutShutdownAndCrash(t *testing.T) {
 	// Break the lease instead of waiting for it to expire.
 	runCLI(t, nil, "cluster", "break", "job", "--addr", addr, "--yes").want(t, exitOK)
 	awaitJobs(t, storeFlags, "1 crashed", "show", "job")
+}
+
+func TestRunCron_BackoffDelaysTheSecondAttempt(t *testing.T) {
+	skipIfShort(t, "starts a process")
+	storeFlags := sqliteFlags(t)
+	args := append([]string{"report", "--cron", "0 0 29 2 *", "--attempts", "2", "--backoff", "252h"}, storeFlags...)
+	startRun(t, append(args, "--", "false")...)
+	awaitJobs(t, storeFlags, "State: idle", "show", "report")
+	runJobsCommand(t, storeFlags, "trigger", "report").want(t, exitOK)
+	_, next, _ := strings.Cut(awaitJobs(t, storeFlags, "Next attempt:", "show", "report"), "Next attempt:")
+	if !strings.Contains(next, "(in 10d") {
+		t.Errorf("want an attempt in ten days:%s", next)
+	}
 }

@@ -55,6 +55,13 @@ func Explain(job jobs.Status) string {
 	if n := jobrecord.CountTimes(job.Owed); n > 0 {
 		answer += fmt.Sprintf(" It owes %s.", text.Plural(n, "time"))
 	}
+	if !job.PausedSince.IsZero() {
+		answer += DescribeRequested(job.Requested)
+	}
+	answer += DescribeExpired(jobrecord.CountTimes(job.Expired))
+	if job.Blocking {
+		answer += " The run in progress blocks later times."
+	}
 	// The skipped times of a pause would otherwise hide the run that made the operator pause the job.
 	for i, r := range job.Recent {
 		if i == 0 || r.Outcome != jobrecord.Skipped {
@@ -91,4 +98,20 @@ func describeResult(r jobs.Result, job jobs.Status) string {
 // DescribeConflict returns a sentence, without its period, about a job whose replicas disagree about its definition.
 func DescribeConflict(job jobs.Status) string {
 	return fmt.Sprintf("The replicas' definitions of job %q conflict: some have %s", job.Name, text.EscapeLine(job.Conflict))
+}
+
+// DescribeRequested returns a sentence, with a leading space, about the n times that run during a pause, or "" if n is 0.
+func DescribeRequested(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(` %s will run despite the pause; "raftlease jobs cancel" ends that.`, text.Plural(n, "requested time"))
+}
+
+// DescribeExpired returns a sentence, with a leading space, about n times of Status.Expired, or "" if n is 0.
+func DescribeExpired(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" %s beyond the catch-up limit will become unfinished, and need a rerun.", text.Plural(n, "expired time"))
 }

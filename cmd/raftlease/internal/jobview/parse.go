@@ -17,7 +17,7 @@ import (
 
 // timePattern splits a time into its day, its time of day and its zone, all of which are optional. It ignores the label
 // that follows the time of a requested run in "jobs show".
-var timePattern = regexp.MustCompile(`(?i)^(\d{4}-\d\d?-\d\d?|today|yesterday)?[ T]*(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?)? *([^ ]*?)(?: \(triggered\))?$`)
+var timePattern = regexp.MustCompile(`(?i)^(\d{4}-\d\d?-\d\d?|today|yesterday)?[ T]*(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?)? *([^ ]*?)(?: \((?:triggered|rerun)\))?$`)
 
 // offsetPattern matches an offset from UTC, as in RFC 3339, in the zone database ("+0545") or in a browser ("GMT+1").
 var offsetPattern = regexp.MustCompile(`^(?:GMT|UTC)?([+-])([01]?\d)(?::?([0-5]\d))?$`)
@@ -69,6 +69,9 @@ func parseTime(input string, job jobs.Status, now time.Time, local *time.Locatio
 	}
 	dayAlone := typed.clock == ""
 	if dayAlone {
+		if at, ok := onlyTimeOfDay(typed, job, now); ok {
+			return at, nil
+		}
 		typed.clock = dailyTime(job, typed.zone)
 	}
 	if typed.clock == "" {
@@ -105,6 +108,14 @@ func ParseBounds(from, through string, job jobs.Status, now time.Time, local *ti
 	if err != nil {
 		return first, last, invalid("through", through, err)
 	}
+	// Beside a bound on another day, a time of day can mean its latest occurrence or the one nearest to that bound.
+	// After "yesterday" without a time, it reads as today's.
+	spansADay := !first.IsZero() && !strings.EqualFold(from, "yesterday") && !last.In(first.Location()).AddDate(0, 0, -1).Before(first)
+	for _, bound := range [][2]string{{"from", from}, {"through", through}} {
+		if typed, err := splitTime(bound[1], job, now, local); err == nil && typed.day == "" && spansADay {
+			return first, last, invalid(bound[0], bound[1], fmt.Errorf("%w, because a time of day alone is ambiguous in this range", errNoClock))
+		}
+	}
 	return first, last, nil
 }
 
@@ -124,9 +135,7 @@ func parseBound(input string, isEnd bool, job jobs.Status, now time.Time, local 
 		at, err := typed.resolve(now)
 		return at, cmp.Or(err, typed.checkClockChange(at))
 	}
-	typed.clock = "12:00:00"
-	noon, err := typed.resolve(now)
-	start, end := startOfDay(noon), startOfDay(noon.AddDate(0, 0, 1)).Add(-time.Millisecond)
+	start, end, err := typed.wholeDay(now)
 	switch {
 	case !isEnd:
 		return start, err
@@ -134,6 +143,28 @@ func parseBound(input string, isEnd bool, job jobs.Status, now time.Time, local 
 		return now, err
 	}
 	return end, err
+}
+
+// wholeDay returns the first and the last millisecond of the typed day.
+func (t typedTime) wholeDay(now time.Time) (start, end time.Time, err error) {
+	t.clock = "12:00:00"
+	noon, err := t.resolve(now)
+	return startOfDay(noon), startOfDay(noon.AddDate(0, 0, 1)).Add(-time.Millisecond), err
+}
+
+// onlyTimeOfDay returns the time that the schedule has on the typed day, if it has exactly one, and the status shows no time
+// of a former schedule on that day or later.
+func onlyTimeOfDay(typed typedTime, job jobs.Status, now time.Time) (time.Time, bool) {
+	start, end, err := typed.wholeDay(now)
+	times := ScheduledBetween(job, start, end)
+	isFormer := func(r jobs.Result) bool {
+		return !r.Manual && !cmp.Or(r.Through, r.ScheduledAt).Before(start) && len(ScheduledBetween(job, r.ScheduledAt, r.ScheduledAt)) == 0
+	}
+	hasChanged := slices.ContainsFunc(job.Recent, isFormer) || len(OfFormerSchedules(Between(job.Unfinished, start, time.Time{}), job)) > 0
+	if err != nil || hasChanged || jobrecord.CountTimes(times) != 1 {
+		return time.Time{}, false
+	}
+	return times[0].From, true
 }
 
 // startOfDay returns the first instant of the day of t. In some zones, a change of the clocks skips or repeats midnight.
@@ -254,7 +285,8 @@ func dailyTime(job jobs.Status, zone *time.Location) (clock string) {
 			times = append(times, g.From, g.Through)
 		}
 	}
-	if len(job.Upcoming) == 0 && !job.Next.IsZero() { // a result of jobs.List has no other sign of a job that runs more often
+	// A new job has no other time, and a result of jobs.List has no other sign of a job that runs more often.
+	if (len(times) == 0 || len(job.Upcoming) == 0) && !job.Next.IsZero() {
 		times = append(times, job.Next.Add(-time.Duration(job.OffsetMillis)*time.Millisecond))
 	}
 	for _, t := range times {

@@ -140,6 +140,13 @@ func TestParseBounds(t *testing.T) {
 		{"Europe/Berlin", "12:00", "14:00", "they mean 2026-12-23 14:00:00 CET and 2026-12-24 12:00:00 CET"},
 		{"Europe/Berlin", "2026-10-25 02:30", "", "repeats that time"},
 		{"Europe/Berlin", "2026-02-30", "", "such as"},
+		{"UTC", "2026-12-19 02:00", "04:00", "ambiguous"},
+		{"UTC", "yesterday 02:00", "04:00 UTC", "ambiguous"},
+		{"UTC", "2026-12-23", "04:00", "ambiguous"},
+		{"UTC", "02:00", "2026-12-26 04:00", "ambiguous"},
+		{"UTC", "yesterday 22:00", "04:00", "12-23 22:00:00 to 12-24 04:00:00"},
+		{"UTC", "2026-12-24 02:00", "04:00", "12-24 02:00:00 to 12-24 04:00:00"},
+		{"UTC", "02:00", "", "12-24 02:00:00 to 01-01 00:00:00"},
 		{"Local", "yesterday", "", "a known zone"},
 	} {
 		const layout = "01-02 15:04:05.999"

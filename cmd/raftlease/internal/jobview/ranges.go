@@ -102,7 +102,7 @@ func summarizeRanges(ranges []jobrecord.Range, job jobs.Status) (lines []string)
 		if g.IsRequested() {
 			line += ", rerun requested"
 		}
-		lines = append(lines, line)
+		lines = append(lines, line+", for "+DescribePeriods([]jobs.Range{g}, job))
 	}
 	return lines
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// WriteSummary writes a table of at most limit jobs, those with a problem and the paused ones first. It returns the
+// WriteSummary writes a table of at most limit jobs, those with a problem and the paused or blocked ones first. It returns the
 // number of lines that it wrote.
 func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lines int) {
 	if len(all) == 0 {
@@ -22,7 +22,7 @@ func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lin
 		switch {
 		case len(job.Problems) > 0:
 			return 0
-		case job.State == jobrecord.StatePaused:
+		case job.State == jobrecord.StatePaused, job.Blocking:
 			return 1
 		}
 		return 2

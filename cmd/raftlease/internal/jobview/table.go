@@ -36,7 +36,7 @@ func WriteList(w io.Writer, all []jobs.Status, prefix string, shorten bool, now 
 	}
 }
 
-// describeState returns the job's state, its further problems and the number of its owed times. It omits a conflict, which
+// describeState returns the job's state, its further problems and what waits to run. It omits a conflict, which
 // each view reports in its own way.
 func describeState(job jobs.Status) string {
 	state := job.State
@@ -47,6 +47,12 @@ func describeState(job jobs.Status) string {
 	}
 	if owed := jobrecord.CountTimes(job.Owed); owed > 0 {
 		state += fmt.Sprintf(", %d owed", owed)
+	}
+	if expired := jobrecord.CountTimes(job.Expired); expired > 0 {
+		state += fmt.Sprintf(", %d expired", expired)
+	}
+	if job.Blocking {
+		state += ", blocks later times"
 	}
 	return state
 }
@@ -82,8 +88,10 @@ func describeNextRun(job jobs.Status, now time.Time) string {
 		next = job.RetryAt
 	}
 	switch {
+	case job.Requested > 0 && !job.PausedSince.IsZero():
+		return fmt.Sprintf("%d requested, unless you cancel", job.Requested)
 	case job.Triggered:
-		return "triggered"
+		return "requested"
 	case !job.PausedUntil.IsZero():
 		return "resumes " + relativeTime(job.PausedUntil, now)
 	case job.State == jobrecord.StatePaused || !job.PausedSince.IsZero() || next.IsZero():
@@ -116,6 +124,10 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	if !job.PausedSince.IsZero() {
 		field("Paused since", when(job.PausedSince))
 		field("Paused until", cmp.Or(when(job.PausedUntil), "it is resumed"))
+		field("Not paused", strings.TrimSpace(DescribeRequested(job.Requested)))
+	}
+	if job.Blocking {
+		field("Blocking", `later times wait for the run in progress; "raftlease jobs cancel" ends it`)
 	}
 	field("Holder", describeJobHolder(job))
 	field("URL", text.EscapeLine(job.URL))
@@ -137,7 +149,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Restart", "an interrupted run waits to start again")
 	}
 	if job.Triggered {
-		field("Triggered", "a requested run has not started yet")
+		field("Requested", "a trigger, a rerun or a backfilled run has not started yet")
 	}
 	if r := job.LastSuccess; r != nil {
 		field("Last success", when(r.Ended))
@@ -154,6 +166,9 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	if job.UnfinishedDropped > 0 {
 		field("Dropped", text.Plural(job.UnfinishedDropped, "unfinished time")+" for which the record had no room")
 	}
+	for _, line := range summarizeRanges(job.Expired, job) {
+		field("Expired", line+"; too late to catch up")
+	}
 	for _, line := range summarizeRanges(job.Owed, job) {
 		field("Owed", line)
 	}
@@ -169,7 +184,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	}
 	if len(runs) > 0 {
 		fmt.Fprintln(w)
-		text.WriteRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "ERROR")
+		text.WriteRow(w, "RUN", "OUTCOME", "ATTEMPT", "STARTED", "DURATION", "REPLICA", "PERIOD FROM", "ERROR")
 	}
 	for _, r := range runs {
 		writeRun(w, r, job, now)
@@ -190,14 +205,26 @@ func writeRun(w io.Writer, r jobs.Result, job jobs.Status, now time.Time) {
 	if r.Times > 1 {
 		reason += fmt.Sprintf(" (%d times, through %s)", r.Times, FormatTime(r.Through, job))
 	}
-	text.WriteRow(w, runLabel(r, job), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), cmp.Or(reason, "-"))
+	period := "-"
+	if start, known := job.PeriodStarts[r.ScheduledAt.UTC()]; isTrigger(r, job) {
+		period = "empty"
+	} else if known {
+		period = FormatTime(start, job)
+	}
+	text.WriteRow(w, runLabel(r, job), cmp.Or(text.EscapeLine(r.Outcome), "running"), attempt, started, duration, cmp.Or(text.EscapeLine(r.Replica), "-"), period, cmp.Or(reason, "-"))
+}
+
+func isTrigger(r jobs.Result, job jobs.Status) bool {
+	return r.Manual && job.PeriodStarts[r.ScheduledAt.UTC()].Equal(r.ScheduledAt)
 }
 
 // runLabel identifies a run: by its scheduled time, shard or version, or else by its start.
 func runLabel(r jobs.Result, job jobs.Status) string {
 	switch {
-	case r.Manual:
+	case isTrigger(r, job):
 		return FormatTime(r.ScheduledAt, job) + " (triggered)"
+	case r.Manual:
+		return FormatTime(r.ScheduledAt, job) + " (rerun)"
 	case r.Shard != "":
 		return "shard " + text.EscapeLine(r.Shard)
 	case r.Version != "":

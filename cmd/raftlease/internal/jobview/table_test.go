@@ -26,7 +26,7 @@ func TestNextRun(t *testing.T) {
 		{jobs.Status{Next: later, RetryAt: soon}, "in 10s"},
 		{jobs.Status{Next: soon, State: jobrecord.StatePaused}, "-"},
 		{jobs.Status{Next: soon, State: jobrecord.StatePaused, PausedUntil: later}, "resumes in 5h59m"},
-		{jobs.Status{Next: later, State: jobrecord.StatePaused, Triggered: true}, "triggered"},
+		{jobs.Status{Next: later, State: jobrecord.StatePaused, Triggered: true}, "requested"},
 	} {
 		if got := describeNextRun(c.job, now); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.job, got, c.want)
