@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/jobstate/cronexpr"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -22,10 +25,11 @@ type action struct {
 	Verb string `json:"action"`
 	Job  string `json:"job"`
 
-	Seconds int64  `json:"seconds"` // pause: its length, or 0 for no limit
-	Token   uint64 `json:"token"`   // cancel: the token of the run, or 0 for the runs that wait
+	Seconds   int64     `json:"seconds"`   // pause: its length, or 0 for no limit
+	Token     uint64    `json:"token"`     // cancel: the token of the run, or 0 for the runs that wait
+	Requested time.Time `json:"requested"` // cancel: when the latest backfill or rerun of a range was requested, if there is one
 
-	// rerun and dismiss: the times, inclusive.
+	// rerun, dismiss, and cancel with Requested: the times, inclusive.
 	From    time.Time `json:"from"`
 	Through time.Time `json:"through"`
 	All     bool      `json:"all"`  // dismiss: no bounds, which includes the times that the record had no room for
@@ -62,7 +66,8 @@ func (a action) logAttrs() []any {
 		attrs = append(attrs, "for", time.Duration(a.Seconds)*time.Second)
 	case a.Token != 0:
 		attrs = append(attrs, "token", a.Token)
-	case !a.From.IsZero():
+	}
+	if !a.From.IsZero() {
 		attrs = append(attrs, "from", a.From, "through", a.Through)
 	}
 	if a.Owed {
@@ -73,15 +78,24 @@ func (a action) logAttrs() []any {
 
 // execute applies a valid action. It returns a sentence for the user, which holds only if the error is nil.
 func (a action) execute(ctx context.Context, store jobs.Store) (string, error) {
+	record, err := jobstore.Read(ctx, store, a.Job)
+	if err == nil && !record.Removed.IsZero() && (record.Current == nil || a.Verb == "trigger" || a.Verb == "rerun") {
+		err = errors.New("the job was removed")
+	} else if err == nil && record.Kind == "" {
+		err = errors.New("no runner has registered a job with this name")
+	}
+	if err != nil {
+		return "", unchangedError{fmt.Errorf("%s job %q: %w", a.Verb, a.Job, err)}
+	}
 	switch a.Verb {
 	case "pause":
 		return "The job is paused.", jobs.Pause(ctx, store, a.Job, time.Duration(a.Seconds)*time.Second)
 	case "resume":
 		return "The job is resumed.", jobs.Resume(ctx, store, a.Job)
 	case "trigger":
-		return "A run is requested.", jobs.Trigger(ctx, store, a.Job)
+		return "A run is requested. Its period is empty.", jobs.Trigger(ctx, store, a.Job)
 	case "cancel":
-		return a.cancel(ctx, store)
+		return a.cancel(ctx, jobstore.Writer{Store: store, Name: a.Job, TTL: record.TTL(), Optimistic: true})
 	case "rerun":
 		// Unlike Rerun, this never repeats a time that has succeeded since the page showed it.
 		n, err := jobs.RerunUnfinished(ctx, store, a.Job, a.From, a.Through)
@@ -96,22 +110,24 @@ func (a action) execute(ctx context.Context, store jobs.Store) (string, error) {
 	}
 }
 
-// cancel cancels the run that the user has seen, and not one that has started while the question was open. A run can still
-// start between the two calls, as it can with "raftlease jobs cancel".
-func (a action) cancel(ctx context.Context, store jobs.Store) (string, error) {
-	job, err := jobs.Get(ctx, store, a.Job)
+// cancel cancels the run or the backfill that the user has seen, and no other run that has started while the question was open.
+func (a action) cancel(ctx context.Context, writer jobstore.Writer) (string, error) {
+	operator, seen := jobrules.Replica{Parse: cronexpr.OfRange}, jobs.Range{From: a.From, Through: a.Through, Rerun: a.Requested}
+	err := jobstore.AwaitOtherWriters(ctx, func() error {
+		_, err := writer.Commit(ctx, func(r *jobrecord.Record) error {
+			return operator.Begin(r, jobrecord.Now(ctx)).CancelSeen(a.Token, seen)
+		})
+		return err
+	})
 	switch {
 	case err != nil:
-		return "", unchangedError{err}
-	case job.Current == nil && a.Token == 0:
-		return "The waiting runs are canceled.", jobs.Cancel(ctx, store, a.Job)
-	case job.Current != nil && job.Current.Token == a.Token:
-		return "The run has been asked to stop.", jobs.Cancel(ctx, store, a.Job)
+		return "", fmt.Errorf("cancel job %q: %w", a.Job, err)
+	case seen.IsRequested():
+		return "The requested times are canceled.", nil
 	case a.Token == 0:
-		return "", unchangedError{fmt.Errorf("cancel job %q: a run has started since the page showed the job", a.Job)}
-	default:
-		return "", unchangedError{fmt.Errorf("cancel job %q: that run has ended", a.Job)}
+		return "The waiting runs are canceled.", nil
 	}
+	return "The run has been asked to stop.", nil
 }
 
 func describeTimes(n int, what string) string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/jobstate/cronexpr"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
 	"github.com/raftlease/raftlease/jobs"
 )
@@ -93,7 +94,7 @@ func (h *handler) serveList(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	jobweb.WriteJSON(w, http.StatusOK, listResponse{
-		List: jobweb.Select(s.jobs, r.URL.Query()), Now: time.Now().UnixMilli(), ReadAt: s.readAt.UnixMilli(),
+		List: jobweb.Select(s.jobs, r.URL.Query(), cronexpr.OfRange), Now: time.Now().UnixMilli(), ReadAt: s.readAt.UnixMilli(),
 		Actions: h.config.Authorize != nil, Warnings: s.warnings,
 	})
 }

@@ -41,11 +41,12 @@ func (h *handler) serveAction(w http.ResponseWriter, r *http.Request) {
 		jobweb.WriteJSON(w, status, reply{Outcome: outcomeRefused, Message: err.Error()})
 	}
 	if err := h.origins.Check(r); err != nil {
-		refuse(http.StatusForbidden, err)
+		refuse(http.StatusForbidden, fmt.Errorf("%w (Origin is %.100q, Host is %.100q); act from the page itself, and let a proxy "+
+			"either serve HTTPS and keep Sec-Fetch-Site, or pass on Host with its port", err, r.Header.Get("Origin"), r.Host))
 		return
 	}
 	if h.config.Authorize == nil {
-		refuse(http.StatusForbidden, errors.New("this page is read-only"))
+		refuse(http.StatusForbidden, errors.New("this page is read-only; actions need Config.Authorize or --allow-actions"))
 		return
 	}
 	a, err := readAction(w, r)

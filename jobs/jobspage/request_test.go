@@ -53,6 +53,7 @@ func TestAction_RefusalsChangeNothingAndAreLogged(t *testing.T) {
 	store := newStore(t)
 	store.addJob(t, "nightly", jobrecord.Record{})
 	store.addJob(t, "payroll", jobrecord.Record{})
+	store.addJob(t, "former", jobrecord.Record{Removed: time.Now()})
 	for _, c := range []struct {
 		body   string
 		header []string
@@ -62,6 +63,9 @@ func TestAction_RefusalsChangeNothingAndAreLogged(t *testing.T) {
 		{pause, []string{"Sec-Fetch-Site", "cross-site"}, 403, "cross-origin"},
 		{pause, []string{"Sec-Fetch-Site", "same-site"}, 403, "cross-origin"},
 		{pause, []string{"Origin", "http://other.example"}, 403, "cross-origin"},
+		{pause, []string{"Origin", "http://example.com:8080"}, 403, "pass on Host with its port"},
+		{`{"id":"1","action":"trigger","job":"former"}`, nil, 409, "the job was removed"},
+		{`{"id":"1","action":"resume","job":"former"}`, nil, 409, "the job was removed"},
 		{pause, []string{"Content-Type", "text/plain"}, 400, "want application/json"},
 		{`{"id":"1","action":"pause","job":"payroll"}`, nil, 403, "nobody may pause payroll"},
 		{`{"id":"1","action":"forget","job":"nightly"}`, nil, 400, "want pause, resume"},
@@ -84,7 +88,7 @@ func TestAction_RefusalsChangeNothingAndAreLogged(t *testing.T) {
 			t.Errorf("%.80s %v: got %+v, want %d %q; the log is\n%s", c.body, c.header, got, c.status, c.want, log)
 		}
 	}
-	if got := post(t, New(store, Config{Logger: slog.New(slog.DiscardHandler)}), pause); got.status != 403 || got.Message != "this page is read-only" {
+	if got := post(t, New(store, Config{Logger: slog.New(slog.DiscardHandler)}), pause); got.status != 403 || got.Message != "this page is read-only; actions need Config.Authorize or --allow-actions" {
 		t.Errorf("without Authorize: got %+v", got)
 	}
 	if got := store.puts.Load(); got != 0 {

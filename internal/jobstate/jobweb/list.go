@@ -23,6 +23,11 @@ type List struct {
 	Open     *jobrecord.Status  `json:"open,omitempty"` // the job whose details are open in the page's side panel
 
 	MatchingTroubled int `json:"matchingTroubled"` // matching jobs that need attention
+
+	// These are no problems, but a page must not call such jobs healthy.
+	Blocked    int `json:"blocked"` // jobs whose run blocks later times
+	Paused     int `json:"paused"`
+	PausedOwed int `json:"pausedOwed"` // the times that the paused jobs owe
 }
 
 // Sort puts jobs that are sorted by name into the order of the page.
@@ -30,7 +35,7 @@ func Sort(jobs []jobrecord.Status) {
 	slices.SortStableFunc(jobs, func(a, b jobrecord.Status) int { return rank(a) - rank(b) })
 }
 
-// rank orders the jobs of the page: those with a problem by its urgency, then the paused ones, then the rest.
+// rank orders the jobs of the page: those with a problem by its urgency, then the paused or blocked ones, then the rest.
 func rank(job jobrecord.Status) int {
 	urgency := slices.Index(jobrecord.ProblemStates, job.State)
 	switch last := len(jobrecord.ProblemStates); {
@@ -38,7 +43,7 @@ func rank(job jobrecord.Status) int {
 		return urgency
 	case len(job.Problems) > 0:
 		return last
-	case job.State == jobrecord.StatePaused:
+	case job.State == jobrecord.StatePaused, job.Blocking:
 		return last + 1
 	default:
 		return last + 2
@@ -46,17 +51,24 @@ func rank(job jobrecord.Status) int {
 }
 
 // Select returns the jobs that match the parameter q, and the details of the job that the parameter open names. all must
-// be in the order of Sort. Select does not change it, but the result refers to it.
-func Select(all []jobrecord.Status, params url.Values) List {
+// be in the order of Sort. Select does not change it, but the result refers to it. parse may be nil.
+func Select(all []jobrecord.Status, params url.Values, parse jobrecord.Parser) List {
 	query, open := strings.ToLower(params.Get("q")), params.Get("open")
 	list := List{Total: len(all), Jobs: []jobrecord.Status{}}
-	for i, job := range all {
+	for _, job := range all {
 		if len(job.Problems) > 0 {
 			list.Troubled++
 			list.Worst = &all[0]
 		}
+		if job.Blocking {
+			list.Blocked++
+		}
+		if !job.PausedSince.IsZero() {
+			list.Paused++
+			list.PausedOwed += jobrecord.CountTimes(job.Owed)
+		}
 		if job.Name == open {
-			list.Open = &all[i]
+			list.Open = new(jobrecord.WithPeriods(job, parse))
 		}
 		if !matchesQuery(job, query) {
 			continue
@@ -64,7 +76,7 @@ func Select(all []jobrecord.Status, params url.Values) List {
 		list.Matching++
 		list.MatchingTroubled += min(len(job.Problems), 1)
 		if len(list.Jobs) < MaxJobs {
-			job.Recent = withoutErrors(job.Recent)
+			job.Recent, job.PeriodStarts = withoutErrors(job.Recent), nil
 			if len(job.Problems) == 0 && !job.Triggered { // its row does not show them, and there can be many
 				job.Unfinished = nil
 			}

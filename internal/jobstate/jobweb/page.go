@@ -19,19 +19,31 @@ var sharedScripts = []string{"words", "frame", "axis", "pointer", "jobs", "jobpa
 
 // Page is an http.Handler that serves one HTML file. Its Content-Security-Policy allows only the page's own script, so that
 // markup in a name or an error cannot run.
-type Page struct{ html, policy string }
+//
+// A site can add a policy of its own that forbids inline code, so the page also links its script and style under its own URL.
+// It keeps the inline copies because a second request can reach a replica with another version.
+type Page struct{ html, script, style, policy string }
 
 // NewPage assembles a page from page/page.html and the named scripts in the same directory of files. frameAncestors is
 // the policy's list of who may frame the page, such as 'none' with the quotes. NewPage panics if a file is missing.
 func NewPage(files fs.FS, frameAncestors string, scripts ...string) Page {
-	script := readScripts(sharedFiles, sharedScripts) + readScripts(files, scripts)
-	hash := sha256.Sum256([]byte(script))
-	parts := strings.NewReplacer("/*style*/", readFile(sharedFiles, "style.css"), "/*icons*/", readFile(sharedFiles, "icons.html"), "/*script*/", script)
+	script := "if (!window.pageStarted) {\nwindow.pageStarted = true\n" + readScripts(sharedFiles, sharedScripts) + readScripts(files, scripts) + "}\n"
+	style := readFile(sharedFiles, "style.css")
+	parts := strings.NewReplacer(
+		"/*icons*/", readFile(sharedFiles, "icons.html"),
+		"/*style*/", fmt.Sprintf(`<style>%s</style><link rel="stylesheet" href="?style" integrity=%q>`, style, digest(style)),
+		"/*script*/", fmt.Sprintf(`<script type="module">%s</script><script type="module" src="?script" integrity=%q></script>`, script, digest(script)),
+	)
 	return Page{
-		html: parts.Replace(readFile(files, "page.html")),
-		policy: fmt.Sprintf("default-src 'none'; script-src 'sha256-%s'; style-src 'unsafe-inline'; img-src data:; connect-src 'self'; "+
-			"base-uri 'none'; form-action 'none'; frame-ancestors %s", base64.StdEncoding.EncodeToString(hash[:]), frameAncestors),
+		html: parts.Replace(readFile(files, "page.html")), script: script, style: style,
+		policy: fmt.Sprintf("default-src 'none'; script-src '%s'; style-src 'self' 'unsafe-inline'; img-src data:; connect-src 'self'; "+
+			"base-uri 'none'; form-action 'none'; frame-ancestors %s", digest(script), frameAncestors),
 	}
+}
+
+func digest(text string) string {
+	hash := sha256.Sum256([]byte(text))
+	return "sha256-" + base64.StdEncoding.EncodeToString(hash[:])
 }
 
 func readScripts(files fs.FS, names []string) string {
@@ -51,11 +63,18 @@ func readFile(files fs.FS, name string) string {
 }
 
 // ServeHTTP implements http.Handler.
-func (p Page) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+func (p Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, mediaType := p.html, "text/html"
+	switch query := r.URL.Query(); {
+	case query.Has("script"):
+		body, mediaType = p.script, "text/javascript"
+	case query.Has("style"):
+		body, mediaType = p.style, "text/css"
+	}
+	w.Header().Set("Content-Type", mediaType+"; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", p.policy)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Cache-Control", "no-cache")
-	_, _ = io.WriteString(w, p.html) // fails only if the browser has disconnected
+	_, _ = io.WriteString(w, body) // fails only if the browser has disconnected
 }

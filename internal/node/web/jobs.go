@@ -61,7 +61,7 @@ type jobList struct {
 func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
 	all, namesID := h.jobCache.get(h.node)
-	list := jobList{List: jobweb.Select(all, params), NamesID: namesID}
+	list := jobList{List: jobweb.Select(all, params, nil), NamesID: namesID}
 	if params.Get("names") != namesID {
 		for _, job := range all {
 			list.Names = append(list.Names, job.Name)

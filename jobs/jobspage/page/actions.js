@@ -1,4 +1,4 @@
-// ---- the buttons of the open job. Each offers {title, times, effect, request}, which confirm.js asks about and sends ----
+// ---- the buttons of the open job. Each offers {title, times, covers, effect, request}, which confirm.js asks about and sends ----
 let offers = [] // by the data-offer of the buttons on screen
 
 function actionButton(label, offer) {
@@ -7,57 +7,74 @@ function actionButton(label, offer) {
 }
 
 const buttonRow = buttons => `<div class=actions>${buttons.filter(Boolean).join('')}</div>`
-const countedTimes = n => n > 1 ? count(n) + ' times' : '1 time'
+const countedTimes = n => plural(n, 'time')
 const describeRange = g => g.times > 1 ? `${countedTimes(g.times)}, from<br>${dateTime(g.from)} to<br>${dateTime(g.through)}` : dateTime(g.from)
 
 // enclose returns one range for all of ranges.
 function enclose(ranges) {
   const bounds = ranges.flatMap(g => [g.from, g.through]).sort((a, b) => Date.parse(a) - Date.parse(b))
-  return { from: bounds[0], through: bounds.at(-1), times: ranges.reduce((n, g) => n + g.times, 0) }
+  return { from: bounds[0], through: bounds.at(-1), times: countTimes(ranges), parts: ranges }
+}
+
+// periodsOf lists the first periods of a range, or of the ranges that it encloses.
+function periodsOf(g) {
+  const shown = 4, all = (g.parts || [g]).map(part => period(part.from, part.through) || 'up to ' + dateTime(part.through))
+  return all.slice(0, shown).join(',<br>') + (all.length > shown ? `<br>and ${all.length - shown} more, which the panel lists` : '')
 }
 
 function pauseOffer(j) {
   const effect = j.kind === 'cron' ? 'A run in progress may finish. Scheduled times during the pause ' + (j.everyTime ? 'run after it, within the catch-up limit.' : 'are skipped.')
     : j.kind === 'startup' ? 'A run in progress may finish. Replicas that need this task wait until it is resumed.' : 'The job is stopped on all replicas.'
-  return { title: 'Pause', times: 'from now' + (j.next ? `; the next time is<br>${dateTime(j.next)}` : ''), effect, request: { action: 'pause', seconds: 0 } }
+  return { title: 'Pause', times: 'from now' + (j.next ? `; the next time is<br>${dateTime(j.next)}` : ''), effect: requestedNote(j) + effect, request: { action: 'pause', seconds: 0 } }
 }
 
 function resumeOffer(j) {
   const owed = j.owed?.length && enclose(j.owed)
   const effect = owed ? `${countedTimes(owed.times)} ${owed.times > 1 ? 'are' : 'is'} owed and will run.` : j.kind === 'cron' ? 'The job continues with its next time.' : 'The job starts again.'
-  return { title: 'Resume', times: owed ? describeRange(owed) : 'now', effect, request: { action: 'resume' } }
+  return { title: 'Resume', times: owed ? describeRange(owed) : 'now', covers: owed && periodsOf(owed), effect: expiredNote(j) + effect, request: { action: 'resume' } }
 }
 
 const triggerOffer = j => ({
-  title: 'Trigger', times: 'now, ' + dateTime(now()), request: { action: 'trigger' },
+  title: 'Trigger', times: 'now, ' + dateTime(now()), covers: 'empty', request: { action: 'trigger' },
   effect: `One extra run starts${j.current ? ' after the run in progress' : j.restarting && !j.everyTime ? ' after the restart of the interrupted run' : ''}` +
     `${j.pausedSince ? ', despite the pause' : ''}. It does not replace a scheduled time.`,
 })
 
 function cancelOffer(j) {
   const run = j.current, request = { action: 'cancel', token: run?.token || 0 }
+  const requested = [...j.unfinished || [], ...j.owed || []].filter(g => g.rerun)
+  if (requested.length) {
+    const g = enclose(requested), latest = requested.map(g => g.rerun).sort((a, b) => Date.parse(b) - Date.parse(a))[0]
+    return {
+      title: j.owed?.some(g => g.rerun) ? 'Cancel the backfill of' : 'Cancel the reruns of', times: describeRange(g), covers: periodsOf(g),
+      request: { ...request, from: g.from, through: g.through, requested: latest },
+      effect: 'These times are withdrawn with their attempts, and one that has started meanwhile is asked to stop.' +
+        (run ? ` So is the run for ${dateTime(run.scheduledAt)} on ${plain(run.replica)}, unless it has ended.` : ''),
+    }
+  }
   return run ? {
-    title: 'Cancel the run of', times: dateTime(run.scheduledAt || run.started), request,
-    effect: `The run on ${plain(run.replica)} is asked to stop, and gets no further attempt. Requested reruns and a backfill are withdrawn.`,
+    title: 'Cancel the run of', times: dateTime(run.scheduledAt || run.started), covers: period(run.scheduledAt), request,
+    effect: `The run on ${plain(run.replica)} is asked to stop, and gets no further attempt.`,
   } : {
     title: 'Cancel the waiting runs of', times: j.retryAt ? 'the attempt at ' + dateTime(j.retryAt) : 'all that wait now', request,
-    effect: 'The attempts, the trigger, the reruns and the backfill that wait are dropped. Later scheduled times run as usual.',
+    effect: 'The attempts, the trigger and the reruns that wait are dropped. Later scheduled times run as usual.',
   }
 }
 
 const rerunOffer = g => ({
-  title: 'Rerun', times: describeRange(g), request: { action: 'rerun', from: g.from, through: g.through },
-  effect: g.times > 1 ? 'These unfinished times run again, the oldest first.' : 'This unfinished time runs again.',
+  title: 'Rerun', times: describeRange(g), covers: periodsOf(g), request: { action: 'rerun', from: g.from, through: g.through },
+  effect: (g.times > 1 ? 'These unfinished times run again, the oldest first.' : 'This unfinished time runs again.') +
+    ' A period that an earlier run or a backfill has billed is billed again.',
 })
 
 const dismissOffer = g => ({
-  title: 'Dismiss', times: describeRange(g), request: { action: 'dismiss', from: g.from, through: g.through },
+  title: 'Dismiss', times: describeRange(g), covers: periodsOf(g), request: { action: 'dismiss', from: g.from, through: g.through },
   effect: `The work of ${g.times > 1 ? 'these times' : 'this time'} is given up, with its waiting attempts and checkpoints.`,
 })
 
 const dismissOwedOffer = g => ({
-  title: 'Dismiss', times: describeRange(g), request: { action: 'dismiss', from: g.from, through: g.through, owed: true },
-  effect: g.times > 1 ? 'These owed times will not run, and unfinished times among them are given up too.' : 'This owed time will not run.',
+  title: 'Dismiss', times: describeRange(g), covers: periodsOf(g), request: { action: 'dismiss', from: g.from, through: g.through, owed: true },
+  effect: g.times > 1 ? 'These times will not run, and unfinished times among them are given up too.' : 'This time will not run.',
 })
 
 // Times that the record had no room for are unknown, so bounds cannot select them.
@@ -79,7 +96,7 @@ function jobButtons(j) {
   ])
 }
 
-const rangeButtons = (g, kind) => kind === 'owed' ? buttonRow([actionButton('Dismiss', dismissOwedOffer(g))])
+const rangeButtons = (g, kind) => kind !== 'unfinished' ? buttonRow([actionButton('Dismiss', dismissOwedOffer(g))])
   : buttonRow([!g.rerun && actionButton('Rerun', rerunOffer(g)), actionButton('Dismiss', dismissOffer(g))])
 
 function jobPanel(notice) {

@@ -5,15 +5,18 @@ const OUTCOMES = { // title, colour, advice
   refused: ['Not done', 'bad', 'Nothing has changed.'],
   unknown: ['Outcome unknown', 'warn', 'The action may have taken effect, or may still do so. Check the job before you repeat it.'],
 }
+const CSRF_REMEDY = ' If the login requires a CSRF token, exempt this path from that check: the page sends no token, and refuses other origins by itself.'
 let pending = null // the request that waits for confirmation
 let sending = false
+let restoreFocus = () => {} // the browser cannot do that if a poll has replaced the button that opened the dialog
 
 // ask fixes the request now, so that later polls cannot change what the user confirms.
-function ask(job, { title, times, effect, request }) {
+function ask(job, { title, times, covers, effect, request }) {
   if (sending) return dialog.showModal()
+  restoreFocus = rememberFocus($('#side'))
   pending = { id: crypto.getRandomValues(new Uint32Array(4)).join('-'), job, ...request }
   put($('#question'), `${title} ${plain(job)}?`)
-  put($('#subject'), `<dt>Action<dd>${request.action}<dt>Job<dd>${plain(job)}<dt>Time<dd>${times}`)
+  put($('#subject'), `<dt>Action<dd>${request.action}<dt>Job<dd>${plain(job)}<dt>Time<dd>${times}${covers ? '<dt>Period<dd>' + covers : ''}`)
   put($('#effect'), effect)
   put($('#reply'), '')
   $('#length').hidden = request.action !== 'pause'
@@ -34,7 +37,7 @@ async function send(request) {
     const reply = await response.json().catch(() => null)
     if (Object.hasOwn(OUTCOMES, reply?.outcome)) return reply
     const refused = response.status >= 400 && response.status < 500
-    return { outcome: refused ? 'refused' : 'unknown', message: `The server has responded with status ${response.status}. If your login has expired, reload the page.` }
+    return { outcome: refused ? 'refused' : 'unknown', message: `The server has responded with status ${response.status}. If your login has expired, reload the page.${refused ? CSRF_REMEDY : ''}` }
   } catch {
     return { outcome: 'unknown', message: 'The server has not responded.' }
   }
@@ -60,6 +63,7 @@ $('#confirm').onclick = async () => {
   loadJobs()
 }
 $('#back').onclick = () => dialog.close()
+dialog.onclose = () => { if (document.activeElement.matches('body, dialog *')) restoreFocus() }
 
 // The second click of a double click hits whatever the first has put under the pointer. It must neither confirm a question
 // nor close an outcome that the user has not read.

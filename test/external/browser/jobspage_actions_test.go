@@ -15,6 +15,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/jobs/jobspage"
 	"github.com/raftlease/raftlease/lease"
@@ -44,7 +45,7 @@ func (s backend) testActions(t *testing.T) {
 	b := openTab(t, url, 1280, 800)
 
 	b.openJob("export")
-	b.ask("[data-action=trigger]", "Trigger export?", "Time now, 20")
+	b.ask("[data-action=trigger]", "Trigger export?", "Time now, 20", "Period empty")
 	b.pressKeys(kb.Enter) // the focus is on "Back"
 	b.awaitElement("#ask:not([open])")
 	b.ask("[data-action=pause]", "Pause export?", "are skipped")
@@ -80,7 +81,7 @@ func (s backend) testActions(t *testing.T) {
 	b.awaitText("#side", "Unfinished times (4)", "2016-01-01 00:00:00 GMT+9")
 	b.checkLayout("panel")
 	repaired.Store(2016)
-	b.ask("#unfinished [data-action=rerun]", "Rerun invoices?", "Time 2016-01-01 00:00:00 GMT+9")
+	b.ask("#unfinished [data-action=rerun]", "Rerun invoices?", "Time 2016-01-01 00:00:00 GMT+9", "Period 2015-01-01 00:00:00 GMT+9 to 2016-01-01")
 	b.confirm("Done", "1 time will run again.")
 	b.awaitText("#side", "Unfinished times (3)")
 	b.ask("#unfinished [data-action=dismiss]", "Dismiss invoices?", "Time 2018-01-01 00:00:00 GMT+9")
@@ -108,6 +109,60 @@ func (s backend) testActions(t *testing.T) {
 			t.Errorf("the log has %d requests to %s, want %d:\n%s", got, action, want, command.Log())
 		}
 	}
+}
+
+// testBackfill pauses and cancels a backfill whose runs end while the question is open.
+func (s backend) testBackfill(t *testing.T) {
+	finish := make(chan struct{}, 1)
+	startRunner(t, s.Store, pods[0], func(runner *jobs.Runner) {
+		runner.Cron("invoices", "@yearly", func(ctx context.Context, _ *jobs.Run) error {
+			select {
+			case <-finish:
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		})
+	})
+	s.awaitJob(t, "invoices", "is registered", func(j jobs.Status) bool { return !j.Next.IsZero() })
+	_, err := jobs.RerunRange(t.Context(), s.Store, "invoices", time.Date(2010, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2019, 1, 1, 0, 0, 0, 0, time.UTC))
+	check(t, err)
+	b := openTab(t, mount(t, newActingPage(s.Store)), 1280, 800)
+	b.openJob("invoices")
+	b.awaitText("#side", "rerun, "+pods[0], "Period: 2009-01-01 00:00:00 UTC to 2010-01-01", "Period: 2010-01-01 00:00:00 UTC to 2019-01-01")
+	const goesOn = "9 requested times will run despite the pause; cancel ends that."
+	b.ask("[data-action=pause]", goesOn)
+	b.confirm("Done")
+	b.awaitText("[data-job=invoices]", goesOn)
+	b.checkLayout("backfill")
+
+	b.ask("[data-action=cancel]", "Cancel the backfill of invoices?", "9 times")
+	b.checkLayout("cancel")
+	finish <- struct{}{}
+	b.awaitText("#side", "Owed times (8)")
+	b.confirm("Done", "The requested times are canceled.")
+	s.awaitJob(t, "invoices", "has ended its backfill", func(j jobs.Status) bool {
+		return j.Counts == jobs.Counts{Succeeded: 1, Canceled: 1} && j.Current == nil && j.Requested == 0
+	})
+	b.awaitElement("#side:not(:has([data-action=cancel])) button:focus")
+
+	stuck, err := s.Acquire(t.Context(), "stuck", "web-1", time.Hour)
+	check(t, err)
+	began := time.Now().UTC().AddDate(0, 0, -3).Truncate(24 * time.Hour)
+	putCronRecord(t, s.Store, "stuck", jobrecord.Record{
+		Schedule: "@daily", Next: began.AddDate(0, 0, 1), EveryTime: true, CatchUpMillis: (24 * time.Hour).Milliseconds(),
+		Current: &jobs.Result{ScheduledAt: began, Started: began, Token: stuck.Token},
+	})
+	b.awaitText("h1", "1 run blocks later times")
+	b.awaitText("[data-job=stuck]", "running", "blocks later times", "Owes 1 time.", "expired times")
+	b.openJob("stuck")
+	b.awaitText("#expired", "Period: "+began.Format(time.DateTime))
+	b.checkLayout("stuck")
+}
+
+// newActingPage returns a page on which everybody may act.
+func newActingPage(store jobs.Store) http.Handler {
+	allow := func(*http.Request, string, string) (string, error) { return "admin", nil }
+	return jobspage.New(store, jobspage.Config{Timeout: hangTimeout, Logger: slog.New(slog.DiscardHandler), Authorize: allow})
 }
 
 // lostResponses is a store that executes each write, but reports an unknown outcome while lose is set.
@@ -138,6 +193,7 @@ func (s backend) testRefusals(t *testing.T) {
 	startRunner(t, s.Store, pods[0], func(runner *jobs.Runner) { runner.Cron("report", "@yearly", succeed) })
 	_, readOnly := s.serveCommand(t)
 	b := openTab(t, readOnly, 1280, 800)
+	b.awaitText("h1", "Healthy")
 	b.openJob("report")
 	b.awaitText("#conn, #side", "Read-only", "raftlease jobs pause report")
 	if got := b.eval(`document.querySelectorAll('[data-action]').length`) + " buttons, " + b.post(readOnly, "cors"); !strings.HasPrefix(got, "0 buttons, 403 ") {
@@ -158,7 +214,7 @@ func (s backend) testRefusals(t *testing.T) {
 	}
 	// Chromium resolves every name under localhost to loopback, like a domain that has been pointed there.
 	b.do(chromedp.Navigate(strings.Replace(url, "127.0.0.1", "foreign.localhost", 1)))
-	b.awaitText("body", "want localhost")
+	b.awaitText("body", "want localhost", "a proxy must")
 	if got := b.post("/", "cors"); !strings.HasPrefix(got, "403 ") {
 		t.Errorf("a foreign host has received %s", got)
 	}

@@ -149,6 +149,7 @@ func (b tab) confirm(outcome ...string) {
 	b.awaitText("#ask[open]", append(outcome, "Close")...)
 	b.pressKeys(kb.Enter)
 	b.awaitElement("#ask:not([open])")
+	b.awaitElement("#side button:focus")
 }
 
 // checkLayout checks that nothing is cut off on a desktop and on a phone.
@@ -160,6 +161,10 @@ func (b tab) checkLayout(name string) {
 			.filter(e => e.scrollWidth > e.clientWidth).map(e => e.tagName + ' ' + e.innerText)`)
 		if cut != "" {
 			b.Errorf("%s: at %d px this is cut off: %s", name, width, cut)
+		}
+		covered := b.eval(`document.querySelector('aside.open')?.getBoundingClientRect().left < document.querySelector('#ticks').getBoundingClientRect().right`)
+		if width == 1280 && covered != "false" {
+			b.Errorf("%s: at %d px the panel covers the timeline", name, width)
 		}
 		if *screenshotDir != "" {
 			b.screenshot(filepath.Join(*screenshotDir, fmt.Sprintf("%s-%s-%d.png", strings.Split(b.Name(), "/")[1], name, width)))
@@ -175,7 +180,7 @@ func TestJobsPage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for name, test := range map[string]func(backend, *testing.T){
-				"Content": backend.testContent, "Actions": backend.testActions, "Refusals": backend.testRefusals,
+				"Content": backend.testContent, "Actions": backend.testActions, "Refusals": backend.testRefusals, "Backfill": backend.testBackfill,
 			} {
 				t.Run(name, func(t *testing.T) { test(open(t), t) })
 			}
@@ -202,7 +207,7 @@ func (s backend) testContent(t *testing.T) {
 	config := jobspage.Config{Timeout: 2 * time.Second, Authorize: refuse, Logger: slog.New(slog.DiscardHandler)}
 	b := openTab(t, mount(t, jobspage.New(s.Store, config)), 1280, 800)
 	b.awaitText("#jobs", "migrate done", "poller running billing-", "mail running 2 of 2 shards", name+" idle")
-	b.awaitText("h1", "Healthy")
+	b.awaitText("h1", "1 job is paused, with", "times owed")
 	check(t, jobs.Trigger(t.Context(), s.Store, name))
 	b.awaitText("h1", name+" has failed")
 	b.awaitText("#jobs .row:first-child", markup+`\u{202e}`)

@@ -35,6 +35,8 @@ var startBrowser = sync.OnceValues(func() (context.Context, error) {
 		return nil, errNoChromium
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium),
+		// The proxies need a host name that the browser does not trust as it trusts localhost.
+		chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"), chromedp.Flag("no-proxy-server", true), chromedp.IgnoreCertErrors,
 		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(hangTimeout))
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, closeTab := chromedp.NewContext(ctx)

@@ -18,17 +18,28 @@ function dateTime(text) {
   return isNaN(time) ? '' : formats.get(zone).format(time)
 }
 
+const periodStart = time => jobList.open.periodStarts?.[time]
+
+// period says what the runs for the times from first through last cover, or returns '' if the record does not tell.
+function period(first, last = first) {
+  const start = periodStart(first)
+  return !start ? '' : start === last ? 'empty' : `${dateTime(start)} to<br>${dateTime(last)}`
+}
+
+const periodLine = (first, last) => periodStart(first) ? `<p class=m>Period: ${period(first, last)}</p>` : ''
+
 function runItem(r) {
-  const what = r.manual ? 'triggered' : r.shard ? 'shard ' + r.shard : r.version ? 'version ' + r.version : ''
+  const request = periodStart(r.scheduledAt) === r.scheduledAt ? 'triggered' : 'rerun'
+  const what = r.manual ? request : r.shard ? 'shard ' + r.shard : r.version ? 'version ' + r.version : ''
   const took = r.started && r.ended && r.outcome !== 'crashed' ? 'took ' + span(Date.parse(r.ended) - Date.parse(r.started)) : ''
   const facts = [what, r.attempt > 1 && 'attempt ' + r.attempt, r.times > 1 && `${r.times} times`, r.replica, took].filter(Boolean)
   return `<li class=run>${coloured(r.outcome || 'running')}<time>${dateTime(r.scheduledAt || r.started || r.ended)}</time>` +
-    `<p class=m>${plain(facts.join(', '))}</p>${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
+    `<p class=m>${plain(facts.join(', '))}</p>${periodLine(r.scheduledAt, r.through)}${r.error ? `<p class=error>${plain(r.error)}</p>` : ''}`
 }
 
 function rangeItem(g, requested, controls) {
   const facts = [g.times > 1 && count(g.times) + ' times', g.rerun && requested].filter(Boolean).join(', ')
-  return `<li class=run><p>${dateTime(g.from)}${g.times > 1 ? ' to<br>' + dateTime(g.through) : ''}</p><p class=m>${facts}</p>${controls}`
+  return `<li class=run><p>${dateTime(g.from)}${g.times > 1 ? ' to<br>' + dateTime(g.through) : ''}</p><p class=m>${facts}</p>${periodLine(g.from, g.through)}${controls}`
 }
 
 function unfinishedTimes(j, rangeControls) {
@@ -37,9 +48,11 @@ function unfinishedTimes(j, rangeControls) {
   return items && `<h3>Unfinished times (${count(countUnfinished(j))})</h3><ol id=unfinished>${items}</ol>`
 }
 
-function owedTimes(j, rangeControls) {
-  const items = (j.owed || []).map(g => rangeItem(g, 'backfill', rangeControls(g, 'owed'))).join('')
-  return items && `<h3>Owed times (${owedCount(j)}), which will run</h3><ol id=owed>${items}</ol>`
+// unstartedTimes lists the times of a kind, which is 'owed' or 'expired'.
+function unstartedTimes(j, kind, rangeControls) {
+  const items = (j[kind] || []).map(g => rangeItem(g, 'backfill', rangeControls(g, kind))).join(''), n = countTimes(j[kind])
+  const [title, fate] = kind === 'owed' ? ['Owed', 'run'] : ['Expired', 'become unfinished']
+  return items && `<h3>${title} times (${about(n)}${count(n)}), which will ${fate}</h3><ol id=${kind}>${items}</ol>`
 }
 
 const canCancel = j => j.kind === 'cron' ? j.current || j.retryAt || j.triggered || j.owed?.some(g => g.rerun) : j.kind === 'startup' && j.current
@@ -79,7 +92,8 @@ function oneJob({ notice = '', holder = jobHolder, leaseLink = () => '', control
     ['Lease', leaseLink(j)],
   ].map(([label, value]) => value ? `<dt>${label}<dd>${value}` : '').join('')
   const runs = [j.current, ...j.recent || []].filter(Boolean).map(runItem).join('')
-  return `${top}<p class=big>${jobState(j)}</p><dl>${facts}</dl>` +
+  return `${top}<p class=big>${jobState(j)}</p><p class=warn>${runNote(j)}</p><dl>${facts}</dl>` +
     (j.lastFailure ? `<h3>Last error</h3><p class=error>${plain(j.lastFailure.error || j.lastFailure.outcome)}</p>` : '') +
-    `${controls(j)}${unfinishedTimes(j, rangeControls)}${owedTimes(j, rangeControls)}<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
+    controls(j) + unfinishedTimes(j, rangeControls) + unstartedTimes(j, 'expired', rangeControls) + unstartedTimes(j, 'owed', rangeControls) +
+    `<h3>Recent runs</h3><ol>${runs || '<li class=m>No runs yet.'}</ol>`
 }

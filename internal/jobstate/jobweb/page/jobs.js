@@ -31,22 +31,31 @@ const jobHolder = j => j.kind === 'shards' ? `${j.shardsHeld || 0} of ${j.shards
 
 // nextRun says when a job starts next, which need not be its next scheduled time.
 function nextRun(j) {
-  if (j.triggered) return [...j.unfinished || [], ...j.owed || []].some(g => g.rerun) ? 'rerun requested' : 'triggered'
+  if (j.triggered) return [...j.unfinished || [], ...j.owed || []].some(g => g.rerun) ? 'rerun requested' : 'requested'
   if (j.pausedSince) return j.pausedUntil ? 'resumes ' + relative(j.pausedUntil).replace(/ /g, '&nbsp;') : ''
   const d = min(...[j.next, j.retryAt].filter(Boolean).map(Date.parse)) - now()
   return d === Infinity ? '' : d > 0 ? 'in ' + longSpan(d) : d > -5e3 ? 'now' : `<span class=warn>${longSpan(-d)} late</span>`
 }
 
-const countUnfinished = j => (j.unfinished || []).reduce((n, g) => n + g.times, j.unfinishedDropped || 0)
-const countOwed = j => (j.owed || []).reduce((n, g) => n + g.times, 0)
-const owedCount = j => (OWED_IS_ESTIMATED && countOwed(j) > 1 ? 'about ' : '') + count(countOwed(j))
+const countTimes = (ranges = []) => ranges.reduce((n, g) => n + g.times, 0)
+const countUnfinished = j => countTimes(j.unfinished) + (j.unfinishedDropped || 0)
+const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`
+const about = n => OWED_IS_ESTIMATED && n > 1 ? 'about ' : ''
+
+// These return a sentence and a space, or ''.
+const requestedNote = j => j.requested ? `${plural(j.requested, 'requested time')} will run despite the pause; cancel ends that. ` : ''
+const runNote = j => j.pausedSince ? requestedNote(j) : j.blocking ? 'The run in progress blocks later times. ' : ''
+function expiredNote(j) {
+  const n = countTimes(j.expired)
+  return n ? `It is too late to catch up on ${about(n)}${plural(n, 'expired time')}. ` : ''
+}
 
 // jobNote is the text below a job's row.
 function jobNote(j) {
-  const unfinished = j.problems ? countUnfinished(j) : 0, noun = n => n > 1 ? 'times' : 'time'
-  const counts = (unfinished ? `${count(unfinished)} unfinished ${noun(unfinished)}. ` : '') +
-    (j.owed ? `Owes ${owedCount(j)} ${noun(countOwed(j))}. ` : '')
-  return counts + jobCause(j, NOTE_LENGTH - counts.length)
+  const unfinished = j.problems ? countUnfinished(j) : 0, owed = countTimes(j.owed)
+  const counts = runNote(j) + (unfinished ? plural(unfinished, 'unfinished time') + '. ' : '') +
+    (owed ? `Owes ${about(owed)}${plural(owed, 'time')}. ` : '') + expiredNote(j)
+  return counts + jobCause(j, max(40, NOTE_LENGTH - counts.length))
 }
 
 // shorten cuts the middle out of a long error, because a Go error ends with its cause.
@@ -120,6 +129,16 @@ function jobs(unrecordedUntil = () => 0) {
 
 // troubleHeadline describes the jobs that need attention, of which there are n.
 const troubleHeadline = n => n > 1 ? `${count(n)} jobs need attention` : `${jobList.worst.name} ${TROUBLE[jobList.worst.problems[0]]}`
+
+// standstill returns [icon, headline] if jobs do not run although they have no problem. Fewer than 1 in 100 leave the icon green.
+function standstill() {
+  const { total, blocked, paused, pausedOwed } = jobList
+  const headline = [
+    blocked && `${plural(blocked, 'run')} ${blocked > 1 ? 'block' : 'blocks'} later times`,
+    paused && `${plural(paused, 'job')} ${paused > 1 ? 'are' : 'is'} paused` + (pausedOwed ? `, with ${about(pausedOwed)}${plural(pausedOwed, 'time')} owed` : ''),
+  ].filter(Boolean).join('; ')
+  return headline && [(blocked + paused) * 100 >= total ? 'warn' : 'ok', headline]
+}
 
 $('#jobs').onclick = e => {
   const row = e.target.closest('[data-job]')

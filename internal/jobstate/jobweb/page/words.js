@@ -1,4 +1,3 @@
-'use strict'
 // ---- helpers, and how names and numbers are written ----
 const $ = selector => document.querySelector(selector)
 const { abs, min, max, round, floor, ceil } = Math
@@ -27,14 +26,22 @@ const span = ms => {
 }
 const bold = text => `<b>${text}</b>`
 
-// put writes HTML only where it differs, and keeps the focus on the same control.
+// rememberFocus returns a function that focuses the control of e that has the focus now, after e has been rewritten. If that
+// control is gone, it takes the one in its place, or else the last.
+function rememberFocus(e) {
+  const controls = () => [...e.querySelectorAll('button:enabled,input,a')], i = controls().indexOf(document.activeElement)
+  return () => { if (i >= 0) (controls()[i] || controls().at(-1))?.focus({ preventScroll: true }) }
+}
+
+// put writes HTML only where it differs, and keeps the focus. A site's policy can forbid style attributes, so elements give
+// their positions in data-x and data-w.
 function put(e, html) {
   if (e.$html === html) return
   e.$html = html
-  const controls = 'button,input,a', focus = document.activeElement
-  const i = focus !== e && e.contains(focus) ? [...e.querySelectorAll(controls)].indexOf(focus) : -1
+  const restoreFocus = rememberFocus(e)
   e.innerHTML = html
-  if (i >= 0) e.querySelectorAll(controls)[i]?.focus({ preventScroll: true })
+  for (const { style, dataset: { x, w } } of e.querySelectorAll('[data-x]')) Object.assign(style, { left: x + 'px', width: w ? w + 'px' : '' })
+  restoreFocus()
 }
 
 function attribute(e, name, value) {

@@ -36,6 +36,7 @@ function troubled(facts) {
   if (needAttention()) facts += ` <span class=warn>${esc(jobTrouble())}.</span>`
   if (!quiet && !free) {
     if (S.warnings.some(w => w.kind !== 'no-secret')) return ['warn', 'Serving, with warnings', facts] // as "cluster health --strict"
+    if (standstill()) return [...standstill(), facts]
     return ['ok', needAttention() ? 'Healthy, with job warnings' : 'Healthy', facts]
   }
   const says = []
