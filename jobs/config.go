@@ -95,7 +95,7 @@ type Options struct {
 	// that is.
 	CatchUp time.Duration
 
-	// EveryTime is for a cron job that owes work for each scheduled time, such as a night's invoices. Missed times run
+	// EveryTime is for a cron job that has its own work for each scheduled time, such as a night's invoices. Missed times run
 	// afterwards, the oldest first, and a later time ends no attempts. Each time and each trigger has its own checkpoint.
 	// A time that does not succeed stays in Status.Problems until it is rerun or dismissed. That includes the unfinished
 	// times from before the option was set, which are logged. It requires CatchUp.

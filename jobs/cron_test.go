@@ -100,7 +100,7 @@ func TestCron_CatchesUpOnlyTheLatestTime(t *testing.T) {
 			if skipped := s.status("hourly").Counts.Skipped; int(skipped) != 6-len(want) {
 				t.Errorf("%d times are skipped, want %d", skipped, 6-len(want))
 			}
-			s.wantLog(`msg="run skipped" job=hourly scheduled=2000-01-01T02:00:00.000Z through=2000-01-01T04:00:00.000Z times=3`)
+			s.wantLog(`msg="run skipped" job=hourly scheduled=2000-01-01T02:00:00.000Z through=2000-01-01T04:00:00.000Z times=3`, "periodStart=2000-01-01T01:00:00.000Z")
 		})
 	}
 }

@@ -44,6 +44,7 @@ func (j *job) join(ctx context.Context) error {
 // register writes this replica's definition into the record, and retries until ctx ends.
 func (j *job) register(ctx context.Context) error {
 	var inherited string // the times that EveryTime turns into a problem
+	var forgone string   // the times during a removal
 	err := j.awaitRoom(ctx, func() error {
 		// Replicas that start together all find the same records missing, and most have been written by the time of their turn.
 		if defined, err := j.isDefined(ctx); defined || err != nil {
@@ -53,11 +54,16 @@ func (j *job) register(ctx context.Context) error {
 			turnsOn := j.options.EveryTime && !c.Record.EveryTime
 			c.Register()
 			if turnsOn {
-				inherited = describeUnfinished(c.Record)
+				inherited = describeTimes(c.Record.Unfinished, c.Record.Dropped)
 			}
+			forgone = describeTimes(c.Forgone, 0)
 			return context.Cause(j.active)
 		})
 	})
+	if err == nil && forgone != "" && j.options.EveryTime {
+		j.config.Logger.Warn("the job does not run the times at which it was removed", "job", j.name, "times", forgone,
+			"hint", `to cover their periods, run "raftlease jobs rerun NAME --from TIME --through TIME"`)
+	}
 	if err == nil && inherited != "" {
 		j.config.Logger.Warn("with EveryTime, the job's earlier unfinished times are a problem", "job", j.name, "times", inherited,
 			"hint", `run them with "raftlease jobs rerun NAME --unfinished", or give them up with "raftlease jobs dismiss NAME --unfinished"`)
@@ -65,12 +71,12 @@ func (j *job) register(ctx context.Context) error {
 	return err
 }
 
-// describeUnfinished returns the unfinished times of a record for a log line, or "" if it has none.
-func describeUnfinished(r *jobrecord.Record) string {
+// describeTimes lists ranges and a number of older times for a log line, or returns "" if there are none.
+func describeTimes(ranges []jobrecord.Range, dropped int) string {
 	const maxListed = 10
-	listed := r.Unfinished[max(len(r.Unfinished)-maxListed, 0):]
+	listed := ranges[max(len(ranges)-maxListed, 0):]
 	var parts []string
-	if older := r.Dropped + jobrecord.CountTimes(r.Unfinished) - jobrecord.CountTimes(listed); older > 0 {
+	if older := dropped + jobrecord.CountTimes(ranges) - jobrecord.CountTimes(listed); older > 0 {
 		parts = append(parts, fmt.Sprintf("%d older ones", older))
 	}
 	for _, g := range listed {

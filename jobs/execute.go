@@ -45,7 +45,7 @@ func (p *planner) execute(ctx context.Context, g lease.Grant, preview jobrules.P
 	current := *record.Current
 	if p.kind == jobrecord.KindCron && !current.Manual {
 		if err := p.writeMark(starting, g, jobLease.Data, current.ScheduledAt); err != nil {
-			p.finishRun(ctx, p.end(ctx, current, jobrecord.Interrupted, cmp.Or(context.Cause(ctx), err)).uncalled(jobrules.Unmarked))
+			p.abortStart(ctx, record, cmp.Or(context.Cause(ctx), err))
 			return jobrecord.Interrupted
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -63,10 +64,21 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 		if j.runner.shardWatch != nil {
 			shards.Watcher = j.runner.shardWatch
 		}
+		gaveUp := make([]time.Time, j.rules.Shards) // when the last run on this replica ended, if with a permanent error
 		return lease.Spread(ctx, j.store, settings, shards,
 			func(ctx context.Context, name string, g lease.Grant) error {
 				shard, _ := strconv.Atoi(name)
-				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *outcome { return j.runShard(ctx, g, shard, attempt) })
+				if j.backsOff(ctx, name, gaveUp[shard], failures[shard]) {
+					return errors.New("giving way to other replicas until the backoff after a permanent error has passed")
+				}
+				gaveUp[shard] = time.Time{}
+				return j.runRepeatedly(ctx, &failures[shard], func(attempt int) *outcome {
+					o := j.runShard(ctx, g, shard, attempt)
+					if o != nil && o.cause == jobrules.Permanent {
+						gaveUp[shard] = o.Ended
+					}
+					return o
+				})
 			})
 	}
 	settings.MaxFailures = 1
@@ -74,6 +86,18 @@ func (j *job) competeForLeases(ctx context.Context, failures []int) error {
 	return lease.RunLoop(ctx, j.store, settings, func(ctx context.Context, g lease.Grant) error {
 		return j.runRepeatedly(ctx, &failures[0], func(attempt int) *outcome { return j.runLoop(ctx, g, attempt) })
 	})
+}
+
+// backsOff reports whether a shard has come back too soon to a replica on which it has returned a permanent error at gaveUp. The backoff
+// counts from the shard's latest failure on any replica, so more replicas do not make more calls.
+func (j *job) backsOff(ctx context.Context, shard string, gaveUp time.Time, failures int) bool {
+	isRecent := func(t time.Time) bool { return jobrecord.Now(ctx).Sub(t).Abs() < j.rules.BackoffAfter(failures) }
+	seen := j.feed.latest.Load()
+	if gaveUp.IsZero() || isRecent(gaveUp) || seen == nil {
+		return isRecent(gaveUp)
+	}
+	record, err := seen.decode()
+	return err == nil && slices.ContainsFunc(record.Recent, func(o Result) bool { return o.Shard == shard && isFailure(o) && isRecent(o.Ended) })
 }
 
 // runRepeatedly calls run in a loop, with a backoff, until ctx ends. run returns nil if it did not start the

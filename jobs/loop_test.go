@@ -169,3 +169,24 @@ func TestRun_RefusedCheckpointIsNotStoredLater(t *testing.T) {
 		s.wantEvents(`from ""`, `from ""`)
 	})
 }
+
+func TestShards_APermanentErrorCausesNoMoreCallsThanAnother(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		var calls []int
+		for _, err := range []error{errors.New("timeout"), jobs.Permanent(errors.New("invalid account"))} {
+			withService(t, func(t *testing.T, s *service) {
+				s.startReplicas(replicas, func(r *jobs.Runner, _ string) {
+					r.Shards("orders", 1, func(context.Context, *jobs.Run) error {
+						s.recordEvent("call")
+						return err
+					}, jobs.Options{Backoff: 5 * time.Minute, MaxBackoff: 15 * time.Minute})
+				})
+				time.Sleep(2 * time.Hour)
+				calls = append(calls, len(s.takeEvents()))
+			})
+		}
+		if calls[1] > calls[0] || calls[1] < 8 {
+			t.Errorf("%d replicas: %d calls for a permanent error, and %d for another", replicas, calls[1], calls[0])
+		}
+	}
+}

@@ -41,7 +41,8 @@ func Trigger(ctx context.Context, store Store, name string) error {
 // Cancel ends the run in progress of a cron job or a start-up task, on whichever replica it runs. It does not wait for the
 // function to return. The outcome is "canceled", and no further attempt follows. If no run is in progress, Cancel drops the
 // attempts, the trigger and the reruns that wait. Either way, it withdraws the requests of [RerunUnfinished]
-// and [RerunRange].
+// and [RerunRange], and ends the waiting attempts of a backfill. With [Options.EveryTime] their times become unfinished, even
+// if they had succeeded before the backfill; [DismissRange] avoids that.
 // Replicas that wait for a canceled start-up task return an error from Run,
 // and a replica that starts later tries the task again, unless it is paused.
 //
@@ -72,7 +73,7 @@ func RerunUnfinished(ctx context.Context, store Store, name string, from, throug
 // RerunRange requests a backfill: a run for every time of the job's present schedule between from and through, inclusive,
 // even for times that have succeeded or precede the job. It returns their number, and does not wait for the runs.
 //
-// The times start one after another, the oldest first, as reruns do, and alternate with the times that become due. Until
+// The times start one after another, the oldest first, as reruns do, whenever no scheduled time is due. Until
 // then they are in Status.Owed. The request survives deployments, but only replicas whose version has this function obey it.
 // [Cancel] withdraws it, and [DismissRange] a part of it. Repeating the request, as after [lease.ErrUnknownOutcome], runs the
 // times again that have started in between.
@@ -99,7 +100,8 @@ func DismissUnfinished(ctx context.Context, store Store, name string, from, thro
 }
 
 // DismissRange is [DismissUnfinished] that also gives up the times of Status.Owed between the bounds, and those that a job with
-// [Options.EveryTime] has missed for longer than its CatchUp. It returns the number of all of them. The history and the counts
+// [Options.EveryTime] has missed for longer than its CatchUp. It also ends the waiting attempts of a backfill
+// there, but no run in progress. It returns the number of all those times. The history and the counts
 // show such times as skipped, but no replica logs them or calls [Runner.OnResult]. It is safe to retry if through is not zero.
 func DismissRange(ctx context.Context, store Store, name string, from, through time.Time) (int, error) {
 	return operateFor(ctx, store, "dismiss", name, func(c *jobrules.Change) (int, error) { return c.DismissRange(from, through) })

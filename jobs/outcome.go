@@ -37,8 +37,9 @@ func outlast(ctx context.Context, d time.Duration) (context.Context, context.Can
 // outcome is a result with what only the replica that produced it knows.
 type outcome struct {
 	Result
-	err   error // the value of Result.Error
-	cause jobrules.Cause
+	err         error // the value of Result.Error
+	cause       jobrules.Cause
+	periodStart time.Time
 }
 
 // uncalled marks o as the outcome of a run whose function was never called. cause is jobrules.Uncalled or jobrules.Unmarked.
@@ -75,7 +76,7 @@ func (j *job) end(ctx context.Context, result Result, verdict string, err error)
 func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, choose func(*jobrules.Change, lease.Record) *jobrecord.Task) (
 	started *jobrecord.Record, jobLease lease.Record,
 ) {
-	var proposed *Result // the last run written to the record; it may have been stored even if the update failed
+	var proposed *jobrecord.Record // the last version with a run; it may have been stored even if the update failed
 	var lost error
 	var orphanedAt time.Time // since when this replica has been able to record the crash
 	waiting := false
@@ -107,7 +108,7 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 			}
 		}
 		if r.Current != nil {
-			started, proposed = r, r.Current
+			started, proposed = r, r
 		}
 		return nil
 	}
@@ -129,9 +130,16 @@ func (j *job) startRun(ctx context.Context, g lease.Grant, afterOutage bool, cho
 		return started, jobLease
 	}
 	if proposed != nil { // record it as interrupted, because a stored run without an outcome would count as a crash
-		j.finishRun(ctx, j.end(ctx, *proposed, jobrecord.Interrupted, cmp.Or(lost, context.Cause(ctx), err)).uncalled(jobrules.Unmarked))
+		j.abortStart(ctx, proposed, cmp.Or(lost, context.Cause(ctx), err))
 	}
 	return nil, jobLease
+}
+
+// abortStart ends the current run of r, whose start could not be completed.
+func (j *job) abortStart(ctx context.Context, r *jobrecord.Record, err error) {
+	o := j.end(ctx, *r.Current, jobrecord.Interrupted, err).uncalled(jobrules.Unmarked)
+	o.periodStart, _ = r.StoredPeriodStart(o.ScheduledAt)
+	j.finishRun(ctx, o)
 }
 
 // finishRun logs the outcome of a run and records it, unless another replica has already recorded the run as crashed. It keeps
@@ -157,7 +165,7 @@ func (j *job) finishRun(ctx context.Context, o outcome) {
 		})
 	})
 	if err != nil {
-		j.config.Logger.Warn("cannot record the outcome of a run", "job", j.name, "error", err)
+		j.config.Logger.Warn("cannot record the outcome of a run", j.runAttrs(o.periodStart, o.ScheduledAt, "error", err)...)
 	}
 }
 
@@ -168,14 +176,27 @@ func (j *job) report(ctx context.Context, c *jobrules.Change, own *outcome) (out
 		return []outcome{*own}
 	}
 	for _, result := range c.Outcomes {
-		o := outcome{Result: result, err: errors.New(result.Error)}
+		o := outcome{Result: result, err: errors.New(result.Error), periodStart: c.PeriodStart(result.ScheduledAt)}
 		j.logOutcome(ctx, o)
 		outcomes = append(outcomes, o)
 	}
 	for _, t := range c.TooLate {
-		j.config.Logger.Warn("attempt dropped", "job", j.name, "scheduled", t.ScheduledAt, "attempt", t.Attempt, "reason", j.rules.LateReason())
+		j.config.Logger.Warn("attempt dropped", j.runAttrs(c.PeriodStart(t.ScheduledAt), t.ScheduledAt, "attempt", t.Attempt, "reason", j.rules.LateReason())...)
 	}
 	return outcomes
+}
+
+// runAttrs returns the attributes of a log line about a run: its job, its period, and more.
+func (j *job) runAttrs(periodStart, scheduledAt time.Time, more ...any) []any {
+	attrs := []any{"job", j.name}
+	if !scheduledAt.IsZero() {
+		attrs = append(attrs, "scheduled", scheduledAt.UTC())
+	}
+	attrs = append(attrs, more...)
+	if !periodStart.IsZero() {
+		attrs = append(attrs, "periodStart", periodStart.UTC())
+	}
+	return attrs
 }
 
 // logOutcome writes a line for an outcome that is not a success.
@@ -193,10 +214,7 @@ func (j *job) logOutcome(ctx context.Context, o outcome) {
 	case byShutdown:
 		hint = "set Options.Restartable (--restartable) to continue a run on another replica, or raise Config.ShutdownTimeout (--shutdown-timeout)"
 	}
-	attrs := []any{"job", j.name}
-	if !o.ScheduledAt.IsZero() {
-		attrs = append(attrs, "scheduled", o.ScheduledAt)
-	}
+	var attrs []any
 	if o.Shard != "" {
 		attrs = append(attrs, "shard", o.Shard)
 	}
@@ -212,5 +230,5 @@ func (j *job) logOutcome(ctx context.Context, o outcome) {
 	if hint != "" {
 		attrs = append(attrs, "hint", hint)
 	}
-	j.config.Logger.Log(ctx, level, "run "+o.Outcome, attrs...)
+	j.config.Logger.Log(ctx, level, "run "+o.Outcome, j.runAttrs(o.periodStart, o.ScheduledAt, attrs...)...)
 }

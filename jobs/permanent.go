@@ -9,7 +9,7 @@ import "errors"
 //
 //   - Cron: the time is unfinished at once. Later times run as usual, and a rerun gets new attempts.
 //   - Startup: Run returns the error on the replicas that wait for the task. A replica that starts later tries again.
-//   - Loop and Shards: another replica goes first at once. The job keeps running.
+//   - Loop and Shards: another replica goes first at once, and this one waits for its backoff. The job keeps running.
 //
 // The mark has no effect on a run that was interrupted, so it never prevents a restart.
 func Permanent(err error) error {

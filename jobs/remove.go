@@ -25,7 +25,8 @@ var errRemoved = errors.New("the job was removed")
 // finish. Remove waits for neither.
 //
 // A removed job disappears from [List] and the metrics, and its record and checkpoints are deleted after about an hour.
-// That includes its unfinished times; with [Options.EveryTime], Remove logs them as a warning.
+// That includes its unfinished and owed times. A job that is set again does not run the times in between. With
+// [Options.EveryTime], Remove and the new registration log such times as a warning.
 // Call Remove on every replica: one that still has the job keeps running it, and undoes the mark after ten minutes.
 //
 // If the store returns an error, the job has left this runner all the same; call Remove again. A start-up task cannot be
@@ -56,15 +57,20 @@ func (r *Runner) remove(ctx context.Context, name string) error {
 		return err
 	}
 	r.changesJobs.Store(true)
-	var abandoned string
+	var abandoned, owed string
 	err := writer.update(ctx, ordinaryCall, nil, func(c *jobrules.Change) error {
-		abandoned = ""
-		if c.Record.EveryTime && c.Record.Removed.IsZero() {
-			abandoned = describeUnfinished(c.Record)
-		}
+		warns := c.Record.EveryTime && c.Record.Removed.IsZero()
 		c.Remove()
+		abandoned, owed = "", ""
+		if warns {
+			abandoned, owed = describeTimes(c.Record.Unfinished, c.Record.Dropped), describeTimes(c.Forgone, 0)
+		}
 		return nil
 	})
+	if err == nil && owed != "" {
+		r.config.Logger.Warn("the removed job owes times, which will not run", "job", name, "times", owed,
+			"hint", `to cover their periods, set the job again within an hour, and run "raftlease jobs rerun NAME --unfinished"`)
+	}
 	if err == nil && abandoned != "" {
 		r.config.Logger.Warn("the removed job has unfinished times, which will be deleted with it", "job", name, "times", abandoned,
 			"hint", `to keep them, set the job again within an hour, and finish them with "raftlease jobs rerun NAME --unfinished"`)

@@ -42,8 +42,9 @@ type Run struct {
 	// from there up to ScheduledAt. Each period starts where the previous one ends, even if the schedule or the zone has
 	// changed. With [Options.EveryTime] every period gets a run; without it, a skipped time's period gets none.
 	//
-	// Every attempt, restart and rerun of an unfinished time has the same period. A job's first time gets the previous time
-	// of its schedule, as does the rerun of a time that has succeeded, was dismissed or precedes the job. A trigger's period
+	// Every attempt, restart and rerun of an unfinished time has the same period. A job's first period starts at the last
+	// time of its schedule before the registration, or where its backfill ends. The rerun of a time that has succeeded, was
+	// dismissed or precedes the job gets the previous time of the schedule. A trigger's period
 	// is empty: PeriodStart equals ScheduledAt.
 	PeriodStart time.Time
 
@@ -115,7 +116,7 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 				if err, ok := value.(error); ok {
 					aborted = fmt.Errorf("panic: %w", err)
 				}
-				j.config.Logger.Error("recovered from a panic", "job", j.name, "error", aborted, "stack", string(debug.Stack()))
+				j.config.Logger.Error("recovered from a panic", j.runAttrs(run.PeriodStart, run.ScheduledAt, "error", aborted, "stack", string(debug.Stack()))...)
 			}
 			if aborted != nil {
 				o = j.end(ctx, result, jobrecord.Failed, aborted)
@@ -129,10 +130,11 @@ func (j *job) callFunction(ctx context.Context, run *Run, result Result, meanwhi
 	}
 	<-running.Done()
 	late := time.AfterFunc(j.config.TTL, func() {
-		j.config.Logger.Error("the function ignores the end of its context", "job", j.name, "error", context.Cause(ctx))
+		j.config.Logger.Error("the function ignores the end of its context", j.runAttrs(run.PeriodStart, run.ScheduledAt, "error", context.Cause(ctx))...)
 	})
 	<-done
 	late.Stop()
+	o.periodStart = run.PeriodStart
 	return o
 }
 

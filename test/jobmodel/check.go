@@ -220,7 +220,7 @@ func (w *world) checkStart(h history, r jobrecord.Result) {
 	}
 	due, isFirst := r.ScheduledAt.Add(h.finalRecord.Offset()), h.runsFor(r.ScheduledAt)[0] == r
 	previous := h.runsFor(r.ScheduledAt)[max(slices.Index(h.runsFor(r.ScheduledAt), r)-1, 0)]
-	goesBeforeRequest := !isFirst && w.restarts(previous) && overlapsAny(slices.Concat(w.triggers, w.reruns), time.Time{}, r.Started)
+	goesBeforeRequest := !isFirst && (w.restarts(previous) || !w.wasCalled(previous)) && overlapsAny(slices.Concat(w.triggers, w.reruns), time.Time{}, r.Started)
 	if paused(r.Started) && !goesBeforeRequest || isFirst && paused(due) && !w.mayHaveEveryTime(due, r.Started) {
 		w.t.Errorf("%+v ignores a pause", r)
 	}
@@ -275,7 +275,7 @@ func (w *world) checkReports(h history) {
 	for token, r := range h.runs {
 		counts[r.Outcome]++
 		logged := slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
-		called := slices.ContainsFunc(w.calls, func(c *call) bool { return c.token == token })
+		called := w.wasCalled(r)
 		if r.Outcome == jobrecord.Succeeded && !called || r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "") {
 			w.t.Errorf("%+v: called %t, logged %t", r, called, logged)
 		}

@@ -128,9 +128,13 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 	}
 }
 
-// restarts reports whether G11 promises that r starts again as the same attempt.
+// restarts reports whether r must start again as the same attempt, by G11 or because its function was never called.
 func (w *world) restarts(r jobrecord.Result) bool {
-	return w.options.Restartable && r.Outcome == jobrecord.Interrupted && strings.HasPrefix(r.Error, errShutdown.Error())
+	return r.Outcome == jobrecord.Interrupted && (w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error()) || !w.wasCalled(r))
+}
+
+func (w *world) wasCalled(r jobrecord.Result) bool {
+	return slices.ContainsFunc(w.calls, func(c *call) bool { return c.token == r.Token })
 }
 
 // checkAttempts checks what follows each run: its restart or next attempt in time, a rerun that was asked for, or nothing.
@@ -147,7 +151,8 @@ func (w *world) checkAttempts(h history) {
 			return c.covers(at) && (w.wrongClocks || (isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded))
 		})
 		skippedEarly := w.wrongClocks && r.Manual && !next.Manual
-		if followed && !isRerun && !skippedEarly && (!owed || next.Attempt != want || next.Manual != r.Manual) {
+		reportedLate := r.Outcome == jobrecord.Crashed && !w.wasCalled(r) && next.Attempt == r.Attempt && next.Manual == r.Manual
+		if followed && !isRerun && !skippedEarly && !reportedLate && (!owed || next.Attempt != want || next.Manual != r.Manual) {
 			w.t.Errorf("%+v is followed by %+v", r, next)
 		}
 		if !owed || w.wrongClocks {
@@ -159,6 +164,7 @@ func (w *world) checkAttempts(h history) {
 		})
 		paused := !w.restarts(r) && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.overlaps(r.Started, deadline) })
 		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute)
+		late = late || w.options.CatchUp > 0 && !w.wasCalled(r) && deadline.Sub(at) > w.options.CatchUp
 		excused := late || (superseded || paused) && !r.Manual && !w.hasEveryTime(r.Started, deadline) || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
 		if followed && next.Started.After(deadline) && !isRerun || (!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end) {
 			w.t.Errorf("%+v got no further attempt by %v", r, deadline)

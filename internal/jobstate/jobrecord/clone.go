@@ -12,7 +12,7 @@ func (r *Record) Clone() *Record {
 	c.Failing, c.Pause, c.Conflict, c.Control = clonePointer(r.Failing), clonePointer(r.Pause), clonePointer(r.Conflict), clonePointer(r.Control)
 	c.Current, c.LastSuccess, c.LastFailure = clonePointer(r.Current), clonePointer(r.LastSuccess), clonePointer(r.LastFailure)
 	c.Versions, c.Tasks, c.Unfinished, c.Parked = slices.Clone(r.Versions), slices.Clone(r.Tasks), slices.Clone(r.Unfinished), slices.Clone(r.Parked)
-	c.Checkpoint, c.URLs = slices.Clone(r.Checkpoint), maps.Clone(r.URLs)
+	c.Checkpoint, c.URLs, c.Backfilled = slices.Clone(r.Checkpoint), maps.Clone(r.URLs), slices.Clone(r.Backfilled)
 	c.Periods, c.Backfill, c.Deferred = slices.Clone(r.Periods), slices.Clone(r.Backfill), slices.Clone(r.Deferred)
 	return &c
 }

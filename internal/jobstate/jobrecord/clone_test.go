@@ -9,7 +9,7 @@ import (
 
 // The golden record sets every field, so a new field that Clone forgets fails this test.
 func TestClone_SharesOnlyRecent(t *testing.T) {
-	data, err := os.ReadFile("testdata/record-periods.json")
+	data, err := os.ReadFile("testdata/record-backfilled.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -100,7 +100,7 @@ func (r Record) Reserved() int {
 			size += len(g.Schedule) + len(g.Zone) + 144
 		}
 	}
-	return size + 128*max(len(r.Tasks)-2, 0) + 32*max(len(r.Periods)-2, 0)
+	return size + 128*max(len(r.Tasks)-2, 0) + 32*max(len(r.Periods)-2, 0) + 16*max(len(r.Backfilled)-2, 0)
 }
 
 // Pad appends spaces to an encoded record until it has the given size. Every release ignores them.
@@ -114,7 +114,7 @@ func Pad(data []byte, size int) []byte {
 // latestRanges is the number of ranges that are history, and yet outlast the recent results in a full store.
 const latestRanges = 3
 
-// EncodeWithin is Encode for a store whose quota is full. It gives up old unfinished times that the job does not owe, recent
+// EncodeWithin is Encode for a store whose quota is full. It gives up old unfinished times that are only history, recent
 // results, error texts and then the other unfinished times, until the record has at most size bytes, or until only the state
 // that decides about runs is left.
 func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {

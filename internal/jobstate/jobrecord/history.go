@@ -12,7 +12,7 @@ type Omission int
 const (
 	OmitNothing Omission = iota
 	OmitResults          // recent results and error texts
-	OmitRanges           // the unfinished times that a job does not owe, except the latest range; they count as dropped
+	OmitRanges           // the unfinished times that are only history, except the latest range; they count as dropped
 )
 
 // DropHistory returns an encoded record without the history that omit names. Everything that decides about runs stays.
@@ -48,7 +48,7 @@ func (r *Record) neededResults() int {
 	}
 	switch {
 	case (!r.IsHealthy() || len(r.Parked) > 0) && slices.ContainsFunc(r.Recent, unnoted):
-		return len(r.Recent) // an earlier release has recorded them, and Reconcile has yet to find the unfinished times
+		return len(r.Recent) // fafea46 or b5e3cb4 has recorded them, and Reconcile has yet to find the unfinished times
 	case r.SkippedLate():
 		return 1 // it decides the job's state
 	case len(r.Recent) > 0 && r.Recent[0].Manual && (len(r.Tasks) > 0 || len(r.Unfinished) > 0):

@@ -89,7 +89,7 @@ type Record struct {
 	Counts      Counts   `json:"counts"`
 	Checkpoint  []byte   `json:"checkpoint,omitempty"` // of the latest run of a cron job or a start-up task
 
-	// The first release of package jobs does not know the following fields.
+	// fafea46 does not know the following fields.
 
 	OffsetMillis int64     `json:"offsetMillis,omitempty"` // how long after its scheduled time a run is due
 	DefinedAs    string    `json:"definedAs,omitempty"`    // the Definition that a replica which knows this field wrote last
@@ -99,15 +99,15 @@ type Record struct {
 	Abandoned    uint64    `json:"abandoned,omitempty"` // the token of LastFailure, if it was dismissed or no replica has its version any more
 	HadShards    bool      `json:"hadShards,omitempty"` // an earlier definition may have left checkpoints of shards
 
-	// Nor does the second release know these.
+	// Nor does b5e3cb4 know these.
 
-	EveryTime  bool     `json:"everyTime,omitempty"`  // the job owes work for each scheduled time
+	EveryTime  bool     `json:"everyTime,omitempty"`  // the job has its own work for each scheduled time
 	Unfinished []Range  `json:"unfinished,omitempty"` // the times that have an outcome but no success, the oldest first
 	Dropped    int      `json:"dropped,omitempty"`    // the number of such times for which the record had no room
 	Failing    *Failing `json:"failing,omitempty"`
 	Parked     []Parked `json:"-"`
 
-	// Nor does the third release know these.
+	// Nor does be943853 know these.
 
 	CatchUpMillis int64  `json:"catchUpMillis,omitempty"` // of a job with EveryTime
 	Private       uint64 `json:"private,omitempty"`       // the token of the latest run, if Checkpoint belongs to its time alone
@@ -117,7 +117,11 @@ type Record struct {
 	Backfill  []Range   `json:"backfill,omitempty"` // the times that an operator has asked for, whatever their state, the oldest first
 	Deferred  []Range   `json:"deferred,omitempty"` // closed times that become tasks as soon as there is room, the oldest first
 
-	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep the owed times and
+	// Nor does a80d177e know this one.
+
+	Backfilled []int64 `json:"backfilled,omitempty"` // the times of the run and the tasks that a backfill has started, in Unix milliseconds
+
+	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep the unfinished times and
 	// leave this many bytes of the record free.
 	Spare int `json:"-"`
 

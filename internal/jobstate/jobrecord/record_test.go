@@ -21,7 +21,7 @@ func TestGolden_Record(t *testing.T) {
 		Outcome: Failed, Error: "gateway is down", ScheduledAt: timeAtHour(1), Manual: true, Through: timeAtHour(2), Times: 2,
 		Shard: "3", Version: "v7", Attempt: 4, Replica: "a", Token: 5, Started: timeAtHour(3), Ended: timeAtHour(4),
 	}
-	golden.JSON(t, "record-periods.json", stored{Record: Record{
+	golden.JSON(t, "record-backfilled.json", stored{Record: Record{
 		Format: Format, Kind: KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: timeAtHour(5),
 		Times: "raftlease-once/1 2027-01-02T01:04:05.006000000Z",
 		Pause: &Pause{Since: timeAtHour(8), Until: timeAtHour(9), Resumed: true}, Shards: 16,
@@ -33,17 +33,19 @@ func TestGolden_Record(t *testing.T) {
 		Abandoned: 8, HadShards: true, EveryTime: true, Dropped: 9, Failing: &Failing{timeAtHour(17), StateFailed}, CatchUpMillis: 60000, Private: 13,
 		Unfinished: []Range{{timeAtHour(18), timeAtHour(19), 2, "@hourly", "UTC", timeAtHour(20)}},
 		PeriodEnd:  timeAtHour(22), Periods: []Period{{timeAtHour(17), timeAtHour(18)}},
-		Backfill: []Range{{timeAtHour(0), timeAtHour(1), 2, "@hourly", "UTC", timeAtHour(20)}},
-		Deferred: []Range{{timeAtHour(21), timeAtHour(22), 2, "@hourly", "UTC", timeAtHour(23)}},
+		Backfill:   []Range{{timeAtHour(0), timeAtHour(1), 2, "@hourly", "UTC", timeAtHour(20)}},
+		Backfilled: []int64{timeAtHour(1).UnixMilli()},
+		Deferred:   []Range{{timeAtHour(21), timeAtHour(22), 2, "@hourly", "UTC", timeAtHour(23)}},
 	},
 		Retry: &storedRetry{At: timeAtHour(6)}, Trigger: timeAtHour(7), Restart: 7, Noted: Position{11, 12}, Borrowed: 10,
-		Waiting: []Task{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}},
-		Parked:  []storedParked{{Parked{timeAtHour(21), "v6", []byte("row 9"), true}, true}},
+		Waiting:  []Task{{Reason: Rerun, ScheduledAt: timeAtHour(14), Manual: true, Attempt: 1, At: timeAtHour(15)}},
+		Unmarked: []Task{{Reason: Restart, ScheduledAt: timeAtHour(18), Manual: true, Attempt: 1, At: timeAtHour(19)}}, UnmarkedAfter: 5,
+		Parked: []storedParked{{Parked{timeAtHour(21), "v6", []byte("row 9"), true}, true}},
 	})
 }
 
 func TestGolden_RecordsOfEarlierReleases(t *testing.T) {
-	for _, name := range []string{"record.json", "record-unfinished.json"} {
+	for _, name := range []string{"record.json", "record-unfinished.json", "record-periods.json"} {
 		data := golden.File(t, name, nil)
 		var s stored
 		var got, want any

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// stored is a Record as JSON. It spreads the tasks over the fields in which earlier releases look for them, so that
+// stored is a Record as JSON. It spreads the tasks over the fields in which fafea46 and b5e3cb4 look for them, so that
 // their replicas can share the job.
 type stored struct {
 	Record
@@ -18,9 +18,9 @@ type stored struct {
 	Noted   Position       `json:"noted,omitzero"`
 
 	Unmarked      []Task `json:"unmarked,omitempty"`
-	UnmarkedAfter uint64 `json:"unmarkedAfter,omitempty"` // the token of the latest run; a run on an earlier release voids Unmarked
+	UnmarkedAfter uint64 `json:"unmarkedAfter,omitempty"` // the token of the latest run; a run on a80d177e or before voids Unmarked
 
-	Borrowed uint64 `json:"borrowed,omitempty"` // only the third release uses it; declared so that it is not preserved
+	Borrowed uint64 `json:"borrowed,omitempty"` // only be943853 uses it; declared so that it is not preserved
 }
 
 type storedRetry struct {
@@ -57,7 +57,7 @@ func (r *Record) toStored() *stored {
 			s.Retry = &storedRetry{t.At}
 		case follows && t.Reason == Restart && t.At.Equal(f.Ended):
 			s.Restart = f.Token
-			if !t.RetryAt.IsZero() { // for the release that knows no restarts
+			if !t.RetryAt.IsZero() { // for fafea46, which knows no restarts
 				s.Retry = &storedRetry{t.RetryAt}
 			}
 		default:
@@ -104,31 +104,15 @@ func (s *stored) toRecord() *Record {
 			r.Tasks = append(r.Tasks, t)
 		}
 	}
-	r.Tasks = slices.DeleteFunc(r.Tasks, r.isObsolete)
 	for _, p := range s.Parked {
 		if p.Same {
 			p.Data = r.Checkpoint
 		}
 		r.Parked = append(r.Parked, p.Parked)
 	}
-	for i, v := range r.Versions {
-		if f != nil && f.Outcome == Canceled && f.Version == v.Version {
-			r.Versions[i].Canceled = f.Token
-		}
-	}
 	return r
 }
 
-// isObsolete reports whether the first release, which does not clear Waiting, has changed the job's kind or run a later
-// time since t was stored.
-func (r *Record) isObsolete(t Task) bool {
-	later := func(o *Result) bool {
-		return o != nil && !o.Manual && o.ScheduledAt.After(t.ScheduledAt) && o.Started.After(t.At)
-	}
-	return r.Kind != KindCron && !t.ScheduledAt.IsZero() ||
-		!t.Manual && t.Reason != Scheduled && !r.EveryTime && (later(r.LastSuccess) || later(r.LastFailure))
-}
-
 // IsMaintained reports whether the replica that wrote the definition would write it again after another has replaced it,
-// and obeys reruns. Those of the first release do neither.
+// and obeys reruns. Those of fafea46 do neither.
 func (r *Record) IsMaintained() bool { return r.DefinedAs == r.Definition() }

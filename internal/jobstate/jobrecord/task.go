@@ -52,6 +52,11 @@ func (r *Record) IsActive(at time.Time) bool {
 	return waits || r.IsRunning(at)
 }
 
+// IsBackfilled reports whether the run or the task for the given time belongs to a backfill.
+func (r *Record) IsBackfilled(at time.Time) bool {
+	return slices.Contains(r.Backfilled, at.UnixMilli())
+}
+
 // Parked is a checkpoint that waits while other work runs. It belongs to a scheduled time, a trigger or a version. If it names
 // none, it is the one that the runs of a cron job without EveryTime share.
 type Parked struct {

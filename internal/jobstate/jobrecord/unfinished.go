@@ -72,7 +72,7 @@ func (r *Record) dropOldestRange() {
 	r.Periods = slices.DeleteFunc(slices.Clone(r.Periods), func(p Period) bool { return p.End.Equal(g.From) && !r.IsActive(p.End) })
 }
 
-// isHistory reports whether g only tells what has happened. Without EveryTime, a job does not owe its unfinished times.
+// isHistory reports whether g only tells what has happened. Without EveryTime, an unfinished time is no problem.
 func (r *Record) isHistory(g Range) bool { return !r.EveryTime && !g.IsRequested() }
 
 func (r *Record) countHistoryRanges() (n int) {

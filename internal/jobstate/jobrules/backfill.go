@@ -48,9 +48,10 @@ func (c *Change) RerunRange(from, through time.Time) (int, error) {
 	case len(r.Backfill) >= maxBackfills:
 		return 0, invalid("waiting backfills", len(r.Backfill), fmt.Sprintf("fewer than %d; wait for them, or cancel them", maxBackfills))
 	}
-	g.Rerun, r.Spare = c.Now, 1 // in a full store, the request must not push out owed times
+	g.Rerun, r.Spare = c.Now, 1 // in a full store, the request must not push out unfinished times
 	r.Backfill = append(r.Backfill, g)
 	slices.SortFunc(r.Backfill, jobrecord.CompareRanges)
+	c.adjoinRequest(s, g.From, g.Through)
 	return g.Times, nil
 }
 
@@ -98,10 +99,17 @@ func (c *Change) firstTimeWithoutOutcome() time.Time {
 	return first
 }
 
-// advanceBackfill takes a time that starts out of the backfill that it is next in.
+// advanceBackfill takes a rerun that starts out of the backfill that it is next in, if there is one.
 func (c *Change) advanceBackfill(at time.Time) {
 	r := c.Record
+	r.Backfilled = slices.DeleteFunc(r.Backfilled, func(old int64) bool { return old == at.UnixMilli() })
 	if slices.ContainsFunc(r.Backfill, func(g jobrecord.Range) bool { return g.From.Equal(at) }) {
 		r.Take(&r.Backfill, at, at)
+		r.Backfilled = append(r.Backfilled, at.UnixMilli())
 	}
+}
+
+// continuesBackfill reports whether t is a further attempt or the restart of a run that a backfill has started.
+func (c *Change) continuesBackfill(t jobrecord.Task) bool {
+	return t.Manual && !t.IsRequest() && c.Record.IsBackfilled(t.ScheduledAt)
 }

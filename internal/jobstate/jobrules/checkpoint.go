@@ -38,7 +38,7 @@ func (c *Change) switchCheckpoint(run *jobrecord.Result) {
 	if isPrivate {
 		r.Private = run.Token
 	}
-	// A time that the third release has parked for its restart replaces the shared checkpoint, as it does there.
+	// A time that be943853 has parked for its restart replaces the shared checkpoint, as it does there.
 	if keepsShared := own.Lasting && !c.replica.EveryTime; keepsShared {
 		return
 	}
@@ -56,20 +56,8 @@ func (c *Change) lastRunOwnsCheckpoint() bool {
 		return false
 	}
 	at := r.LastFailure.ScheduledAt
-	isOwed := (r.EveryTime || c.replica.EveryTime) && (r.IsUnfinished(at) || c.IsQueued(at))
-	return r.Private == r.LastFailure.Token || isOwed
-}
-
-// markFormerCheckpoint sets Record.Private for the third release, which knows EveryTime but neither that field nor CatchUp.
-// Call it before the record's definition changes.
-func (c *Change) markFormerCheckpoint() {
-	switch r := c.Record; {
-	case !r.EveryTime || r.CatchUp() != 0:
-	case r.Current != nil:
-		r.Private = r.Current.Token
-	case r.LastRunFailed():
-		r.Private = r.LastFailure.Token
-	}
+	mayContinue := (r.EveryTime || c.replica.EveryTime) && (r.IsUnfinished(at) || c.IsQueued(at))
+	return r.Private == r.LastFailure.Token || mayContinue
 }
 
 // switchVersionCheckpoint makes Record.Checkpoint that of the replica's version of a start-up task. Another version keeps

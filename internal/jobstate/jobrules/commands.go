@@ -75,9 +75,10 @@ func (c *Change) Cancel() error {
 	return nil
 }
 
-// withdrawRanges ends the backfills, and the reruns of unfinished ranges.
+// withdrawRanges ends the backfills with their attempts, and the reruns of unfinished ranges.
 func (c *Change) withdrawRanges() {
 	r := c.Record
+	c.dropTasks("", c.continuesBackfill)
 	for _, g := range r.TakeUnfinished(time.Time{}, endOfTime) {
 		g.Rerun = time.Time{}
 		r.AddUnfinished(g)

@@ -2,6 +2,7 @@ package jobrules
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -57,17 +58,26 @@ func (c *Change) Register() {
 	if !r.Removed.IsZero() && !r.Next.IsZero() { // a job that is added again does not owe the times in between
 		from := later(r.Next, r.Removed)
 		c.replaceSchedule(start)
-		r.TakeUnfinished(from, c.Now)
+		c.Forgone = r.TakeUnfinished(from, c.Now)
 	}
 	r.Removed = time.Time{}
 	c.define(start)
 }
 
-// Remove marks the job as removed.
+// Remove marks the job as removed. The times that have passed and wait for a run become Change.Forgone.
 func (c *Change) Remove() {
-	if c.Record.Removed.IsZero() {
-		c.Record.Removed = c.Now
+	r := c.Record
+	if !r.Removed.IsZero() {
+		return
 	}
+	r.Removed, c.Forgone = c.Now, slices.Concat(r.Backfill, r.Deferred)
+	for _, t := range filter(r.Tasks, func(t jobrecord.Task) bool { return !r.IsUnfinished(t.ScheduledAt) }) {
+		c.Forgone = append(c.Forgone, rangeOf(r, jobrecord.Result{ScheduledAt: t.ScheduledAt}))
+	}
+	if isBy(r.Next, c.Now) {
+		c.Forgone = append(c.Forgone, c.rangeBetween(c.replica.RecordedSchedule(r), r.Next, c.Now))
+	}
+	slices.SortFunc(c.Forgone, jobrecord.CompareRanges)
 }
 
 // define puts the replica's definition into the record. A changed schedule begins with its first time after start.

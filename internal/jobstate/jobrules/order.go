@@ -26,11 +26,13 @@ func (c *Change) wouldOvertake(t *jobrecord.Task, restart jobrecord.Task) bool {
 	return t != nil && t.Manual && *t != restart && !c.replica.EveryTime
 }
 
-// candidates returns what may run, in this order: a restart, an operator's request, the further attempts, the rerun of a
-// range, and the due time. The due time moves ahead in two cases:
+// candidates returns what may run, in this order: a restart, an operator's request, the further attempts, the due time, and the next
+// time of a range. The exceptions:
 //
-//   - Without EveryTime, it goes before all attempts, and replaces the restart of an earlier time.
-//   - After a manual run, it goes before requests, so that neither can keep the other waiting for ever.
+//   - Without EveryTime, the due time goes before all attempts, and replaces the restart of an earlier time.
+//   - After a manual run, it goes before requests, so that neither can keep the other waiting for ever. Without EveryTime, the rerun of
+//     unfinished times counts as such a request.
+//   - The attempts of reruns and backfills go after it. There can be dozens, which would otherwise outlast its CatchUp.
 func (c *Change) candidates(due time.Time) (order []jobrecord.Task) {
 	r := c.Record
 	tasks := filter(r.Tasks, func(t jobrecord.Task) bool { return !c.isHeld(t) })
@@ -46,15 +48,21 @@ func (c *Change) candidates(due time.Time) (order []jobrecord.Task) {
 		order = append(order, filter(tasks, jobrecord.Task.IsRequest)...)
 	}
 	if attemptsFirst {
-		order = append(order, filter(tasks, func(t jobrecord.Task) bool { return !t.IsRequest() })...)
+		order = append(order, filter(tasks, func(t jobrecord.Task) bool { return !t.IsRequest() && !c.retriesRerun(t) })...)
 	}
-	if requestsFirst {
+	if due.IsZero() {
+		return slices.Concat(order, filter(tasks, c.retriesRerun), c.nextOfRanges())
+	}
+	if requestsFirst && !c.replica.EveryTime && len(r.Backfill) == 0 {
 		order = append(order, c.nextOfRanges()...)
 	}
-	if !due.IsZero() {
-		order = append(order, c.replica.scheduled(due))
-	}
-	return order
+	return append(order, c.replica.scheduled(due))
+}
+
+// retriesRerun reports whether t is a further attempt of a rerun or a backfill. A trigger differs from those by its empty period.
+func (c *Change) retriesRerun(t jobrecord.Task) bool {
+	start, _ := c.Record.StoredPeriodStart(t.ScheduledAt)
+	return t.Manual && t.Reason == jobrecord.Retried && !start.Equal(t.ScheduledAt)
 }
 
 // firstReady returns the first task for which the replica's turn has come, or nil. The plan wakes the replica for those before it.

@@ -18,7 +18,7 @@ func (c *Change) DismissRange(from, through time.Time) (int, error) {
 	if err := c.deferOwedTimes(bounds); err != nil {
 		return 0, err
 	}
-	n, err := c.DismissUnfinished(from, through)
+	n, err := c.dismiss(from, through, true)
 	isOwed := func(t jobrecord.Task) bool {
 		return isScheduled(t) && bounds.Spans(t.ScheduledAt) && !t.At.After(c.Now)
 	}

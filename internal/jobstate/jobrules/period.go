@@ -5,20 +5,53 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
 	"github.com/raftlease/raftlease/lease"
 )
 
 // The periods of a job have no gap and no overlap, whichever schedules its times come from. Times are closed in order, each
 // by one atomic change, and that change gives the time the period from Record.PeriodEnd and then advances that field.
 //
-// A period never changes while the job owes its time. The record stores it for the current run and for each task. A range
+// A period never changes while its time is owed or unfinished. The record stores it for the current run and for each task. A range
 // tells it by its schedule, and where that would give another result, the stored period stays.
+
+// firstPeriodStart returns where the period of a job's first time begins, which is a time of s: at the last time of s up to the
+// registration. So a job whose schedule has changed covers what it would if it had always had s.
+func firstPeriodStart(r *jobrecord.Record, s lease.Schedule, first time.Time) time.Time {
+	if at := registeredAt(r); !at.IsZero() {
+		first = earlier(first, s(at))
+	}
+	return jobrecord.PreviousTime(s, first).UTC()
+}
+
+// registeredAt returns when the job got its first schedule, or zero if the record no longer tells.
+func registeredAt(r *jobrecord.Record) time.Time {
+	times, _ := slotmark.ParseMark([]byte(r.Times))
+	return times.First()
+}
+
+// adjoinRequest fixes the start of a new job's first period when an operator asks for earlier times of s, the record's schedule. A later
+// schedule then continues where those end. After a change of schedule they can reach past the registration, and take over that part.
+func (c *Change) adjoinRequest(s lease.Schedule, first, last time.Time) {
+	r := c.Record
+	if !jobrecord.IsTimeOf(s, last) || r.PeriodEnd.After(registeredAt(r)) {
+		return
+	}
+	if r.PeriodEnd.IsZero() {
+		r.PeriodEnd = firstPeriodStart(r, s, r.Next)
+	}
+	if !s(r.PeriodEnd).Before(first) {
+		r.PeriodEnd = later(r.PeriodEnd, last)
+	}
+}
 
 // assignPeriods gives periods to the times of s from first through last, which are being closed.
 func (c *Change) assignPeriods(s lease.Schedule, first, last time.Time) {
 	r := c.Record
 	start := r.PeriodEnd
-	if isInOrder := !start.IsZero() && start.Before(first); !isInOrder { // the job's first time, or a fast clock has closed a later one
+	if start.IsZero() {
+		start = firstPeriodStart(r, s, first)
+	} else if !start.Before(first) { // a fast clock has closed a later time
 		start = jobrecord.PreviousTime(s, first)
 	}
 	c.storePeriod(start, first)
@@ -77,11 +110,19 @@ func (c *Change) scheduleOfRangeWith(at time.Time, ranges []jobrecord.Range) lea
 	return nil
 }
 
-// prunePeriods forgets the stored periods that are no longer needed. Call it last in an event, because a time that is moving
+// prunePeriods forgets the stored periods and backfilled times that are no longer needed. Call it last in an event, because a time that is moving
 // from one state to another appears to have none.
 func (c *Change) prunePeriods() {
-	r := c.Record
-	r.Periods = slices.DeleteFunc(r.Periods, func(p jobrecord.Period) bool { return !r.IsActive(p.End) && !c.isIrregular(p) })
+	r, known := c.Record, len(c.pruned)
+	c.pruned = append(c.pruned, filter(r.Periods, func(p jobrecord.Period) bool { return !r.IsActive(p.End) && !c.isIrregular(p) })...)
+	r.Periods = slices.DeleteFunc(r.Periods, func(p jobrecord.Period) bool { return slices.Contains(c.pruned[known:], p) })
+	r.Backfilled = slices.DeleteFunc(r.Backfilled, func(at int64) bool { return !r.IsActive(time.UnixMilli(at)) })
+}
+
+// PeriodStart returns the start of the period of a time that the change has started, ended or skipped, or zero if it is not known.
+func (c *Change) PeriodStart(at time.Time) time.Time {
+	start, _ := (&jobrecord.Record{Periods: slices.Concat(c.Record.Periods, c.pruned)}).StoredPeriodStart(at)
+	return start
 }
 
 // isIrregular reports whether p belongs to a time in a range whose schedule would give it another period.
@@ -91,23 +132,4 @@ func (c *Change) isIrregular(p jobrecord.Period) bool {
 	s := c.scheduleOfRangeWith(p.End, ranges)
 	followsSchedule := jobrecord.IsTimeOf(s, p.Start) && s(p.Start).Equal(p.End)
 	return len(ranges) > 0 && !followsSchedule
-}
-
-// reconcilePeriodEnd advances Record.PeriodEnd to the latest scheduled time that the record shows. Earlier releases close
-// times without it, and a healthy record leaves it to its last success.
-func reconcilePeriodEnd(r *jobrecord.Record) {
-	see := func(o *jobrecord.Result) {
-		if o != nil && !o.Manual {
-			r.PeriodEnd = later(r.PeriodEnd, later(o.ScheduledAt, o.Through))
-		}
-	}
-	see(r.Current)
-	see(r.LastSuccess)
-	see(r.LastFailure)
-	for i := range r.Recent {
-		see(&r.Recent[i])
-	}
-	for _, t := range r.Tasks {
-		see(&jobrecord.Result{ScheduledAt: t.ScheduledAt, Manual: t.Manual})
-	}
 }

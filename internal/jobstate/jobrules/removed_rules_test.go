@@ -25,11 +25,15 @@ func TestRemovedRules(t *testing.T) {
 		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
 		{"a cancellation outlasts a crash", "startup.go", "v.Canceled = e.Token", "", "Startup", "a waiting replica runs a canceled task"},
 		{"each time keeps its checkpoint", "checkpoint.go", "owner.ScheduledAt = r.LastFailure.ScheduledAt", "", "CatchUp,EveryTime", "a run does not find"},
-		{"a checkpoint stays private without EveryTime", "checkpoint.go", "r.Private == r.LastFailure.Token || isOwed", "isOwed", "CatchUp,EveryTime", "a run does not find"},
+		{"a checkpoint stays private without EveryTime", "checkpoint.go", "r.Private == r.LastFailure.Token || mayContinue", "mayContinue", "CatchUp,EveryTime", "a run does not find"},
 		{"a period starts where the last one ended", "period.go", "start := r.PeriodEnd", "start := time.Time{}", "CatchUp,EveryTime", "a run has the wrong period"},
 		{"an unfinished time keeps its period", "period.go", " && !c.isIrregular(p)", "", "CatchUp,EveryTime", "a run has the wrong period"},
 		{"a backfill starts each time once", "run.go", "c.advanceBackfill(t.ScheduledAt)", "", "Attempts", "after its success"},
 		{"a dismissal accounts for the times that it closes", "owed.go", "r.Deferred = append(r.Deferred, owed...)", "", "CatchUp,EveryTime", "a dismissed time is still owed"},
+		{"an uncalled run restarts", "run.go", "e.restarts = uncalled || ", "e.restarts = ", "Jitter", "G11: a restart is lost"},
+		{"the first period covers the registration", "period.go", "first = earlier(first, s(at))", "", "Attempts", "a run has the wrong period"},
+		{"a cancellation ends the attempts of a backfill", "commands.go", `c.dropTasks("", c.continuesBackfill)`, "", "Attempts", "a run starts unasked"},
+		{"a due time goes before a backfill", "order.go", " && len(r.Backfill) == 0", "", "Attempts", "a backfill goes before a due time"},
 		{"a permanent error ends the attempts", "run.go", "case e.canceled, e.permanent:", "case e.canceled:", "Attempts", "an attempt follows a permanent error"},
 	} {
 		t.Run(c.rule, func(t *testing.T) {

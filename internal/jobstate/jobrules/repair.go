@@ -51,13 +51,6 @@ func (c *Change) chooseTime(at time.Time) (time.Time, error) {
 	return at.UTC(), nil
 }
 
-func (c *Change) requireReruns() error {
-	if c.Record.Kind == jobrecord.KindCron && !c.Record.IsMaintained() {
-		return unsupportedError("the job's replicas have an earlier version of raftlease, which cannot rerun a time; upgrade them, or trigger the job")
-	}
-	return c.requireCron()
-}
-
 // Rerun requests a run for a past time, or for the latest unfinished one if at is zero. It returns the time.
 func (c *Change) Rerun(at time.Time) (time.Time, error) {
 	r := c.Record
@@ -76,6 +69,7 @@ func (c *Change) Rerun(at time.Time) (time.Time, error) {
 	}
 	c.removeTasks(isFor(at))
 	r.Tasks = append(r.Tasks, rerunOf(at, c.Now))
+	c.adjoinRequest(c.replica.RecordedSchedule(r), at, at)
 	return at, nil
 }
 
@@ -158,7 +152,12 @@ func (c *Change) Dismiss(at time.Time) (time.Time, error) {
 
 // DismissUnfinished gives up the unfinished times between the bounds, with their tasks and checkpoints, and returns their
 // number. Without bounds, that includes the times that were dropped.
-func (c *Change) DismissUnfinished(from, through time.Time) (n int, err error) {
+func (c *Change) DismissUnfinished(from, through time.Time) (int, error) {
+	return c.dismiss(from, through, false)
+}
+
+// dismiss is DismissUnfinished that can include the attempts of a backfill, whose times are not listed until those are used up.
+func (c *Change) dismiss(from, through time.Time, backfilled bool) (n int, err error) {
 	r, bounds := c.Record, jobrecord.Range{From: from, Through: through}
 	if through.IsZero() {
 		bounds.Through = endOfTime
@@ -168,6 +167,9 @@ func (c *Change) DismissUnfinished(from, through time.Time) (n int, err error) {
 	}
 	isPrivate := r.Current == nil && c.lastRunOwnsCheckpoint()
 	c.removeTasks(func(t jobrecord.Task) bool { return bounds.Spans(t.ScheduledAt) && r.IsUnfinished(t.ScheduledAt) })
+	if backfilled {
+		n += len(c.removeTasks(func(t jobrecord.Task) bool { return bounds.Spans(t.ScheduledAt) && c.continuesBackfill(t) }))
+	}
 	taken, err := c.takeUnfinished(from, bounds.Through)
 	dismissed := func(at time.Time) bool {
 		return bounds.Spans(at) && !r.IsRunning(at) && !slices.ContainsFunc(r.Tasks, isFor(at))

@@ -18,11 +18,11 @@ func (c *Change) replaceSchedule(start time.Time) {
 		start = times.Latest
 	}
 	if times.IsOpen(start, start) {
-		times = times.With(start) // closes all earlier times
+		times = markScheduleStart(times, start)
 	}
 	r.Schedule, r.Zone, r.Times, r.Next = p.Schedule, p.Zone, string(times.Encode()), time.Time{}
 	if p.Next != nil {
-		r.Next = nextOpenTime(p.Next, times, start)
+		r.Next = nextOpenTime(p.Next, times, later(start, times.Before(c.Now))) // a time before one that is closed never becomes due
 	}
 }
 

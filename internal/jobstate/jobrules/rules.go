@@ -2,7 +2,10 @@
 // goroutine, so a search can visit every order of its events.
 //
 // A job's work is a scheduled time, a trigger or a version of a start-up task. A task is a run of such work that waits to
-// start. A caller reads the record, begins a [Change], calls the method of an event, and stores the record atomically.
+// start. A time is owed while the job will start it without a further command. It is unfinished from an outcome other than success
+// until it succeeds or is dismissed.
+//
+// A caller reads the record, begins a [Change], calls the method of an event, and stores the record atomically.
 // docs/design/jobs.md has the table of each [State] and event, and testdata has a script for each of its rows.
 package jobrules
 
@@ -36,7 +39,9 @@ type Change struct {
 
 	Outcomes []jobrecord.Result // what the events have recorded
 	TooLate  []jobrecord.Task   // the attempts that they have dropped because of CatchUp
+	Forgone  []jobrecord.Range  // the times that will not run because of a removal
 
+	pruned    []jobrecord.Period
 	plan      Plan
 	turn      Turn
 	times     slotmark.Mark // timesText, parsed

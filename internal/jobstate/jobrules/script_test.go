@@ -100,6 +100,12 @@ func (s *script) do(verb string, args []string) string {
 		s.end(c, jobrecord.Failed, Permanent)
 	case "stop":
 		s.end(c, jobrecord.Interrupted, ByShutdown)
+	case "uncalled":
+		s.end(c, jobrecord.Interrupted, Unmarked)
+	case "next":
+		result = formatClock(s.record.Next)
+	case "remove":
+		c.Remove()
 	case "crash":
 		c.Crash(s.now)
 	case "state":
@@ -116,6 +122,9 @@ func (s *script) do(verb string, args []string) string {
 		result = cmp.Or(strings.Join(ranges, " "), "nothing")
 	default:
 		result = s.command(verb, times[0], times[1])
+	}
+	for _, g := range c.Forgone {
+		result += "forgoes " + formatSpan(g.From, g.Through) + "; "
 	}
 	return strings.TrimSuffix(describeSkips(c.Outcomes)+result, "; ")
 }

@@ -16,7 +16,6 @@ import (
 
 var (
 	disturbances = flag.Int("search.disturbances", 2, "search all combinations of options with this many disturbances")
-	basic        = flag.Bool("search.basic", false, "leave out the extra events, so that a further disturbance fits into memory")
 )
 
 // optionSets returns every combination of the options of a cron job and of a start-up task.
@@ -58,12 +57,29 @@ func TestSearch(t *testing.T) {
 	previous := debug.SetGCPercent(400)
 	t.Cleanup(func() { debug.SetGCPercent(previous) })
 	names, sets := optionSets()
+	bound := *disturbances
+	if testing.Short() {
+		bound = 1
+	}
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			t.Logf("%d disturbances, %d states", *disturbances, search(t, newWorld(sets[name]), *disturbances))
+			t.Logf("%d disturbances, %d states", bound, search(t, newWorld(sets[name]), bound))
 		})
 	}
+}
+
+// after returns the world after an event, or nil if the event cannot happen.
+func (w *world) after(e event) *world {
+	if e.disturbs && w.now.After(lastDisturbance) || e.when != nil && !e.when(w) {
+		return nil
+	}
+	w = w.clone()
+	if !e.do(w) {
+		return nil
+	}
+	w.checkList()
+	return w
 }
 
 // step is the last event of a sequence.
@@ -89,21 +105,16 @@ func search(t *testing.T, start *world, bound int) int {
 	}
 	seen, seed := map[uint64]bool{}, maphash.MakeSeed()
 	var key []byte
-	events := events
-	if !*basic {
-		events = slices.Concat(events, extraEvents)
-	}
 	expand := func(nodes []node, disturbs bool) (reached []node) {
 		for _, from := range nodes {
 			for i, e := range events {
-				if e.disturbs != disturbs || disturbs && from.now.After(lastDisturbance) || e.when != nil && !e.when(from.world) {
+				if e.disturbs != disturbs {
 					continue
 				}
-				w := from.clone()
-				if !e.do(w) {
+				w := from.after(e)
+				if w == nil {
 					continue
 				}
-				w.checkList()
 				path := &step{from.path, &events[i], from.now}
 				if w.violation != "" {
 					t.Fatalf("%s:%v", w.violation, path)
@@ -187,7 +198,7 @@ func (w *world) appendKey(key []byte) []byte {
 			continue
 		}
 		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.restartsFromStep, k.requested, k.marked, k.sawPause, k.backfilled)
-		add(k.periodStart, w.periodStartOf(k))
+		add(k.periodStart, w.periodStartOf(k), k.ofBackfill)
 		if !k.succeeded {
 			add(string(r.Checkpoint) == k.step(), w.shared == k.step(), k.own == k.step(), k.own == "")
 		}
@@ -196,7 +207,7 @@ func (w *world) appendKey(key []byte) []byte {
 		}
 	}
 	for _, t := range r.Tasks {
-		add(t.Reason, t.ScheduledAt, t.Manual, t.Attempt, t.At)
+		add(t.Reason, t.ScheduledAt, t.Manual, t.Attempt, t.At, t.Unmarked)
 	}
 	for _, g := range r.Unfinished {
 		add("range", g.From, g.Through, g.Schedule, g.IsRequested())

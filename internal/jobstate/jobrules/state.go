@@ -14,9 +14,9 @@ type State string
 const (
 	Running    State = "running"
 	Waiting    State = "waiting"    // a run of it will start, unless another event comes first
-	Unfinished State = "unfinished" // it has an outcome but no success, and only an operator can start it again
+	Unfinished State = "unfinished" // it has an outcome but no success, and is not dismissed
 	Succeeded  State = "succeeded"
-	Dismissed  State = "dismissed" // it has not succeeded, and the job does not owe it any more
+	Dismissed  State = "dismissed" // it has not succeeded, and is neither owed nor unfinished
 	Forgotten  State = "forgotten" // the history has lost its outcome, or it precedes the job
 	None       State = "none"      // it is not due yet, or is no time of the job
 )

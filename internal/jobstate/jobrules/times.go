@@ -123,7 +123,7 @@ func (c *Change) missedReason(first jobrecord.Task, reason string) string {
 	return reasonMissed
 }
 
-// supersede ends the attempts of other scheduled times, unless the job owes every time.
+// supersede ends the attempts of other scheduled times, unless the job has EveryTime.
 func (c *Change) supersede(at time.Time) {
 	if c.replica.EveryTime {
 		return

@@ -15,14 +15,15 @@ func (w *world) seeCarriedTimes() {
 	}
 }
 
-// periodStartOf returns the latest time before k that has had or will get a run or a skip, or zero if k is the first.
+// periodStartOf returns the latest time before k that has had or will get a run or a skip, or for the first time, the
+// last one that precedes the registration or was backfilled.
 func (w *world) periodStartOf(k work) time.Time {
 	for _, old := range slices.Backward(w.works) {
 		if old.at.Before(k.at) && (old.isInChain || old.owed) {
 			return old.at
 		}
 	}
-	return time.Time{}
+	return later(clock(0, 0), w.coveredUntil)
 }
 
 // checkPeriod checks that the periods of the scheduled times adjoin, and that a time keeps its period until it is finished.

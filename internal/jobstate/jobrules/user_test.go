@@ -10,19 +10,22 @@ import (
 )
 
 // user is what the manual lets a user expect, given the calls of the function, the outcomes and the commands so far. Apart from
-// seeCarriedTimes, it does not read the record's tasks or parked checkpoints.
+// seeCarriedTimes and the choices that the manual leaves open, it does not read the record's tasks or parked checkpoints.
 type user struct {
 	works     []work
 	paused    bool
 	switched  bool      // EveryTime was turned on or off
 	canceled  bool      // the current run
 	permanent bool      // the current run has returned a permanent error
+	uncalled  bool      // the function of the current run was never called
 	resumed   bool      // the current run is past its first step
 	endedAt   time.Time // when the function last ended
+	resumedAt time.Time // when the last pause ended
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
 
-	dismissing func(time.Time) bool // the range of a dismissal that is being applied
+	coveredUntil time.Time            // the end of the backfills before the first scheduled time
+	dismissing   func(time.Time) bool // the range of a dismissal that is being applied
 
 	// A function can use its checkpoint as one cursor for all runs, as a cursor that is tagged with its time, or with
 	// EveryTime as a plain offset. The first needs the shared checkpoint, the second a restart that comes before other
@@ -46,6 +49,7 @@ type work struct {
 	requested, marked     bool   // an operator wants a run of it; of all unfinished times
 
 	mayBeListed bool // as unfinished, after a backfill has failed at it
+	ofBackfill  bool // its run or attempt belongs to a backfill
 	backfilled  bool // a backfill has yet to start it
 
 	// The period that it has had since its first run or skip. It is zero if that is not known, or need not be kept.
@@ -127,6 +131,9 @@ func (w *world) seePause() bool {
 }
 
 func (w *world) seeResume() bool {
+	w.seeCarriedTimes()
+	w.excuseLateOrPaused()
+	w.resumedAt = w.now
 	for i, k := range w.works {
 		if k.attempt > 0 && w.isHeld(k) {
 			w.works[i].dueAt = later(k.dueAt, w.now)
@@ -145,7 +152,7 @@ func (w *world) seeCancel() bool {
 	for i := range w.works {
 		k := &w.works[i]
 		k.marked, k.backfilled = false, false
-		if run == nil {
+		if run == nil || k.ofBackfill && k.attempt > 0 {
 			k.unfinished = k.unfinished || k.attempt > 0 && w.options.EveryTime
 			k.attempt, k.requested, k.restartsFromStep = 0, false, false
 		}
@@ -170,6 +177,9 @@ func (w *world) seeStart() {
 	w.seeCarriedTimes()
 	k := w.workOf(run)
 	continues := k.attempt == run.Attempt && k.manual == run.Manual
+	if isLate := o.CatchUp > 0 && w.now.Sub(k.dueAt) > o.CatchUp; isLate && run.Manual && run.Attempt == 1 && (k.marked || k.backfilled) {
+		continues = false // a request follows a restart that was dropped
+	}
 	w.resumed = string(w.record.Checkpoint) == k.step()
 	restarts := continues && k.restart
 	awaitsRestart := func(other work) bool {
@@ -207,10 +217,17 @@ func (w *world) seeStart() {
 			"a time goes before a restart that it does not replace")
 		w.excuse(func(k work) bool { return !k.manual && !o.EveryTime })
 	}
+	// A rerun also serves a backfill if that has reached the same time. With several backfills, that need not be the oldest of all.
+	fromBackfill := k.backfilled && run.Manual && !continues && (w.isNextOfBackfill(*k) || w.record.IsBackfilled(k.at))
+	if fromBackfill && !k.requested || continues && k.ofBackfill && !restarts {
+		isDue := func(k work) bool { return k.owed && !k.at.Add(o.Offset).After(w.now) }
+		w.expect(w.paused || !w.replicas[w.holder].HasSchedule(w.record) || !slices.ContainsFunc(w.works, isDue), "a backfill goes before a due time")
+	}
 	*k = work{
 		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, own: k.own,
+		mayBeListed:      k.optional && !continues && o.EveryTime, // its late attempt was dropped in the same change
 		restartsFromStep: k.restartsFromStep && continues, periodStart: k.periodStart, isInChain: k.isInChain || !run.Manual,
-		backfilled: k.backfilled && (continues || !run.Manual || !w.isNextOfBackfill(*k)),
+		backfilled: k.backfilled && !fromBackfill, ofBackfill: fromBackfill || continues && k.ofBackfill,
 	}
 }
 
@@ -232,7 +249,9 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	k.succeeded = result.Outcome == jobrecord.Succeeded
 	switch {
 	case k.succeeded || w.canceled || w.permanent:
-	case result.Outcome == jobrecord.Interrupted && o.Restartable:
+	case w.uncalled && o.Attempts <= 1 && !o.Restartable && !result.Manual && k.version == "":
+		k.attempt, k.dueAt, k.restart = 1, earlier(w.now, k.at.Add(w.replicas[w.actor].Offset)), true
+	case w.uncalled, result.Outcome == jobrecord.Interrupted && o.Restartable:
 		k.attempt, k.dueAt, k.manual, k.restart = result.Attempt, w.now, result.Manual, true
 	case result.Attempt < o.Attempts:
 		k.attempt, k.dueAt, k.manual = result.Attempt+1, w.endedAt.Add(o.Backoff), result.Manual
@@ -250,7 +269,7 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	for i, p := range w.replicas {
 		w.sawCancel[i] = w.sawCancel[i] || (w.canceled || w.permanent) && p.Version != "" && p.Version == k.version
 	}
-	w.canceled, w.resumed, w.permanent = false, false, false
+	w.canceled, w.resumed, w.permanent, w.uncalled = false, false, false, false
 	w.excuseLateOrPaused()
 }
 
@@ -290,7 +309,8 @@ func (w *world) maySkip(k work, reason string) bool {
 	isLate := o.CatchUp > 0 && w.now.Sub(k.at) > o.CatchUp
 	isOvertaken := !schedules[w.record.Schedule](k.at).After(w.now) || !w.replicas[w.actor].Next(k.at).After(w.now)
 	isReplaced := reason == reasonReplaced && w.formerSchedule != w.record.Schedule
-	return isLate || !o.EveryTime && (k.sawPause || w.paused || isOvertaken || isReplaced)
+	isPausedRival := !k.owed && reason == reasonPaused && k.at.Before(w.resumedAt) // a time of a schedule that the record does not have
+	return isLate || !o.EveryTime && (k.sawPause || isPausedRival || w.paused || isOvertaken || isReplaced)
 }
 
 // checkList compares the record's unfinished times with the user's.
@@ -302,6 +322,9 @@ func (w *world) checkList() {
 		k.unfinished = k.unfinished || listed && (k.mayBeListed || k.optional && w.options.EveryTime) // a trigger whose attempt was too late
 		w.expect(listed == k.unfinished, "the list of unfinished times is wrong")
 		k.mayBeListed = false
+		if k.optional && !w.record.IsActive(k.at) { // the rules have dropped the attempt
+			k.attempt, k.optional, k.restart = 0, false, false
+		}
 		if listed {
 			want++
 		}
@@ -320,6 +343,9 @@ func (w *world) checkIdle() {
 		w.expect(!waits || !atEnd || !k.dueAt.Before(w.now.Add(-tick)), "an attempt is lost")
 		w.expect(!k.requested && !k.marked && !k.backfilled, "a request is lost")
 		w.expect(!k.owed || !atEnd, "G10: a time has no outcome")
+	}
+	if r := w.record; w.isCron() && !w.paused && w.replicas[0].HasSchedule(r) && w.replicas[1].HasSchedule(r) {
+		w.expect(r.Next.Add(r.Offset()).After(w.now), "an idle job is overdue")
 	}
 	if w.paused && w.options.EveryTime {
 		w.checkOwed()

@@ -7,13 +7,17 @@ import (
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
-// extraEvents are the disturbances that the deepest search leaves out.
+// extraEvents are the disturbances that apply only to some jobs.
 var extraEvents = []event{
 	{"the run fails for good", true, func(w *world) bool {
 		return w.isRunning() && (w.options.Attempts > 1 || w.options.Kind != jobrecord.KindCron)
 	}, func(w *world) bool {
 		w.permanent = true
 		return w.end(jobrecord.Failed)
+	}},
+	{"the function is never called", true, func(w *world) bool { return w.isRunning() && !w.resumed }, func(w *world) bool {
+		w.uncalled = true
+		return w.end(jobrecord.Interrupted)
 	}},
 	{"a deployment turns EveryTime on or off", true, func(w *world) bool { return w.options.CatchUp > 0 }, func(w *world) bool {
 		if w.isRunning() {
@@ -48,6 +52,9 @@ func (w *world) backfill(from, through time.Time) bool {
 		for _, at := range times {
 			w.work(at, "").backfilled = true
 		}
+		if !slices.ContainsFunc(w.works, func(k work) bool { return k.isInChain }) && !slices.ContainsFunc(w.record.Tasks, isScheduled) {
+			w.coveredUntil = later(w.coveredUntil, times[len(times)-1])
+		}
 		return err
 	}) || w.violation != ""
 }
@@ -55,7 +62,7 @@ func (w *world) backfill(from, through time.Time) bool {
 func (w *world) dismissRange(from, through time.Time) bool {
 	within, want := jobrecord.Range{From: from, Through: through}.Spans, 0
 	for i, k := range w.works {
-		if within(k.at) && k.unfinished && !w.record.IsRunning(k.at) {
+		if within(k.at) && (k.unfinished || k.ofBackfill && k.attempt > 0) && !w.record.IsRunning(k.at) {
 			want++
 			w.seeDismissal(&w.works[i])
 		}

@@ -124,7 +124,9 @@ func (w *world) end(outcome string) bool {
 	o, p := *w.record.Current, w.replicas[w.holder]
 	o.Outcome, o.Ended, w.holder, w.endedAt = outcome, w.now, -1, w.now
 	cause := Ordinary
-	if outcome == jobrecord.Interrupted {
+	if w.uncalled {
+		cause = Unmarked
+	} else if outcome == jobrecord.Interrupted {
 		cause = ByShutdown
 	} else if w.permanent {
 		cause = Permanent
@@ -179,7 +181,7 @@ func eventsOf(i int) []event {
 	}
 }
 
-var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
+var events = slices.Concat(eventsOf(0), eventsOf(1), extraEvents, []event{
 	// The function has two steps, and saves a checkpoint between them.
 	{"the run does a step", false, (*world).isRunning, func(w *world) bool {
 		if w.resumed {
@@ -213,7 +215,11 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), []event{
 	}},
 	{"cancel", true, nil, func(w *world) bool { return w.command((*Change).Cancel) && w.seeCancel() }},
 	{"trigger", true, nil, func(w *world) bool {
-		if operator.Begin(w.record, w.now.Add(time.Millisecond)).Trigger() != nil { // not at a time of either schedule
+		at := w.now // a real clock gives neither a time of a schedule, nor that of an earlier trigger
+		if n := len(w.works); n > 0 {
+			at = later(at, w.works[n-1].at)
+		}
+		if operator.Begin(w.record, at.Add(time.Millisecond)).Trigger() != nil {
 			return false
 		}
 		k := w.work(w.record.Tasks[0].ScheduledAt, "")

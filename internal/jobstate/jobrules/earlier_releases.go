@@ -1,0 +1,165 @@
+package jobrules
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+)
+
+// This file has the rules for records that earlier releases have written, or still write during a rollout. They keep the fields that
+// they do not know, but do not update them:
+//
+//   - fafea46 knows no waiting runs apart from one retry and one trigger, and no reruns.
+//   - b5e3cb4 knows no unfinished times, and no canceled versions.
+//   - be943853 knows no periods, backfills or private checkpoints.
+//   - a80d177e does not note which attempts belong to a backfill.
+
+// Reconcile brings those fields up to date. Call it before you use or change a record.
+func Reconcile(r *jobrecord.Record, parse jobrecord.Parser) {
+	r.Parse = parse
+	r.Tasks = slices.DeleteFunc(r.Tasks, func(t jobrecord.Task) bool { return isObsolete(r, t) })
+	if f := r.LastFailure; f != nil && f.Outcome == jobrecord.Canceled {
+		if i := versionIndex(r, f.Version); i >= 0 {
+			r.Versions[i].Canceled = f.Token
+		}
+	}
+	reconcilePeriodEnd(r)
+	reconcileOutcomes(r)
+}
+
+// isObsolete reports whether fafea46, which does not clear Waiting, has changed the job's kind or run a later
+// time since t was stored.
+func isObsolete(r *jobrecord.Record, t jobrecord.Task) bool {
+	isLater := func(o *jobrecord.Result) bool {
+		return o != nil && !o.Manual && o.ScheduledAt.After(t.ScheduledAt) && o.Started.After(t.At)
+	}
+	return r.Kind != jobrecord.KindCron && !t.ScheduledAt.IsZero() ||
+		!t.Manual && !isScheduled(t) && !r.EveryTime && (isLater(r.LastSuccess) || isLater(r.LastFailure))
+}
+
+// reconcileOutcomes notes the outcomes that fafea46 and b5e3cb4 have recorded, as far as the record still has them.
+func reconcileOutcomes(r *jobrecord.Record) {
+	lastWasCron := r.LastSuccess != nil && jobrecord.KindOf(*r.LastSuccess) == jobrecord.KindCron
+	if lastWasCron && r.IsHealthy() && len(r.Parked) == 0 {
+		r.Noted = jobrecord.Position{Token: r.LastSuccess.Token, Skipped: r.Counts.Skipped}
+		return
+	}
+	for _, o := range slices.Backward(unnotedOutcomes(r)) {
+		note(r, o)
+	}
+	r.Noted.Skipped = r.Counts.Skipped
+}
+
+// unnotedOutcomes returns the outcomes after Record.Noted, the newest first.
+func unnotedOutcomes(r *jobrecord.Record) (missed []jobrecord.Result) {
+	skips := int(r.Counts.Skipped - min(r.Noted.Skipped, r.Counts.Skipped))
+	for _, o := range r.Recent {
+		switch {
+		case o.Outcome == jobrecord.Skipped && skips > 0:
+			o = latestSkips(r, o, skips)
+			missed, skips = append(missed, o), skips-o.Times
+		case o.Token > r.Noted.Token:
+			missed = append(missed, o)
+		}
+	}
+	if f := r.LastFailure; r.LastRunFailed() && f.Token > r.Noted.Token && !slices.Contains(missed, *f) {
+		missed = append(missed, *f)
+	}
+	return missed
+}
+
+// latestSkips cuts a skip down to its last n times. It has more if it was merged with skips that are already noted.
+func latestSkips(r *jobrecord.Record, o jobrecord.Result, n int) jobrecord.Result {
+	if o.Times <= n {
+		return o
+	}
+	next, _ := r.ScheduleOf(rangeOf(r, o))
+	for ; o.Times > n && o.ScheduledAt.Before(o.Through); o.Times-- {
+		o.ScheduledAt = next(o.ScheduledAt).UTC()
+	}
+	return o
+}
+
+// reconcilePeriodEnd advances Record.PeriodEnd to the latest scheduled time that the record shows. Releases up to be943853 close
+// times without it, and a healthy record leaves it to its last success.
+func reconcilePeriodEnd(r *jobrecord.Record) {
+	isStored := !r.PeriodEnd.IsZero()
+	see := func(o *jobrecord.Result) {
+		if o != nil && !o.Manual {
+			r.PeriodEnd = later(r.PeriodEnd, later(o.ScheduledAt, o.Through))
+		}
+	}
+	see(r.Current)
+	see(r.LastSuccess)
+	see(r.LastFailure)
+	for i := range r.Recent {
+		see(&r.Recent[i])
+	}
+	for _, t := range r.Tasks {
+		see(&jobrecord.Result{ScheduledAt: t.ScheduledAt, Manual: t.Manual})
+	}
+	if mayHideClosedTime(r) {
+		r.PeriodEnd = later(r.PeriodEnd, lastMarkedTime(r, isStored))
+	}
+}
+
+// mayHideClosedTime reports whether other results may have pushed that of the latest scheduled time out of the record.
+func mayHideClosedTime(r *jobrecord.Record) bool {
+	isOther := func(o *jobrecord.Result) bool { return o != nil && (o.Manual || o.ScheduledAt.IsZero()) }
+	n := r.Counts
+	return n.Succeeded+n.Failed+n.Interrupted+n.Crashed+n.Skipped+n.Canceled > uint64(len(r.Recent)) &&
+		(r.PeriodEnd.IsZero() || isOther(r.LastSuccess) || isOther(r.LastFailure)) &&
+		!slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return !isOther(&o) })
+}
+
+// scheduleStartSign is the distance of the two entries in Record.Times that mark the start of a schedule at a whole second.
+const scheduleStartSign = 2 * time.Nanosecond
+
+// markScheduleStart closes all times up to start, in a way that lastMarkedTime does not take for a scheduled time.
+func markScheduleStart(times slotmark.Mark, start time.Time) slotmark.Mark {
+	if sign := start.Add(-scheduleStartSign); start.Nanosecond() == 0 && !times.Latest.IsZero() && sign.After(times.Latest) {
+		times = times.With(sign)
+	}
+	return times.With(start)
+}
+
+// lastMarkedTime returns the latest scheduled time in Record.Times, or zero. The mark also has the moments at which schedules began,
+// which rarely are whole seconds. If the record has stored a PeriodEnd, only a time of its schedule can overrule that.
+func lastMarkedTime(r *jobrecord.Record, hasPeriodEnd bool) time.Time {
+	times, _ := slotmark.ParseMark([]byte(r.Times))
+	for at := times.Latest; at.After(r.PeriodEnd) && !at.Equal(times.First()); {
+		before := times.Before(at.Add(-1))
+		if at.Nanosecond() == 0 && at.Sub(before) != scheduleStartSign {
+			if _, isOfSchedule := r.ScheduleOf(rangeOf(r, jobrecord.Result{ScheduledAt: at})); isOfSchedule || !hasPeriodEnd {
+				return at
+			}
+		}
+		if before.IsZero() && r.PeriodEnd.IsZero() && r.Counts.Succeeded > 0 { // the mark has lost it, but the job may be years old
+			return at.Truncate(time.Millisecond)
+		}
+		at = before
+	}
+	return time.Time{}
+}
+
+// markFormerCheckpoint sets Record.Private for be943853, which knows EveryTime but neither that field nor CatchUp.
+// Call it before the record's definition changes.
+func (c *Change) markFormerCheckpoint() {
+	switch r := c.Record; {
+	case !r.EveryTime || r.CatchUp() != 0:
+	case r.Current != nil:
+		r.Private = r.Current.Token
+	case r.LastRunFailed():
+		r.Private = r.LastFailure.Token
+	}
+}
+
+// requireReruns returns an error unless the job is a cron job whose replicas are later than fafea46.
+func (c *Change) requireReruns() error {
+	if c.Record.Kind == jobrecord.KindCron && !c.Record.IsMaintained() {
+		return unsupportedError("the job's replicas have an earlier version of raftlease, which cannot rerun a time; upgrade them, or trigger the job")
+	}
+	return c.requireCron()
+}
