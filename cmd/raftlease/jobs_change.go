@@ -199,8 +199,14 @@ run is on a replica whose version cannot cancel it.`,
 			if job.Current != nil {
 				message = fmt.Sprintf("Asked %s to cancel the run of job %q.", text.EscapeLine(job.Current.Replica), job.Name)
 			}
+			if job.Current != nil && job.Kind == jobrecord.KindCron {
+				message += describeCoverage(oneTime(job.Current.ScheduledAt), job)
+			}
 			if slices.ContainsFunc(job.Owed, jobs.Range.IsRequested) {
-				message += " The backfill has ended." + billedAgainNote
+				message += " The backfill has ended."
+			}
+			if job.Requested > 0 || job.Current != nil && job.Current.Manual {
+				message += billedAgainNote
 			}
 			if job.State == jobrecord.StateHung {
 				message += " The run has already ignored a request to stop, so restart that replica."

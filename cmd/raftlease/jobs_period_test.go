@@ -60,7 +60,7 @@ func TestJobs_ShowsWhatABackfillCovers(t *testing.T) {
 			wantJobsOutput(t, line, goesOn)
 		}
 		wantJobsOutput(t, "list", "2 requested, unless you cancel")
-		wantJobsOutput(t, "cancel bill/a", "The backfill has ended", "is billed again")
+		wantJobsOutput(t, "cancel bill/a", october, "The backfill has ended", "is billed again")
 		wantJobsOutput(t, "dismiss bill/a --dry-run", october)
 		wantJobsOutput(t, "rerun bill/a --unfinished --dry-run", october, "is billed again")
 		wantJobsOutput(t, "rerun --prefix bill/ --unfinished", october)

@@ -52,6 +52,14 @@ function cancelOffer(j) {
         (run ? ` So is the run for ${dateTime(run.scheduledAt)} on ${plain(run.replica)}, unless it has ended.` : ''),
     }
   }
+  if (run?.manual && period(run.scheduledAt) !== 'empty' && j.requested && !j.triggered) { // a failing backfill has only attempts left
+    const seen = new Date(jobList.readAt)
+    return {
+      title: 'Cancel the reruns of', times: `${dateTime(run.scheduledAt)} and ${count(j.requested)} more`, covers: period(run.scheduledAt),
+      request: { ...request, from: seen, through: seen, requested: seen },
+      effect: 'Their waiting attempts are dropped, and the one in progress is asked to stop.',
+    }
+  }
   return run ? {
     title: 'Cancel the run of', times: dateTime(run.scheduledAt || run.started), covers: period(run.scheduledAt), request,
     effect: `The run on ${plain(run.replica)} is asked to stop, and gets no further attempt.`,

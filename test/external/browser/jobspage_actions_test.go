@@ -145,6 +145,31 @@ func (s backend) testBackfill(t *testing.T) {
 	})
 	b.awaitElement("#side:not(:has([data-action=cancel])) button:focus")
 
+	// A failing backfill has only attempts left, and those take turns too.
+	fail := make(chan struct{}, 1)
+	startRunner(t, s.Store, pods[0], func(runner *jobs.Runner) {
+		runner.Cron("usage", "@yearly", func(ctx context.Context, _ *jobs.Run) error {
+			select {
+			case <-fail:
+			case <-ctx.Done():
+			}
+			return errors.New("the provider is down")
+		}, jobs.Options{Attempts: 5, Backoff: time.Hour})
+	})
+	s.awaitJob(t, "usage", "is registered", func(j jobs.Status) bool { return !j.Next.IsZero() })
+	_, err = jobs.RerunRange(t.Context(), s.Store, "usage", time.Date(2010, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2011, 1, 1, 0, 0, 0, 0, time.UTC))
+	check(t, err)
+	fail <- struct{}{}
+	b.openJob("usage")
+	b.awaitText("#side", "running 2011-01-01")
+	b.ask("[data-action=cancel]", "Cancel the reruns of usage?", "and 1 more")
+	fail <- struct{}{}
+	s.awaitJob(t, "usage", "has failed twice", func(j jobs.Status) bool { return j.Counts.Failed == 2 })
+	b.confirm("Done")
+	s.awaitJob(t, "usage", "has no attempt left", func(j jobs.Status) bool { return j.RetryAt.IsZero() })
+	_, err = jobs.DismissUnfinished(t.Context(), s.Store, "usage", time.Time{}, time.Time{}) // its failure would be the headline
+	check(t, err)
+
 	stuck, err := s.Acquire(t.Context(), "stuck", "web-1", time.Hour)
 	check(t, err)
 	began := time.Now().UTC().AddDate(0, 0, -3).Truncate(24 * time.Hour)

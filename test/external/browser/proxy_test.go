@@ -88,7 +88,6 @@ func TestJobsPage_BehindAProxy(t *testing.T) {
 		t.Skip("slow: starts a browser and proxies")
 	}
 	s := openSQLite(t)
-	startRunner(t, s.Store, pods[0], func(runner *jobs.Runner) { runner.Cron("report", "@yearly", succeed) })
 	_, command := s.serveCommand(t, "--allow-actions")
 	page := newActingPage(s.Store)
 	service := mount(t, page)
@@ -110,8 +109,10 @@ func TestJobsPage_BehindAProxy(t *testing.T) {
 		{"tokens", "nginx", strict, withTokens, plain, "requires a CSRF token, exempt this path"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			// Each case has its own job, because the run of an earlier one would move the buttons.
+			startRunner(t, s.Store, pods[0], func(runner *jobs.Runner) { runner.Cron(c.name, "@yearly", succeed) })
 			b := openTab(t, fmt.Sprintf(c.url, startProxy(t, c.program, c.site, c.upstream)), 1280, 800)
-			b.openJob("report")
+			b.openJob(c.name)
 			b.ask("[data-action=trigger]")
 			b.confirm(c.want)
 			b.checkTimelineIsDrawn()

@@ -41,16 +41,16 @@ function ticks() {
   let html = ''
   for (let t = ceil((T0 - shift) / step) * step + shift; t < T1; t += step) {
     const x = X(t), label = step < DAY ? clock(t).slice(0, step < 6e4 ? 8 : 5) : monthAndDay(t + DAY / 2)
-    if (x > 24 && x < width - 24 && abs(x - n) > 44) html += `<span class=tick data-x=${x | 0}>${label}</span>`
+    if (x > 24 && x < width - 24 && abs(x - n) > 44) html += `<span class=tick data-style="left:${x | 0}px">${label}</span>`
   }
-  return n < width ? html + `<span class=tick data-x=${min(n, width - 16) | 0}><b>now</b></span>` : html
+  return n < width ? html + `<span class=tick data-style="left:${min(n, width - 16) | 0}px"><b>now</b></span>` : html
 }
 
 // bar is a part of a lane from x a to x b; "" where that is out of sight.
 function bar(kind, a, b, text = '', data = '') {
   a = max(-4, round(a))
   b = min(width + 4, round(b))
-  return b < 0 || a > width || b <= a ? '' : `<i class="${kind}" data-x=${a} data-w=${b - a}${data}>${text}</i>`
+  return b < 0 || a > width || b <= a ? '' : `<i class="${kind}" data-style="left:${a}px;width:${b - a}px"${data}>${text}</i>`
 }
 
 // presentMarks returns the lines across all rows that mark the present, the time without data, and the pointer.

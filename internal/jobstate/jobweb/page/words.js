@@ -33,15 +33,15 @@ function rememberFocus(e) {
   return () => { if (i >= 0) (controls()[i] || controls().at(-1))?.focus({ preventScroll: true }) }
 }
 
-// put writes HTML only where it differs, and keeps the focus. A site's policy can forbid style attributes, so elements give
-// their positions in data-x and data-w.
+// put writes HTML only where it differs, and keeps the focus. A site's policy can forbid style attributes, so the outermost
+// elements use data-style instead.
 function put(e, html) {
   if (e.$html === html) return
   e.$html = html
-  const restoreFocus = rememberFocus(e)
+  const restoreFocus = e.contains(document.activeElement) ? rememberFocus(e) : null
   e.innerHTML = html
-  for (const { style, dataset: { x, w } } of e.querySelectorAll('[data-x]')) Object.assign(style, { left: x + 'px', width: w ? w + 'px' : '' })
-  restoreFocus()
+  for (let c = e.firstElementChild; c; c = c.nextElementSibling) if (c.hasAttribute('data-style')) c.style.cssText = c.getAttribute('data-style')
+  restoreFocus?.()
 }
 
 function attribute(e, name, value) {
