@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -31,19 +32,24 @@ const (
 	// does not wait.
 	batchLinger = 3 * time.Millisecond
 
-	// batchPatience is how long a batch counts against maxBatches. After that its connection may be dead, so later calls must
-	// be able to pass it. It is not canceled, because a slow commit or a slow connect looks the same.
-	batchPatience = 2 * time.Second
+	// batchPatience is how long a batch counts against maxBatches. Later calls then pass it, because they could not afford to
+	// wait for its slow commit before their own, and because its connection may be dead.
+	batchPatience = 750 * time.Millisecond
 
-	// maxSpare bounds the further connections for slow batches, and for the single statements that follow failed ones.
-	maxSpare = 2
+	// maxSlowBatches bounds the batches that have been passed, and the holders that wait for a lock. It leaves half of the
+	// pool for renewals.
+	maxSlowBatches = maxConnections/2 - maxBatches
+
+	// maxSingles bounds the statements that follow failed batches.
+	maxSingles = 2
 )
 
 var errRowLocked = errors.New("another transaction has locked the lease's row, or a row-level security policy hides it from updates")
 
 // batchKind is one kind of statement, with the calls that wait for it.
 type batchKind struct {
-	effect statementEffect
+	effect   statementEffect
+	byHolder bool // the write competes for its row with the renewals of the same grant
 	// execute sends one statement for the requests, whose names differ, and sets their results.
 	execute func(ctx context.Context, requests map[string]*batchRequest) error
 	queue   []*batchRequest // guarded by batcher.mu
@@ -65,12 +71,12 @@ type batchRequest struct {
 
 // batcher collects the calls that are ready together. It runs a goroutine for each batch in flight.
 type batcher struct {
-	store   *Store
-	read    *batchKind
-	writes  map[string]*batchKind // by the text of the single statement
-	kinds   []*batchKind
-	spare   chan struct{} // a semaphore of size maxSpare
-	senders sync.WaitGroup
+	store         *Store
+	read          *batchKind
+	writes        map[string]*batchKind // by the text of the single statement
+	kinds         []*batchKind
+	singles, slow chan struct{} // semaphores
+	senders       sync.WaitGroup
 
 	mu       sync.Mutex
 	inFlight int
@@ -82,12 +88,13 @@ type batcher struct {
 // ctx must be that of runAttempt, which ends with the attempt.
 //
 // A batch never waits for a locked row, which would delay its other rows. The call tries again instead, and so it does not
-// occupy a connection either.
+// occupy a connection either. But slow renewals can keep a row locked without a gap, so its holder soon queues for the lock alone.
 func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single func() error) (*batchRequest, error) {
 	if kind == nil || !rowdata.IsBatching(ctx) {
 		return nil, single()
 	}
-	for delay := (backoff{}); ; {
+	slots := c.batcher.singles
+	for delay, began := (backoff{}), time.Now(); ; {
 		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{})}
 		if err := c.batcher.await(kind, r); err != nil {
 			return nil, err
@@ -105,23 +112,27 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 		if !r.locked {
 			return r, nil
 		}
+		if kind.byHolder && time.Since(began) >= batchPatience && len(c.batcher.slow) < maxSlowBatches {
+			slots = c.batcher.slow
+			break
+		}
 		if delay.wait(ctx); ctx.Err() != nil {
 			return nil, notSentError{error: errRowLocked}
 		}
 	}
-	c.batcher.occupySpare(ctx)
+	occupySlot(ctx, slots)
 	if ctx.Err() != nil {
 		return nil, notSentError{error: ctx.Err()}
 	}
 	return nil, single()
 }
 
-// occupySpare waits for a spare connection, and counts it as used until ctx ends. The end of the statement would be too late,
+// occupySlot waits for a slot of semaphore, and holds it until ctx ends. The end of the statement would be too late,
 // because lib/pq ignores the context while it waits on a dead connection.
-func (b *batcher) occupySpare(ctx context.Context) {
+func occupySlot(ctx context.Context, semaphore chan struct{}) {
 	select {
-	case b.spare <- struct{}{}:
-		context.AfterFunc(ctx, func() { <-b.spare })
+	case semaphore <- struct{}{}:
+		context.AfterFunc(ctx, func() { <-semaphore })
 	case <-ctx.Done():
 	}
 }
@@ -137,13 +148,17 @@ func (b *batcher) await(kind *batchKind, r *batchRequest) error {
 		return nil
 	case <-r.ctx.Done():
 	}
+	err := r.ctx.Err()
+	if err == context.DeadlineExceeded && b.store.connecting.Load() { // the driver's error comes too late for this call
+		err = fmt.Errorf("wait for a connection: %w; %s", err, connectAdvice)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if r.sent {
-		return r.ctx.Err()
+		return err
 	}
 	kind.queue = slices.DeleteFunc(kind.queue, func(other *batchRequest) bool { return other == r })
-	return notSentError{error: r.ctx.Err()}
+	return notSentError{error: err}
 }
 
 // dispatch starts a sender for the waiting calls, at once or after batchLinger. If maxBatches are in flight, the first of them
@@ -201,7 +216,7 @@ func (b *batcher) send() {
 					<-r.ctx.Done()
 				}
 			})
-			b.occupySpare(ctx)
+			occupySlot(ctx, b.slow)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func newBatchStatements(table, channel string) batchStatements {
 
 // newBatcher returns the batcher of s, which has no kinds unless s uses PostgreSQL.
 func newBatcher(s *Store) *batcher {
-	b := &batcher{store: s, spare: make(chan struct{}, maxSpare)}
+	b := &batcher{store: s, singles: make(chan struct{}, maxSingles), slow: make(chan struct{}, maxSlowBatches)}
 	if s.dialect.name != Postgres.name {
 		return b
 	}
@@ -98,6 +98,7 @@ func newBatcher(s *Store) *batcher {
 		kind := &batchKind{effect: effectWrite, execute: func(ctx context.Context, requests map[string]*batchRequest) error {
 			return s.writeBatch(ctx, texts[1], requests)
 		}}
+		kind.byHolder = texts[0] == single.put || texts[0] == single.release
 		b.kinds, b.writes[texts[0]] = append(b.kinds, kind), kind
 	}
 	return b

@@ -121,6 +121,42 @@ func TestBatch_Slow(t *testing.T) {
 	}
 }
 
+// With commits of 4 s, a call that finds all batches in flight still ends within the 5 s that a job allows for an acquire.
+func TestBatch_CallPassesSlowCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := (&batchDB{onBatch: respondAfter(4*time.Second, noRows)}).newStore(t)
+		for range maxBatches {
+			go s.Release(batching, grantA)
+			time.Sleep(2 * batchLinger)
+		}
+		if took := releaseMany(t, s, 20); took >= 5*time.Second {
+			t.Errorf("the calls took %v", took)
+		}
+	})
+}
+
+// Every batch finds the row locked by a renewal.
+func TestBatch_HolderQueuesForItsRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &batchDB{onBatch: respondAfter(0, oneRowOf("job/0", int64(0)))}
+		if took := releaseMany(t, db.newStore(t), 1); took < batchPatience || took > time.Second || db.singles.Load() != 1 {
+			t.Errorf("the call took %v and %d single statements", took, db.singles.Load())
+		}
+	})
+}
+
+func TestBatch_HangingConnectNamesConnectTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := (&fakeDB{onConnect: func() error {
+			<-t.Context().Done()
+			return errors.New("dial: i/o timeout")
+		}}).newStore(t, Postgres, Config{})
+		if _, err := s.Get(batching, "job"); err == nil || !strings.Contains(err.Error(), "connect_timeout") {
+			t.Errorf("error %v, want one that names connect_timeout", err)
+		}
+	})
+}
+
 func TestBatch_StalledServerGetsBoundedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := (&batchDB{onBatch: respondAfter(time.Hour, noRows)}).newStore(t)
@@ -131,8 +167,8 @@ func TestBatch_StalledServerGetsBoundedConnections(t *testing.T) {
 			synctest.Wait()
 			peak = max(peak, s.db.Stats().InUse)
 		}
-		if peak != maxBatches+maxSpare {
-			t.Errorf("up to %d connections were in use, want %d", peak, maxBatches+maxSpare)
+		if peak != maxBatches+maxSlowBatches {
+			t.Errorf("up to %d connections were in use, want %d", peak, maxBatches+maxSlowBatches)
 		}
 	})
 }
@@ -152,7 +188,7 @@ func TestBatch_DriverIgnoresTheContext(t *testing.T) {
 				return noRows
 			}}
 			s := db.newStore(t, Postgres, Config{})
-			for range maxBatches + maxSpare {
+			for range maxBatches + maxSlowBatches {
 				go s.Release(batching, grantA)
 				time.Sleep(time.Second)
 			}
@@ -170,8 +206,8 @@ func TestBatch_FailureIsFollowedByBoundedSingleStatements(t *testing.T) {
 	for _, failure := range []error{sqlState("40P01"), sqlState("23514"), sqlState("25006"), driver.ErrBadConn, errors.New("connection reset")} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &batchDB{onBatch: respondAfter(0, response{err: failure})}
-			if took := releaseMany(t, db.newStore(t), 10*maxSpare); db.singles.Load() != 10*maxSpare || took < 10*time.Millisecond {
-				t.Errorf("%v: %d single statements in %v, want one per call and %d at a time", failure, db.singles.Load(), took, maxSpare)
+			if took := releaseMany(t, db.newStore(t), 10*maxSingles); db.singles.Load() != 10*maxSingles || took < 10*time.Millisecond {
+				t.Errorf("%v: %d single statements in %v, want one per call and %d at a time", failure, db.singles.Load(), took, maxSingles)
 			}
 		})
 	}
@@ -208,7 +244,7 @@ func TestBatch_Outcome(t *testing.T) {
 				go s.Release(batching, grantA)
 				time.Sleep(2 * batchLinger)
 			}
-			ctx, cancel := context.WithTimeout(batching, time.Second)
+			ctx, cancel := context.WithTimeout(batching, batchPatience/2)
 			defer cancel()
 			if err := s.Release(ctx, grantA); !errors.Is(err, c.want) || errors.Is(err, lease.ErrUnknownOutcome) != (c.want == lease.ErrUnknownOutcome) {
 				t.Errorf("%s: error %v, want %v", what, err, c.want)

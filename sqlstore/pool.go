@@ -66,13 +66,15 @@ func (p *ownPool) noteUse() {
 	}
 }
 
+const connectAdvice = "with several hosts, set connect_timeout in the DSN, as in connect_timeout=2, so that a silent one is skipped"
+
 // withPoolAdvice names the pool and the remedy in err, the error of sql.DB.Conn, if ctx ended while the call waited for a
 // connection. A pool then returns the error of ctx itself, also a pool below database/sql such as pgxpool. Any other error
 // at the deadline is that of a connect, in which a silent host has left no time for the next one.
 func (s *Store) withPoolAdvice(ctx context.Context, err error) error {
 	if err != ctx.Err() {
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= 0 && s.dialect.name == Postgres.name {
-			return fmt.Errorf("%w; with several hosts, set connect_timeout in the DSN, as in connect_timeout=2, so that a silent one is skipped", err)
+			return fmt.Errorf("%w; %s", err, connectAdvice)
 		}
 		return err
 	}

@@ -19,7 +19,9 @@ type session interface {
 // behind it is read-only or may have failed: the next connection resolves the address again and can reach the new
 // primary.
 func (s *Store) withConnection(ctx context.Context, do func(c *sql.Conn) error) error {
+	s.connecting.Store(true)
 	c, err := s.db.Conn(ctx)
+	s.connecting.Store(ctx.Err() != nil)
 	if err != nil {
 		return notSentError{error: s.withPoolAdvice(ctx, err)}
 	}

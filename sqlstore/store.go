@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/raftlease/raftlease/lease"
 )
@@ -23,6 +24,7 @@ type Store struct {
 	listener   releaseListener
 	batcher    *batcher
 	seal       sealBackoff
+	connecting atomic.Bool // the latest request for a connection still waits, or has run out of time
 	dataOffer
 
 	lifetime context.Context // canceled by Close
