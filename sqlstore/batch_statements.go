@@ -14,8 +14,8 @@ import (
 // for each lease; see batchArgs. A write returns the name and token of each row that it changed, and the token 0 for a row that
 // it skipped because of a lock.
 type batchStatements struct {
-	read                               string // selects the name, the columns of statements.read, data_token and data
-	first, acquire, release, put, swap string
+	read                                      string // selects the name, the columns of statements.read, data_token and data
+	first, acquire, renew, release, put, swap string
 }
 
 // The lateral subqueries make PostgreSQL look up each name in the index, whatever it estimates.
@@ -71,6 +71,7 @@ func newBatchStatements(table, channel string) batchStatements {
 		read:    text(batchReadSQL),
 		first:   text(batchFirstSQL, "{calls}", batchGrantCalls),
 		acquire: update(acquireSQL, batchGrantCalls, grantLock, ""),
+		renew:   update(renewSQL, batchGrantCalls, holderLock, ""),
 		release: update(releaseSQL, batchReleaseCalls, holderLock, notify),
 		put:     update(putSQL, batchPutCalls, holderLock, ""),
 		swap:    update(strings.Replace(swapSQL, "{output}", "{from}", 1), batchSwapCalls, holderLock, ""),
@@ -93,7 +94,8 @@ func newBatcher(s *Store) *batcher {
 	}}
 	b.kinds, b.writes = []*batchKind{b.read}, map[string]*batchKind{}
 	for _, texts := range [][2]string{
-		{single.first, batch.first}, {single.acquire, batch.acquire}, {single.swap, batch.swap}, {single.put, batch.put}, {single.release, batch.release},
+		{single.first, batch.first}, {single.acquire, batch.acquire}, {single.renew, batch.renew},
+		{single.swap, batch.swap}, {single.put, batch.put}, {single.release, batch.release},
 	} {
 		kind := &batchKind{effect: effectWrite, execute: func(ctx context.Context, requests map[string]*batchRequest) error {
 			return s.writeBatch(ctx, texts[1], requests)

@@ -197,6 +197,28 @@ UNION ALL
 SELECT w_name, 0 FROM "the calls"
 WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
 
+-- renew
+WITH "the calls" AS MATERIALIZED (
+  SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[], $5::bigint[]) AS w(w_name, w_owner, w_token, w_ttl, w_length)
+), "the rows" AS MATERIALIZED (
+  SELECT w.*, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS w_now FROM "the calls" AS w, LATERAL (SELECT FROM "app"."leases" WHERE name = w_name FOR NO KEY UPDATE SKIP LOCKED) AS l
+), "the changes" AS (
+UPDATE "app"."leases" SET
+  ttl     = CASE WHEN ttl > w_ttl AND expires > w_now + w_length THEN ttl ELSE w_ttl END,
+  expires = CASE
+    WHEN ttl <= w_ttl OR expires <= w_now + w_length THEN w_now + w_length
+    WHEN expires > w_now + ttl + ttl / 1000 + 2 + 16 THEN w_now + ttl + ttl / 1000 + 2 + 16
+    ELSE expires END,
+  updated = w_now
+FROM "the rows"
+WHERE name = w_name AND owner = w_owner AND token = w_token AND expires > w_now
+RETURNING name, token
+)
+SELECT name, token FROM "the changes"
+UNION ALL
+SELECT w_name, 0 FROM "the calls"
+WHERE w_name NOT IN (SELECT w_name FROM "the rows") AND (SELECT true FROM "app"."leases" WHERE name = w_name LIMIT 1);
+
 -- release
 WITH "the calls" AS MATERIALIZED (
   SELECT * FROM unnest($1::text[], $2::text[], $3::bigint[]) AS w(w_name, w_owner, w_token)

@@ -38,7 +38,7 @@ type Table interface {
 type batchingKey struct{}
 
 // WithBatching returns a context whose calls to a store may share statements with the concurrent calls that have such a context. The
-// store then bounds the connections that they use. That applies to Get, Acquire, Put, Release and TryUpdate.
+// store then bounds the connections that they use. That applies to Get, Acquire, Renew, Put, Release and TryUpdate.
 //
 // The store repeats a write whose shared statement has failed, and that statement may still be executed later. So a Put with
 // this context must not be followed by another one under the same grant.

@@ -25,6 +25,10 @@ func (s batchingStore) Acquire(ctx context.Context, name, owner string, ttl time
 	return s.Store.Acquire(rowdata.WithBatching(ctx), name, owner, ttl)
 }
 
+func (s batchingStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	return s.Store.Renew(rowdata.WithBatching(ctx), g, ttl)
+}
+
 func (s batchingStore) Release(ctx context.Context, g lease.Grant) error {
 	return s.Store.Release(rowdata.WithBatching(ctx), g)
 }
@@ -55,7 +59,7 @@ func useLease(s *sqlstore.Store, name string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(s.Put(batching, g, []byte(data)), s.Release(batching, g)); err != nil {
+		if err := errors.Join(errorOf(s.Renew(batching, g, time.Hour)), s.Put(batching, g, []byte(data)), s.Release(batching, g)); err != nil {
 			return err
 		}
 		if g.Token <= last {
@@ -119,8 +123,8 @@ func TestBatch_SharesEveryWriteWithEachDriver(t *testing.T) {
 			names := append(numbered("job/", 100), "NULL", `a"b`, `a\`, "a,b", "{a}", "a b", "'", "é€", "$1")
 			must(t, concurrently(names, func(name string) error { return useLease(s, name) }))
 			shared := d.queryCount(t, "SELECT count(DISTINCT kind) FROM (SELECT kind FROM "+log+" GROUP BY tx, kind HAVING count(*) > 1) AS x")
-			if shared != 5 {
-				t.Errorf("%d kinds of write shared a statement, want 5", shared)
+			if shared != 6 {
+				t.Errorf("%d kinds of write shared a statement, want 6", shared)
 			}
 		})
 	}
