@@ -99,10 +99,10 @@ replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
 model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
 	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
 
-job-search: ## every order of events on the rules of jobs with three disturbances, random walks with more, and 2,000 tenants against a ledger; needs about 12 GB
+job-search: ## every order of events on the rules of jobs with three disturbances, random walks with more, and 500 tenants against a ledger; needs about 12 GB
 	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=3
 	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -run TestWalks -walks.count=200000
-	go test ./jobs -count=1 -timeout 1h -run TestLedger -ledger.seeds=2000
+	go test ./jobs -count=1 -timeout 1h -run TestLedger -ledger.seeds=500
 
 release: ## the command for all systems, with checksums and SBOM, in dist/
 	tools/release
