@@ -4,58 +4,45 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
-	"regexp"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
-
-	_ "github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/external/rig"
 	"github.com/raftlease/raftlease/test/process"
 )
 
-const replicaVariable = "TEST_FULLSIZE_REPLICA"
-
-func TestMain(m *testing.M) {
-	process.RunIfChild(replicaVariable, runReplica)
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { rig.Main(m, runReplica) }
 
 // replica configures one process of the billing service.
 type replica struct {
-	DSN, Secret, ID, Dir, Listen string
-	Tenants                      int
-	Night                        time.Duration // the interval of the schedule
-	OutageFile                   string        // while this file exists, the runs of some tenants fail half-way
+	Tenants    int
+	Night      time.Duration // the interval of the schedule
+	OutageFile string        // while this file exists, the runs of some tenants fail half-way
 }
 
 // report is a line of a replica's output.
 type report struct {
-	Invoice *invoice `json:",omitempty"`
-	Usage   *usage   `json:",omitempty"`
+	Invoice *rig.Work `json:",omitempty"`
+	Usage   *usage    `json:",omitempty"`
 }
 
-// invoice is one of the two that a tenant gets for each night.
-type invoice struct {
-	Tenant      int
-	ScheduledAt int64 // in Unix seconds
-	Number      int   // 0 or 1
+// firstInvoice returns the number of the first of the two invoices that a tenant gets for a night. It is even, and the
+// numbers of consecutive nights have no gap.
+func (r replica) firstInvoice(night time.Time) int64 {
+	return 2 * (night.Unix() / int64(r.Night.Seconds()))
 }
 
 // usage is what a replica uses of the machine and of its node's limits.
 type usage struct {
-	PeakKiB  int // of resident memory
+	PeakKiB  int // of anonymous memory
 	Limits   []cluster.Limit
 	Warnings []cluster.Warning
 }
@@ -69,23 +56,11 @@ func jobName(tenant int) string {
 // hasBadNights reports whether the outage affects a tenant. That is true of one in five.
 func hasBadNights(tenant int) bool { return tenant%5 == 0 }
 
-// runReplica embeds a node without a persistent disk, and runs one job for each tenant until SIGTERM. It reports its
-// usage from the moment that it is ready.
-func runReplica(r replica) error {
-	signaled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer cancel()
-	db, err := sql.Open("pgx", r.DSN)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	node, err := raftlease.Open(raftlease.Config{
-		ID: r.ID, Dir: r.Dir, Listen: r.Listen, Secret: r.Secret, Ephemeral: true,
-		Cluster: sqlstore.Cluster(db, sqlstore.Postgres, "billing"),
-	})
-	if err != nil {
-		return err
-	}
+// runReplica runs one job for each tenant until SIGTERM. It reports its usage from the moment that it is ready.
+func runReplica(signaled context.Context, store lease.CommonStore, r replica) error {
+	node := store.(*raftlease.Node)
+	memory := process.WatchMemory()
+	defer memory.Stop()
 	runner := jobs.New(node, jobs.Config{ShutdownTimeout: 20 * time.Second})
 	for tenant := range r.Tenants {
 		runner.Cron(jobName(tenant), "@every "+r.Night.String(), func(ctx context.Context, run *jobs.Run) error {
@@ -94,9 +69,9 @@ func runReplica(r replica) error {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- runner.Run(context.Background()) }()
-	err = node.Ready(signaled)
+	err := node.Ready(signaled)
 	for err == nil && signaled.Err() == nil {
-		err = reportUsage(node)
+		err = reportUsage(node, memory)
 		select {
 		case <-time.After(time.Second):
 		case <-signaled.Done():
@@ -106,13 +81,13 @@ func runReplica(r replica) error {
 	}
 	err = errors.Join(err, node.Close()) // stops the runner, and saves the data if this is the last voter
 	<-ended
-	return errors.Join(err, reportUsage(node))
+	return errors.Join(err, reportUsage(node, memory))
 }
 
 // sendInvoices has no protection against duplicates but its checkpoint.
 func (r replica) sendInvoices(ctx context.Context, run *jobs.Run, tenant int) error {
-	send := func(number int) error {
-		return json.NewEncoder(os.Stdout).Encode(report{Invoice: &invoice{tenant, run.ScheduledAt.Unix(), number}})
+	send := func(number int64) error {
+		return rig.Report(report{Invoice: &rig.Work{Job: run.Name, Item: r.firstInvoice(run.ScheduledAt) + number}})
 	}
 	if len(run.LastCheckpoint()) == 0 {
 		if err := send(0); err != nil {
@@ -126,17 +101,11 @@ func (r replica) sendInvoices(ctx context.Context, run *jobs.Run, tenant int) er
 	return send(1)
 }
 
-var peakMemory = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
-
-func reportUsage(node *raftlease.Node) error {
-	text, err := os.ReadFile("/proc/self/status")
-	if err != nil {
-		return err
-	}
-	peak, err := strconv.Atoi(string(peakMemory.FindSubmatch(text)[1]))
+func reportUsage(node *raftlease.Node, memory *process.MemoryWatch) error {
+	peak, err := memory.PeakKiB()
 	if err != nil {
 		return err
 	}
 	status := node.Status()
-	return json.NewEncoder(os.Stdout).Encode(report{Usage: &usage{peak, status.Limits, status.Warnings}})
+	return rig.Report(report{Usage: &usage{peak, status.Limits, status.Warnings}})
 }

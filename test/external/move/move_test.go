@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/test/external/rig"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/test/poll"
 	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/servers"
 )
 
 var enabled = flag.Bool("move", false, "run TestMove, which takes more than a minute")
@@ -29,14 +29,10 @@ var eventually = poll.Every(100*time.Millisecond, 3*time.Minute)
 
 // service is three replicas of this program, with their database.
 type service struct {
-	t           *testing.T
+	*rig.Service
 	programs    string // the result of buildPrograms
-	dir         string // has the backup and the data directories
-	dsn         string
 	db          *sql.DB
 	schedule    string
-	addrs       []string
-	replicas    [3]*process.Process
 	lastInvoice atomic.Int32
 	forgotten   *process.Process
 	refusals    atomic.Int32 // log lines of the forgotten replica that name the seal
@@ -69,7 +65,7 @@ func moveThereAndBack(t *testing.T, s *service) {
 	eventually(t, "the report", func() bool { return s.job(table, "report").LastSuccess != nil })
 	s.command(table, "jobs", "pause", "shipping")
 	pausedSince, report := s.job(table, "shipping").PausedSince, s.job(table, "report").LastSuccess
-	s.stopAll()
+	s.StopAll()
 	shipped := len(s.work("shipping"))
 	checkState := func(store []string) {
 		t.Helper()
@@ -99,7 +95,7 @@ func moveThereAndBack(t *testing.T, s *service) {
 
 	s.switchJobsOff()
 	s.save(cluster)
-	s.stopAll()
+	s.StopAll()
 	s.stopForgotten()
 	if got := s.tableRows(); got != sealed {
 		t.Errorf("the sealed table has changed from\n%s\nto\n%s", sealed, got)
@@ -132,8 +128,8 @@ func moveThereAndBack(t *testing.T, s *service) {
 func repairFence(t *testing.T, s *service) {
 	table, cluster := s.stores()
 	restore := func() {
-		for i := range s.replicas {
-			if err := os.RemoveAll(filepath.Join(s.dir, fmt.Sprint("replica", i))); err != nil {
+		for i := range s.Founders {
+			if err := os.RemoveAll(filepath.Join(s.Dir, fmt.Sprint("replica", i))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -144,7 +140,7 @@ func repairFence(t *testing.T, s *service) {
 	s.startAll()
 	eventually(t, "the migration", func() bool { return s.db.QueryRow("SELECT count(*) FROM work").Scan(new(int)) == nil })
 	s.awaitPoller()
-	s.stopAll()
+	s.StopAll()
 	s.save(table)
 	restore()
 
@@ -155,31 +151,22 @@ func repairFence(t *testing.T, s *service) {
 	s.stopForgotten()
 	s.switchJobsOff()
 	s.save(cluster)
-	s.stopAll()
+	s.StopAll()
 	restore()
 }
 
 // buildPrograms returns a directory with the command, this program, and as "forgotten" this program of forgottenRelease.
 func buildPrograms(t *testing.T) string {
-	dir, source := t.TempDir(), t.TempDir()
-	archive := filepath.Join(source, "source.tar")
-	for _, args := range [][]string{
-		{"go", "build", "-o", dir, ".", "../../../cmd/raftlease"},
-		{"git", "-C", "../../..", "archive", "-o", archive, forgottenRelease},
-		{"tar", "-xf", archive, "-C", source},
-		{"go", "-C", source, "build", "-buildvcs=false", "-o", filepath.Join(dir, "forgotten"), "./test/external/move"},
-	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", args, err, out)
-		}
-	}
+	dir := t.TempDir()
+	rig.Execute(t, "go", "build", "-o", dir, ".", rig.Repository+"/cmd/raftlease")
+	rig.Execute(t, "go", "-C", rig.CheckOut(t, forgottenRelease), "build", "-buildvcs=false", "-o", filepath.Join(dir, "forgotten"), "./test/external/move")
 	return dir
 }
 
 func newService(t *testing.T, programs string) *service {
-	server := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
-	t.Cleanup(func() { server.Close() })
-	s := &service{t: t, programs: programs, dir: t.TempDir(), dsn: server.DSN, addrs: []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}}
+	server := rig.Postgres(t, "fsync=off")
+	s := &service{Service: rig.NewService(t, rig.Store{DSN: server.DSN, Founders: rig.Founders(t)}), programs: programs}
+	s.Program = filepath.Join(programs, "raftlease")
 	var err error
 	s.db, err = sql.Open(server.Driver, server.DSN)
 	if err != nil {
@@ -192,138 +179,119 @@ func newService(t *testing.T, programs string) *service {
 
 // stores returns the flags that select the table, and those that select the cluster.
 func (s *service) stores() (table, cluster []string) {
-	return []string{"--store", s.dsn}, []string{"--addr", strings.Join(s.addrs, ",")}
+	return []string{"--store", s.DSN}, []string{"--addr", strings.Join(s.Founders, ",")}
 }
 
 // startForgotten starts a replica of forgottenRelease on the table.
 func (s *service) startForgotten() {
-	s.t.Helper()
-	cmd := exec.Command(filepath.Join(s.programs, "forgotten"), "-database", s.dsn, "-schedule", s.schedule, "-http", loopback.Addr(s.t), "-pause-at=-1")
+	s.T.Helper()
+	cmd := exec.Command(filepath.Join(s.programs, "forgotten"), "-database", s.DSN, "-schedule", s.schedule, "-http", loopback.Addr(s.T), "-pause-at=-1")
 	s.forgotten = process.Options{OnLine: func(line []byte) {
 		if bytes.Contains(line, []byte("raftlease_table_is_sealed")) && s.refusals.Add(1) == 1 {
-			s.t.Logf("forgotten replica: %s", line)
+			s.T.Logf("forgotten replica: %s", line)
 		}
-	}}.Start(s.t, cmd)
+	}}.Start(s.T, cmd)
 }
 
 func (s *service) stopForgotten() {
-	s.t.Helper()
+	s.T.Helper()
 	s.forgotten.Signal(syscall.SIGTERM)
 	s.forgotten.WantExit(0)
 }
 
 // tableRows returns the whole lease table as text.
 func (s *service) tableRows() (rows string) {
-	s.t.Helper()
+	s.T.Helper()
 	if err := s.db.QueryRow("SELECT json_agg(r ORDER BY name)::text FROM raftlease AS r").Scan(&rows); err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	return rows
 }
 
 // switchJobsOff makes a rolling update of the cluster to a version without jobs.
 func (s *service) switchJobsOff() {
-	s.t.Helper()
-	for i := range s.replicas {
-		s.stop(i)
+	s.T.Helper()
+	for i := range s.Founders {
+		s.Stop(i)
 		s.start(i, "-raft", "-jobs=false")
-		s.command(nil, "ls", "--addr", s.addrs[i])
+		s.command(nil, "ls", "--addr", s.Founders[i])
 	}
 }
 
 // awaitPoller waits for a write of the poller that passes the fence.
 func (s *service) awaitPoller() {
-	s.t.Helper()
+	s.T.Helper()
 	polls := len(s.work("poller"))
-	eventually(s.t, "a write of the poller", func() bool { return len(s.work("poller")) > polls })
+	eventually(s.T, "a write of the poller", func() bool { return len(s.work("poller")) > polls })
 }
 
 func (s *service) start(i int, args ...string) {
-	s.t.Helper()
-	cmd := exec.Command(filepath.Join(s.programs, "move"), append(args, "-database", s.dsn, "-schedule", s.schedule, "-http", loopback.Addr(s.t),
-		"-founders", strings.Join(s.addrs, ","), "-listen", s.addrs[i], "-dir", fmt.Sprint("replica", i))...)
-	cmd.Dir = s.dir
-	s.replicas[i] = process.Options{OnLine: func(line []byte) {
+	s.T.Helper()
+	cmd := exec.Command(filepath.Join(s.programs, "move"), append(args, "-database", s.DSN, "-schedule", s.schedule, "-http", loopback.Addr(s.T),
+		"-founders", strings.Join(s.Founders, ","), "-listen", s.Founders[i], "-dir", fmt.Sprint("replica", i))...)
+	cmd.Dir = s.Dir
+	s.StartProgram(i, cmd, func(line []byte) {
 		var l struct {
 			Level  string
 			Number int32
 		}
 		if json.Unmarshal(line, &l) != nil || l.Level != "INFO" {
-			s.t.Logf("replica %d: %s", i, line)
+			s.T.Logf("replica %d: %s", i, line)
 		}
 		if l.Number > 0 {
 			s.lastInvoice.Store(l.Number)
 		}
-	}}.Start(s.t, cmd)
+	})
 }
 
 func (s *service) startAll(args ...string) {
-	s.t.Helper()
-	for i := range s.replicas {
+	s.T.Helper()
+	for i := range s.Founders {
 		s.start(i, args...)
 	}
 }
 
-func (s *service) stop(replicas ...int) {
-	s.t.Helper()
-	for _, i := range replicas {
-		s.replicas[i].Signal(syscall.SIGTERM)
-	}
-	for _, i := range replicas {
-		s.replicas[i].WantExit(0)
-	}
-}
-
-func (s *service) stopAll() { s.stop(0, 1, 2) }
-
 func (s *service) awaitInvoice(number int32) {
-	s.t.Helper()
-	eventually(s.t, fmt.Sprint("invoice ", number), func() bool { return s.lastInvoice.Load() == number })
+	s.T.Helper()
+	eventually(s.T, fmt.Sprint("invoice ", number), func() bool { return s.lastInvoice.Load() == number })
 }
 
 // command runs the raftlease command on a store, and returns its JSON output.
 func (s *service) command(store []string, args ...string) []byte {
-	s.t.Helper()
-	cmd := exec.Command(filepath.Join(s.programs, "raftlease"), slices.Concat(args, store, []string{"-o", "json", "--timeout", "1m"})...)
-	var stderr strings.Builder
-	cmd.Dir, cmd.Stderr = s.dir, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		s.t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)
-	}
-	return out
+	s.T.Helper()
+	return s.Command(slices.Concat(args, store, []string{"-o", "json"})...)
 }
 
 // save writes a backup of a store, as soon as that has no lease.
 func (s *service) save(store []string) {
-	s.t.Helper()
-	eventually(s.t, "a backup without leases", func() bool {
+	s.T.Helper()
+	eventually(s.T, "a backup without leases", func() bool {
 		var summary struct{ Leases int }
 		if err := json.Unmarshal(s.command(store, "snapshot", "save", "backup"), &summary); err != nil {
-			s.t.Fatal(err)
+			s.T.Fatal(err)
 		}
 		return summary.Leases == 0
 	})
 }
 
 func (s *service) job(store []string, name string) (status jobs.Status) {
-	s.t.Helper()
+	s.T.Helper()
 	if err := json.Unmarshal(s.command(store, "jobs", "show", name), &status); err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	return status
 }
 
 // work returns the items that a job has written, in their order.
 func (s *service) work(job string) (items []int) {
-	s.t.Helper()
+	s.T.Helper()
 	var text []byte
 	err := s.db.QueryRow("SELECT coalesce(json_agg(item ORDER BY id), '[]') FROM work WHERE job = $1", job).Scan(&text)
 	if err == nil {
 		err = json.Unmarshal(text, &items)
 	}
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	return items
 }

@@ -23,7 +23,8 @@ var schedules = map[string][2]string{
 const newTenant = "bill/new"
 
 // Tenants change their schedules in a rollout, during which the payment provider is down and one tenant is paused. A new
-// tenant is backfilled through a second rollout. After the runbook's repair, every row has been billed exactly once.
+// tenant is backfilled through a second rollout. After the runbook's repair, every row has been billed exactly once,
+// including those that commit late.
 func TestPeriods_BillEveryRowOnce(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *service) {
 		before, after := release{Tenants: map[string]string{}}, release{Tenants: map[string]string{newTenant: "*/4 * * * * *"}}
@@ -31,26 +32,26 @@ func TestPeriods_BillEveryRowOnce(t *testing.T) {
 			before.Tenants[name], after.Tenants[name] = pair[0], pair[1]
 		}
 		s.deploy(before, 0, 1, 2)
-		s.await("the first runs", "bill/", len(schedules), func(job jobs.Status) bool { return job.LastSuccess != nil })
+		s.Await("the first runs", "bill/", len(schedules), func(job jobs.Status) bool { return job.LastSuccess != nil })
 		firstRows := map[string]int64{}
 		for name := range schedules {
-			firstRows[name] = s.rows(name)[0]
+			firstRows[name] = s.handled.Items(name)[0]
 		}
 
-		s.command("Paused", "pause", "bill/paused")
-		if err := os.WriteFile(s.config.OutageFile, nil, 0o600); err != nil {
+		s.Jobs("Paused", "pause", "bill/paused")
+		if err := os.WriteFile(s.outageFile(), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		for i := range s.running {
+		for i := range 3 {
 			s.deploy(after, i)
 			deployed := time.Now() // the two releases run side by side for several of their times
-			s.await("two more times", "bill/same", 1, func(job jobs.Status) bool { return job.Next.Sub(deployed) > 8*time.Second })
+			s.Await("two more times", "bill/same", 1, func(job jobs.Status) bool { return job.Next.Sub(deployed) > 8*time.Second })
 		}
-		s.await("the failures", "bill/", len(schedules), func(job jobs.Status) bool { return job.Counts.Failed > 0 })
-		if err := os.Remove(s.config.OutageFile); err != nil {
+		s.Await("the failures", "bill/", len(schedules), func(job jobs.Status) bool { return job.Counts.Failed > 0 })
+		if err := os.Remove(s.outageFile()); err != nil {
 			t.Fatal(err)
 		}
-		s.command("owed times will run", "resume", "bill/paused")
+		s.Jobs("owed times will run", "resume", "bill/paused")
 
 		firstRows[newTenant] = s.backfill(newTenant, after)
 		s.repair(len(after.Tenants), firstRows)
@@ -61,12 +62,12 @@ func TestPeriods_BillEveryRowOnce(t *testing.T) {
 // first row that the tenant must then bill.
 func (s *service) backfill(tenant string, version release) (firstRow int64) {
 	const period = 4 * time.Second
-	joined := time.Unix(0, s.rows(tenant)[0]*int64(rowInterval)).UTC()
+	joined := createdAt(s.handled.Items(tenant)[0]).Add(margin)
 	from := joined.Add(period - 2*time.Minute)
 	request := []string{"rerun", tenant, "--from", from.Format(time.RFC3339), "--through", joined.Format(time.RFC3339)}
-	s.command("(30 times)", append(request, "--dry-run")...)
-	s.command("(30 times)", request...)
-	for i := range s.running {
+	s.Jobs("(30 times)", append(request, "--dry-run")...)
+	s.Jobs("(30 times)", request...)
+	for i := range 3 {
 		s.deploy(version, i)
 	}
 	return rowAt(from.Add(-period))
@@ -75,23 +76,23 @@ func (s *service) backfill(tenant string, version release) (firstRow int64) {
 // repair follows "After a bad night" in docs/operations/jobs.md, stops the service, and checks the rows of all n tenants.
 func (s *service) repair(n int, firstRows map[string]int64) {
 	end := time.Now()
-	s.await("a run after the repair began", "bill/", n, func(job jobs.Status) bool {
+	s.Await("a run after the repair began", "bill/", n, func(job jobs.Status) bool {
 		return job.LastSuccess != nil && job.LastSuccess.ScheduledAt.After(end)
 	})
-	s.command("would act on", "rerun", "--prefix", "bill/", "--unfinished", "--dry-run")
-	s.command("Requested a rerun", "rerun", "--prefix", "bill/", "--unfinished")
-	eventually(s.t, "the runbook's last check", func() bool { return len(s.list("bill/", "--state", "failed,skipped,unfinished,owed")) == 0 },
-		func() { s.t.Logf("%s", s.command("", "list")) })
-	s.await("the last runs", "bill/", n, func(job jobs.Status) bool {
+	s.Jobs("would act on", "rerun", "--prefix", "bill/", "--unfinished", "--dry-run")
+	s.Jobs("Requested a rerun", "rerun", "--prefix", "bill/", "--unfinished")
+	eventually(s.T, "the runbook's last check", func() bool { return len(s.List("bill/", "--state", "failed,skipped,unfinished,owed")) == 0 },
+		func() { s.T.Logf("%s", s.Jobs("", "list")) })
+	s.Await("the last runs", "bill/", n, func(job jobs.Status) bool {
 		return job.Current == nil || job.Current.ScheduledAt.After(end) && !job.Current.Manual
 	})
-	s.stop(0, 1, 2)
+	s.StopAll()
 	total := 0
 	for name, first := range firstRows {
 		s.wantOnce(name, first, rowAt(end)-1)
-		total += len(s.rows(name))
+		total += len(s.handled.Items(name))
 	}
-	s.t.Logf("%d tenants have billed %d rows", n, total)
+	s.T.Logf("%d tenants have billed %d rows", n, total)
 }
 
 // A restartable job keeps one cursor for all its runs. An operator pauses it, deploys, triggers it and resumes it. The
@@ -100,17 +101,17 @@ func TestCursor_SurvivesPauseDeployTriggerResume(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *service) {
 		const interruptedAt = 20
 		s.deploy(release{Export: true, ExportStop: interruptedAt}, 0, 1, 2)
-		eventually(t, "the export is in progress", func() bool { return len(s.rows("export")) == interruptedAt })
-		s.command("Paused", "pause", "export")
-		for i := range s.running {
+		eventually(t, "the export is in progress", func() bool { return len(s.handled.Items("export")) == interruptedAt })
+		s.Jobs("Paused", "pause", "export")
+		for i := range 3 {
 			s.deploy(release{Export: true}, i)
 		}
-		s.await("the restart waits", "export", 1, func(job jobs.Status) bool { return job.Restarting })
-		s.command("finishes first", "trigger", "export")
-		s.await("the restart and the trigger", "export", 1, func(job jobs.Status) bool { return job.Counts.Succeeded == 2 })
-		s.command("Resumed", "resume", "export")
-		s.await("the next time", "export", 1, func(job jobs.Status) bool { return job.Counts.Succeeded > 2 })
-		s.stop(0, 1, 2)
+		s.Await("the restart waits", "export", 1, func(job jobs.Status) bool { return job.Restarting })
+		s.Jobs("finishes first", "trigger", "export")
+		s.Await("the restart and the trigger", "export", 1, func(job jobs.Status) bool { return job.Counts.Succeeded == 2 })
+		s.Jobs("Resumed", "resume", "export")
+		s.Await("the next time", "export", 1, func(job jobs.Status) bool { return job.Counts.Succeeded > 2 })
+		s.StopAll()
 		s.wantOnce("export", 1, exportRows)
 	})
 }

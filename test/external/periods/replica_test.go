@@ -2,39 +2,30 @@ package periods
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 	_ "time/tzdata" // the machine may have no time zones
 
-	_ "github.com/jackc/pgx/v5/stdlib"
-
-	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/external/rig"
 )
 
 const (
-	replicaVariable = "TEST_PERIODS_REPLICA"
-
 	rowInterval = 500 * time.Millisecond // each tenant has a row at every multiple of this, so some lie on the ends of periods
 	rowDuration = 20 * time.Millisecond  // the time that it takes to handle a row
 	exportRows  = 100
+
+	// Every third row commits this long after its creation, so a run that starts on time does not see all earlier rows.
+	commitDelay = 1500 * time.Millisecond
+	margin      = 2 * time.Second // by which a run moves both bounds of its period back
 )
 
-func TestMain(m *testing.M) {
-	process.RunIfChild(replicaVariable, runReplica)
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { rig.Main(m, runReplica) }
 
 // release is a version of the service.
 type release struct {
@@ -46,28 +37,11 @@ type release struct {
 // replica configures one process of the service.
 type replica struct {
 	release
-	DSN         string // of the SQL store; empty for an embedded cluster
-	Dir, Listen string
-	Founders    []string
-	OutageFile  string // the payment provider is down while this file exists
+	OutageFile string // the payment provider is down while this file exists
 }
-
-// event is a line of a replica's output. One without a job means that the replica has reached its store.
-type event struct {
-	Job string
-	Row int64
-}
-
-func report(e event) error { return json.NewEncoder(os.Stdout).Encode(e) }
 
 // runReplica runs the jobs of a release until SIGTERM.
-func runReplica(r replica) error {
-	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer cancel()
-	store, err := r.openStore(ctx)
-	if err != nil {
-		return err
-	}
+func runReplica(ctx context.Context, store lease.CommonStore, r replica) error {
 	runner := jobs.New(store, jobs.Config{})
 	for name, schedule := range r.Tenants {
 		runner.Cron(name, schedule, r.bill, jobs.Options{
@@ -77,34 +51,31 @@ func runReplica(r replica) error {
 	if r.Export {
 		runner.Cron("export", "@every 20s", r.export, jobs.Options{Restartable: true})
 	}
-	return errors.Join(report(event{}), runner.Run(ctx), store.Close())
+	return runner.Run(ctx)
 }
 
-func (r replica) openStore(ctx context.Context) (lease.CommonStore, error) {
-	if r.DSN != "" {
-		return sqlstore.Connect(ctx, "pgx", r.DSN)
-	}
-	node, err := raftlease.Open(raftlease.Config{ID: filepath.Base(r.Dir), Dir: r.Dir, Listen: r.Listen, Cluster: raftlease.Founders(r.Founders...)})
-	if err != nil {
-		return nil, err
-	}
-	return node, node.Ready(ctx)
-}
+// rowAt returns the first row of a period that starts at t.
+func rowAt(t time.Time) int64 { return t.Add(-margin+rowInterval-1).UnixNano() / int64(rowInterval) }
 
-// rowAt returns the first row that is not before t.
-func rowAt(t time.Time) int64 { return t.Add(rowInterval-1).UnixNano() / int64(rowInterval) }
+func createdAt(row int64) time.Time { return time.Unix(0, row*int64(rowInterval)).UTC() }
+
+// isVisible reports whether a query at the given time finds a row.
+func isVisible(row int64, at time.Time) bool {
+	return row%3 != 0 || at.Sub(createdAt(row)) >= commitDelay
+}
 
 // bill selects rows by the run's period alone. Its checkpoint is a plain offset into them, so a period that changes between
 // two attempts would lose or repeat rows. During an outage, the provider fails half-way.
 func (r replica) bill(ctx context.Context, run *jobs.Run) error {
 	first, end := rowAt(run.PeriodStart), rowAt(run.ScheduledAt)
 	billed, _ := strconv.ParseInt(string(run.LastCheckpoint()), 10, 64) // 0 in the first run of a time
+	queried := time.Now()
 	for row := first + billed; row < end; row++ {
 		var err error
 		if row >= (first+end)/2 {
 			err = r.callProvider(run)
 		}
-		if err == nil {
+		if err == nil && isVisible(row, queried) {
 			err = handleRow(ctx, run, row)
 		}
 		if err != nil {
@@ -143,7 +114,7 @@ func (r replica) export(ctx context.Context, run *jobs.Run) error {
 func handleRow(ctx context.Context, run *jobs.Run, row int64) error {
 	select {
 	case <-time.After(rowDuration):
-		return report(event{run.Name, row})
+		return rig.Report(rig.Work{Job: run.Name, Item: row})
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

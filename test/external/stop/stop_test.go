@@ -2,13 +2,11 @@ package stop
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/signal"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,14 +14,11 @@ import (
 	"testing"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib"
-
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/external/rig"
 	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/servers"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -32,19 +27,13 @@ var (
 	stops    = flag.Int("stop.rounds", 2, "how often it stops each service")
 )
 
-const replicaVariable = "TEST_STOP_REPLICA"
-
-func TestMain(m *testing.M) {
-	process.RunIfChild(replicaVariable, runReplica)
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { rig.Main(m, runReplica) }
 
 // replica configures one process of a service.
 type replica struct {
-	DSN, Service, Secret, Dir, Listen string
-	Job                               string        // the job that counts in its checkpoint
-	Cron                              bool          // that job is a cron job, and not a loop
-	Drain                             time.Duration // how long its job takes to return
+	Job   string        // the job that counts in its checkpoint
+	Cron  bool          // that job is a cron job, and not a loop
+	Drain time.Duration // how long its job takes to return
 }
 
 // report is a line of a replica's output: a count that it has found in its checkpoint, or has stored there.
@@ -53,22 +42,9 @@ type report struct {
 	Count int
 }
 
-// runReplica embeds a node and runs its job until SIGTERM.
-func runReplica(r replica) error {
-	signaled, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer cancel()
-	db, err := sql.Open("pgx", r.DSN)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	node, err := raftlease.Open(raftlease.Config{
-		ID: r.Job, Dir: r.Dir, Listen: r.Listen, Secret: r.Secret, Ephemeral: true,
-		Cluster: sqlstore.Cluster(db, sqlstore.Postgres, r.Service),
-	})
-	if err != nil {
-		return err
-	}
+// runReplica runs its job until SIGTERM.
+func runReplica(signaled context.Context, store lease.CommonStore, r replica) error {
+	node := store.(*raftlease.Node)
 	runner := jobs.New(node, jobs.Config{ShutdownTimeout: r.Drain})
 	job := func(ctx context.Context, run *jobs.Run) error { return count(ctx, run, r.Drain) }
 	if r.Cron {
@@ -111,23 +87,21 @@ func count(ctx context.Context, run *jobs.Run, drain time.Duration) error {
 
 // service is the test's view of one service.
 type service struct {
-	config replica
+	*rig.Service
+	cronFirst bool // the kinds of job alternate between the replicas
+
 	mu     sync.Mutex
 	stored [5]int // by replica, the last count that a cluster has acknowledged
 }
 
 // start starts size replicas, and waits until each has continued the count of its predecessor.
-func (s *service) start(t *testing.T, size int) (running []*process.Process) {
+func (s *service) start(t *testing.T, size int) (running []*rig.Replica) {
 	counting := make(chan struct{}, size)
 	for i := range size {
-		r := s.config
-		r.Dir, r.Listen, r.Job = t.TempDir(), loopback.Addr(t), fmt.Sprint("counter-", i)
-		r.Cron = r.Cron != (i%2 == 1) // the kinds alternate
+		r := replica{Job: fmt.Sprint("counter-", i), Cron: s.cronFirst == (i%2 == 0)}
 		r.Drain = randomDuration(0, 50*time.Millisecond, time.Second)
-		cmd := process.Self(t, replicaVariable, r)
-		cmd.Stderr = nil
 		started := sync.OnceFunc(func() { counting <- struct{}{} })
-		running = append(running, process.Options{OnLine: process.DecodeJSON(func(got report) {
+		s.Start(i, r, process.DecodeJSON(func(got report) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if got.Found && got.Count < s.stored[i] {
@@ -137,7 +111,8 @@ func (s *service) start(t *testing.T, size int) (running []*process.Process) {
 			if !got.Found {
 				started()
 			}
-		})}.Start(t, cmd))
+		}))
+		running = append(running, s.Running[i])
 	}
 	for range size {
 		select {
@@ -160,12 +135,12 @@ func TestStop_KeepsTheData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a database server")
 	}
-	db := servers.Require(t, func() (*servers.Server, error) { return servers.Postgres("max_connections=500") })
-	t.Cleanup(func() { db.Close() })
+	db := rig.Postgres(t, "max_connections=500")
 	for i := range *services {
 		t.Run(fmt.Sprint("service-", i), func(t *testing.T) {
 			t.Parallel()
-			s := &service{config: replica{DSN: db.DSN, Service: fmt.Sprint("service-", i), Secret: secure.New(), Cron: i%2 == 0}}
+			store := rig.Store{DSN: db.DSN, Registry: fmt.Sprint("service-", i), Secret: secure.New()}
+			s := &service{Service: rig.NewService(t, store), cronFirst: i%2 == 0}
 			for round := 0; round <= *stops && !t.Failed(); round++ {
 				size := 1 + (i+1+round)%5
 				running := s.start(t, size)
