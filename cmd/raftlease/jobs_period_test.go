@@ -95,6 +95,24 @@ func TestJobs_WarnsOfABackfillOverAFormerSchedule(t *testing.T) {
 	})
 }
 
+func TestJobs_ShowsTheFirstPeriodAfterAChangeOfSchedule(t *testing.T) {
+	starts := make(chan time.Time, 8)
+	bill := func(_ context.Context, run *jobs.Run) error {
+		starts <- run.PeriodStart
+		return nil
+	}
+	withTenant(t, "@daily", bill, func(t *testing.T, a tenant) {
+		wantJobsOutput(t, "pause bill/a")
+		time.Sleep(5 * time.Minute)
+		a.setSchedule("* * * * *")
+		time.Sleep(time.Minute)
+		wantJobsOutput(t, "resume bill/a", "the period from 2000-01-01 00:00:00 UTC to 2000-01-01 00:06:00 UTC")
+		if got := (<-starts).Format(time.DateTime); got != "2000-01-01 00:00:00" {
+			t.Errorf("the run's period starts at %s", got)
+		}
+	})
+}
+
 func TestJobs_ShowsEveryPausedTime(t *testing.T) {
 	withTenant(t, "* * * * *", billAtOnce, func(t *testing.T, _ tenant) {
 		wantJobsOutput(t, "pause bill/a")

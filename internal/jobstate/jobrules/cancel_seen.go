@@ -26,6 +26,7 @@ func (c *Change) CancelSeen(token uint64, seen jobrecord.Range) error {
 	case slices.ContainsFunc(requested, func(g jobrecord.Range) bool { return g.Rerun.After(seen.Rerun) }):
 		return unsupportedError("a backfill or a rerun was requested since the page showed the job")
 	case run.Token == token && (token != 0 || !seen.IsRequested()), belongs(run.ScheduledAt, run.Manual, run.Attempt > 1):
+		c.dropTasks("", isAttempt)
 		return c.Cancel()
 	case len(requested) > 0, slices.ContainsFunc(r.Tasks, isAttempt):
 		c.dropTasks("", isAttempt)

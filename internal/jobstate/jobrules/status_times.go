@@ -20,10 +20,16 @@ func (d *reader) expiredTimes(r *jobrecord.Record, owed []jobrecord.Range) []job
 	return filter(missed, func(g jobrecord.Range) bool { return !slices.Contains(owed, g) })
 }
 
-// storedPeriodStarts returns the periods that the record stores, and that of its next time if it has passed.
+// storedPeriodStarts returns the periods that the record stores, and that of its next time if that is owed or expired.
 func (v *view) storedPeriodStarts() map[time.Time]time.Time {
 	r, starts := v.record, map[time.Time]time.Time{}
-	if isBy(r.Next, v.now) && isBy(r.PeriodEnd, r.Next.Add(-1)) {
+	switch {
+	case !r.EveryTime || !isBy(r.Next, v.now):
+	case r.PeriodEnd.IsZero():
+		if s := r.Parse(jobrecord.Range{Schedule: r.Schedule, Zone: r.Zone}); jobrecord.IsTimeOf(s, r.Next) {
+			starts[r.Next.UTC()] = firstPeriodStart(r, s, r.Next)
+		}
+	case r.PeriodEnd.Before(r.Next):
 		starts[r.Next.UTC()] = r.PeriodEnd
 	}
 	for _, p := range r.Periods {
