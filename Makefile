@@ -82,8 +82,10 @@ mutants: ## each rule of docs/design/overview.md left out in turn; simulated clu
 sim: ## RUNS simulated clusters under faults, from a random seed
 	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
 
-regressions: ## 500 fresh network scenarios on this code and on the latest release; fails if failover has become worse
+RELEASES ?= a80d177e
+regressions: ## failover in 500 fresh network scenarios against the latest release, and jobs under faults in a burst against RELEASES; needs PostgreSQL
 	go -C tools run ./regressions
+	go test ./test/external/burst -v -count=1 -timeout 40m -burst.releases=$(RELEASES)
 
 year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
 	go test ./test/membership -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
