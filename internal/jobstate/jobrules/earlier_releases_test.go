@@ -31,6 +31,7 @@ func TestReconcile_FindsTheLastTimeBehindManualRuns(t *testing.T) {
 			}
 			do("deploy; at 01:00; plan; succeed; at 02:00; plan; fail; at 03:00; plan;" + outcome)
 			for range jobrecord.MaxRecent {
+				s.now = s.now.Add(time.Second)
 				do("trigger; plan;" + outcome)
 			}
 			if !c.change.IsZero() {

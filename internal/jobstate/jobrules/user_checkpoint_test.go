@@ -39,3 +39,17 @@ func (w *world) seeStep(k *work) {
 		w.shared = k.step()
 	}
 }
+
+// seeCheckpointsDismissed notes that a dismissal also deletes the checkpoints of work that has ended without being listed as unfinished.
+func (w *world) seeCheckpointsDismissed(within func(time.Time) bool) bool {
+	for i, k := range w.works {
+		if within(k.at) && k.attempt == 0 && !k.requested && !w.record.IsRunning(k.at) {
+			if k.at.Equal(w.lastFailed) {
+				w.settleLastFailure()
+				w.lastFailed = time.Time{}
+			}
+			w.works[i].own = ""
+		}
+	}
+	return true
+}

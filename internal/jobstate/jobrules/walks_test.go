@@ -3,6 +3,7 @@ package jobrules
 import (
 	"flag"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"testing"
 )
@@ -19,6 +20,7 @@ func TestWalks(t *testing.T) {
 	if testing.Short() {
 		count /= 20
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	reported := map[string]int{}
 	for seed := *walkSeed; seed < *walkSeed+count; seed++ {
 		name := names[seed%len(names)]

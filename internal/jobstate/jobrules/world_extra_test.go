@@ -67,6 +67,7 @@ func (w *world) dismissRange(from, through time.Time) bool {
 			w.seeDismissal(&w.works[i])
 		}
 	}
+	w.seeCheckpointsDismissed(within)
 	w.dismissing = within
 	n := 0
 	w.command(func(c *Change) (err error) {

@@ -244,7 +244,9 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), extraEvents, []event{
 	{"rerun all", true, nil, func(w *world) bool {
 		return w.forAll((*Change).RerunUnfinished, func(k *work) { k.marked = true })
 	}},
-	{"dismiss all", true, nil, func(w *world) bool { return w.forAll((*Change).DismissUnfinished, w.seeDismissal) }},
+	{"dismiss all", true, nil, func(w *world) bool {
+		return w.forAll((*Change).DismissUnfinished, w.seeDismissal) && w.seeCheckpointsDismissed(endOfTime.After)
+	}},
 })
 
 func (w *world) forAll(command func(*Change, time.Time, time.Time) (int, error), see func(*work)) bool {
