@@ -14,11 +14,13 @@ const (
 	maxRenewals = 2
 
 	// A renewal waits for the others for at most its TTL divided by renewalPatience, because they may hang on dead connections.
+	// It then shares a statement, because on a slow server single renewals would fill the pool and starve all other calls.
 	renewalPatience = 10
 )
 
 // Batching returns a view of store whose concurrent calls share statements, or nil if store cannot do that. Lists stay
-// separate, and so do renewals, which must not depend on other leases. The caller must put at most one value under each grant; see rowdata.WithBatching.
+// separate, and so do renewals while the server keeps up with them.
+// The caller must put at most one value under each grant; see rowdata.WithBatching.
 func Batching(store Store) Store {
 	table := rowdata.For(store)
 	if table == nil || !table.Batches() {
@@ -42,6 +44,7 @@ func (s *batchingStore) Renew(ctx context.Context, g lease.Grant, ttl time.Durat
 	case s.renewals <- struct{}{}:
 		defer func() { <-s.renewals }()
 	case <-patience.C:
+		ctx = rowdata.WithBatching(ctx)
 	case <-ctx.Done():
 	}
 	return s.Store.Renew(ctx, g, ttl)

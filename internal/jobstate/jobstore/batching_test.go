@@ -17,7 +17,7 @@ import (
 type hangingStore struct {
 	Store
 	rowdata.Offer
-	renewals atomic.Int64
+	renewals, shared atomic.Int64
 }
 
 type tableWithBatches struct{ rowdata.Table }
@@ -26,6 +26,9 @@ func (tableWithBatches) Batches() bool { return true }
 
 func (s *hangingStore) Renew(ctx context.Context, _ lease.Grant, _ time.Duration) (lease.Grant, error) {
 	s.renewals.Add(1)
+	if rowdata.IsBatching(ctx) {
+		s.shared.Add(1)
+	}
 	<-ctx.Done()
 	return lease.Grant{}, ctx.Err()
 }
@@ -49,6 +52,9 @@ func TestBatching_RenewalsWaitForEachOtherOnlyBriefly(t *testing.T) {
 				t.Errorf("%d renewals have reached the store, want %d", got, want)
 			}
 			time.Sleep(ttl / renewalPatience)
+		}
+		if got := store.shared.Load(); got != count-maxRenewals {
+			t.Errorf("%d renewals may share a statement, want the %d that have waited", got, count-maxRenewals)
 		}
 	})
 }
