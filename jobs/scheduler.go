@@ -13,7 +13,7 @@ import (
 const (
 	maxPolledCalls  = 8
 	maxWatchedCalls = 128
-	maxBatchedCalls = 128 // these share statements, and so a few connections
+	maxBatchedCalls = 32 // these share statements, and so a few connections
 )
 
 // callTimeout is the timeout of one read or update of a record.
