@@ -118,9 +118,12 @@ func mayHideClosedTime(r *jobrecord.Record) bool {
 const scheduleStartSign = 2 * time.Nanosecond
 
 // markScheduleStart closes all times up to start, in a way that lastMarkedTime does not take for a scheduled time.
-func markScheduleStart(times slotmark.Mark, start time.Time) slotmark.Mark {
+func markScheduleStart(times slotmark.Mark, start time.Time, isTime bool) slotmark.Mark {
 	if sign := start.Add(-scheduleStartSign); start.Nanosecond() == 0 && !times.Latest.IsZero() && sign.After(times.Latest) {
 		times = times.With(sign)
+		if !isTime { // the mark soon forgets a narrow gap, so use the second entry only if start itself must be closed
+			return times
+		}
 	}
 	return times.With(start)
 }

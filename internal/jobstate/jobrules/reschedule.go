@@ -18,7 +18,7 @@ func (c *Change) replaceSchedule(start time.Time) {
 		start = times.Latest
 	}
 	if times.IsOpen(start, start) {
-		times = markScheduleStart(times, start)
+		times = markScheduleStart(times, start, jobrecord.IsTimeOf(p.Next, start) || jobrecord.IsTimeOf(p.RecordedSchedule(r), start))
 	}
 	r.Schedule, r.Zone, r.Times, r.Next = p.Schedule, p.Zone, string(times.Encode()), time.Time{}
 	if p.Next != nil {
