@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261229035351-203f8f463a4d
+	github.com/raftlease/raftlease v0.0.0-20261229125209-2b4f71d66b5c
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/raftlease/raftlease v0.0.0-20261229035351-203f8f463a4d
+	github.com/raftlease/raftlease v0.0.0-20261229125209-2b4f71d66b5c
 )
 
 require (
