@@ -46,6 +46,23 @@ var accountOpenings = []accountEvent{
 		a.changeSchedule()
 		a.backfillHistory(a.signedUp.Add(-a.options.Jitter))
 	}},
+	{"a canceled backfill into the first period", func(a *account) {
+		a.signUp(billingCycle{expression: "@yearly"})
+		time.Sleep(7 * day)
+		a.changeSchedule()
+		a.requestBackfill(time.Now().Add(-time.Hour))
+		a.must(jobs.Cancel(a.t.Context(), a.store, accountJob))
+	}},
+	{"many changes and triggers before the first run", func(a *account) {
+		a.signUp(billingCycle{expression: "@yearly"})
+		for i := range 10 {
+			time.Sleep(time.Hour + 123*time.Millisecond)
+			a.cycle.expression = fmt.Sprintf("0 %d 1 1 *", i)
+			a.setJob()
+			a.must(jobs.Trigger(a.t.Context(), a.store, accountJob))
+		}
+		a.changeSchedule()
+	}},
 }
 
 var accountEvents = []accountEvent{
@@ -330,7 +347,7 @@ func (a *account) dismissBackfill() {
 }
 
 // withdrawBackfill takes back a backfill whose runs fail. Neither its attempts nor the repair may bill a row.
-// Its rows are billed beforehand, because a new job gives up the unbilled ones together with the backfill.
+// Its rows are billed beforehand, because the dismissal would give up the unbilled ones too.
 func (a *account) withdrawBackfill(withdraw func(from, through time.Time)) {
 	a.closeBooks()
 	a.setFault(providerFault{err: errProviderDown, onlyRequested: true})

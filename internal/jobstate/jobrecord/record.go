@@ -117,9 +117,10 @@ type Record struct {
 	Backfill  []Range   `json:"backfill,omitempty"` // the times that an operator has asked for, whatever their state, the oldest first
 	Deferred  []Range   `json:"deferred,omitempty"` // closed times that become tasks as soon as there is room, the oldest first
 
-	// Nor does a80d177e know this one.
+	// Nor does a80d177e know these.
 
-	Backfilled []int64 `json:"backfilled,omitempty"` // the times of the run and the tasks that a backfill has started, in Unix milliseconds
+	Backfilled   []int64 `json:"backfilled,omitempty"`   // the times of the run and the tasks that a backfill has started, in Unix milliseconds
+	ChangedEarly bool    `json:"changedEarly,omitempty"` // the schedule has changed before any time was closed
 
 	// Spare, if not 0, makes the next write one that may fail: in a full store, it must keep the unfinished times and
 	// leave this many bytes of the record free.

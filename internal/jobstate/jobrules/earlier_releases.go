@@ -139,7 +139,7 @@ func lastMarkedTime(r *jobrecord.Record, hasPeriodEnd bool) time.Time {
 				return at
 			}
 		}
-		if before.IsZero() && r.PeriodEnd.IsZero() && r.Counts.Succeeded > 0 { // the mark has lost it, but the job may be years old
+		if before.IsZero() && r.PeriodEnd.IsZero() && r.Counts.Succeeded > 0 && !r.ChangedEarly { // the mark has lost it, but the job may be years old
 			return at.Truncate(time.Millisecond)
 		}
 		at = before

@@ -30,19 +30,21 @@ func registeredAt(r *jobrecord.Record) time.Time {
 	return times.First()
 }
 
-// adjoinRequest fixes the start of a new job's first period when an operator asks for earlier times of s, the record's schedule. A later
-// schedule then continues where those end. After a change of schedule they can reach past the registration, and take over that part.
-func (c *Change) adjoinRequest(s lease.Schedule, first, last time.Time) {
+// adjoinRequest fixes the start of a new job's first period when an operator asks for times of s, the record's schedule, up to last.
+// A later schedule then continues where those end.
+//
+// After a change of schedule, the request can reach into the first period. That period then starts after it, and the times that
+// take its place count as skipped. They are thus unfinished until they succeed, even if the request is canceled or leaves some out.
+func (c *Change) adjoinRequest(s lease.Schedule, last time.Time) {
 	r := c.Record
-	if !jobrecord.IsTimeOf(s, last) || r.PeriodEnd.After(registeredAt(r)) {
+	followsRequest := jobrecord.IsTimeOf(s, r.PeriodEnd) && c.closedTimes().IsOpen(r.PeriodEnd, r.PeriodEnd) // the mark lacks such times
+	if !jobrecord.IsTimeOf(s, last) || r.PeriodEnd.After(registeredAt(r)) && !followsRequest {
 		return
 	}
 	if r.PeriodEnd.IsZero() {
 		r.PeriodEnd = firstPeriodStart(r, s, r.Next)
 	}
-	if !s(r.PeriodEnd).Before(first) {
-		r.PeriodEnd = later(r.PeriodEnd, last)
-	}
+	c.skip(s, s(r.PeriodEnd), last, reasonEarly)
 }
 
 // assignPeriods gives periods to the times of s from first through last, which are being closed.
@@ -55,7 +57,7 @@ func (c *Change) assignPeriods(s lease.Schedule, first, last time.Time) {
 		start = jobrecord.PreviousTime(s, first)
 	}
 	c.storePeriod(start, first)
-	r.PeriodEnd = later(r.PeriodEnd, last.UTC())
+	r.PeriodEnd, r.ChangedEarly = later(r.PeriodEnd, last.UTC()), false
 }
 
 // storePeriod stores a period, unless its time has one.

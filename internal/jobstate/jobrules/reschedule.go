@@ -11,6 +11,7 @@ import (
 // replaceSchedule makes the replica's schedule, if it has one, that of the record, beginning with its first time after start.
 func (c *Change) replaceSchedule(start time.Time) {
 	r, p, times := c.Record, c.replica, c.closedTimes()
+	r.ChangedEarly = r.Times != "" && r.PeriodEnd.IsZero()
 	if hasPassedTimes := !r.Next.IsZero() && !r.Next.After(c.Now); hasPassedTimes {
 		start = later(start, c.settleFormerTimes(start))
 	}

@@ -18,6 +18,7 @@ const (
 	reasonPaused   = "the job was paused"
 	reasonMissed   = "a later time was due before it could start, because of an outage or an overrun"
 	reasonReplaced = "the schedule was changed before it could start"
+	reasonEarly    = "the job had another schedule at that time"
 )
 
 // LateReason says that a run was given up because of CatchUp.

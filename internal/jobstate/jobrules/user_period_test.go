@@ -16,14 +16,14 @@ func (w *world) seeCarriedTimes() {
 }
 
 // periodStartOf returns the latest time before k that has had or will get a run or a skip, or for the first time, the
-// last one that precedes the registration or was backfilled.
+// last one that precedes the registration.
 func (w *world) periodStartOf(k work) time.Time {
 	for _, old := range slices.Backward(w.works) {
 		if old.at.Before(k.at) && (old.isInChain || old.owed) {
 			return old.at
 		}
 	}
-	return later(clock(0, 0), w.coveredUntil)
+	return clock(0, 0)
 }
 
 // checkPeriod checks that the periods of the scheduled times adjoin, and that a time keeps its period until it is finished.

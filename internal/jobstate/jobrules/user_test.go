@@ -24,8 +24,7 @@ type user struct {
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
 
-	coveredUntil time.Time            // the end of the backfills before the first scheduled time
-	dismissing   func(time.Time) bool // the range of a dismissal that is being applied
+	dismissing func(time.Time) bool // the range of a dismissal that is being applied
 
 	// A function can use its checkpoint as one cursor for all runs, as a cursor that is tagged with its time, or with
 	// EveryTime as a plain offset. The first needs the shared checkpoint, the second a restart that comes before other
@@ -310,7 +309,8 @@ func (w *world) maySkip(k work, reason string) bool {
 	isOvertaken := !schedules[w.record.Schedule](k.at).After(w.now) || !w.replicas[w.actor].Next(k.at).After(w.now)
 	isReplaced := reason == reasonReplaced && w.formerSchedule != w.record.Schedule
 	isPausedRival := !k.owed && reason == reasonPaused && k.at.Before(w.resumedAt) // a time of a schedule that the record does not have
-	return isLate || !o.EveryTime && (k.sawPause || isPausedRival || w.paused || isOvertaken || isReplaced)
+	isEarly := reason == reasonEarly && !k.owed                                    // a request has reached a time that was never due
+	return isLate || isEarly || !o.EveryTime && (k.sawPause || isPausedRival || w.paused || isOvertaken || isReplaced)
 }
 
 // checkList compares the record's unfinished times with the user's.

@@ -52,9 +52,6 @@ func (w *world) backfill(from, through time.Time) bool {
 		for _, at := range times {
 			w.work(at, "").backfilled = true
 		}
-		if !slices.ContainsFunc(w.works, func(k work) bool { return k.isInChain }) && !slices.ContainsFunc(w.record.Tasks, isScheduled) {
-			w.coveredUntil = later(w.coveredUntil, times[len(times)-1])
-		}
 		return err
 	}) || w.violation != ""
 }
