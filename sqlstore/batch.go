@@ -36,6 +36,10 @@ const (
 	// wait for its slow commit before their own, and because its connection may be dead.
 	batchPatience = 750 * time.Millisecond
 
+	// repeatAfter is how long after its batch was sent a call also joins a second one, in case the connection is dead. The first
+	// batch goes on, so this is no time limit. It is below the third of the default TTL that an acquire may take.
+	repeatAfter = 4500 * time.Millisecond
+
 	// maxSlowBatches bounds the batches that have been passed, and the holders that wait for a lock. It leaves half of the
 	// pool for renewals.
 	maxSlowBatches = maxConnections/2 - maxBatches
@@ -61,6 +65,7 @@ type batchRequest struct {
 	args    []any // those of the single statement; the first is the lease's name
 	queued  time.Time
 	done    chan struct{} // closed when the batch has ended
+	overdue chan struct{} // closed when the batch has taken repeatAfter
 	sent    bool          // guarded by batcher.mu
 	err     error         // of the whole batch
 	locked  bool          // a write has skipped the row
@@ -95,8 +100,8 @@ func (c *call) tryBatch(ctx context.Context, kind *batchKind, args []any, single
 	}
 	slots := c.batcher.singles
 	for delay, began := (backoff{}), time.Now(); ; {
-		r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{})}
-		if err := c.batcher.await(kind, r); err != nil {
+		r, err := c.awaitBatch(ctx, kind, args)
+		if err != nil {
 			return nil, err
 		}
 		if r.err != nil {
@@ -137,28 +142,51 @@ func occupySlot(ctx context.Context, semaphore chan struct{}) {
 	}
 }
 
-// await queues r, and waits until its batch or its context has ended. After an error, the caller must not read r.
-func (b *batcher) await(kind *batchKind, r *batchRequest) error {
-	b.mu.Lock()
-	kind.queue = append(kind.queue, r)
-	b.dispatch(b.inFlight == 0 || len(kind.queue)%maxBatchRows == 0)
-	b.mu.Unlock()
-	select {
-	case <-r.done:
-		return nil
-	case <-r.ctx.Done():
+// awaitBatch queues a request, and returns it when its batch has ended. If that batch is overdue, a second request may respond in its place.
+func (c *call) awaitBatch(ctx context.Context, kind *batchKind, args []any) (*batchRequest, error) {
+	first, second := c.batcher.enqueue(ctx, kind, args), new(batchRequest)
+	for overdue := first.overdue; ctx.Err() == nil; {
+		select {
+		case <-first.done:
+			return first, nil
+		case <-overdue:
+			c.noteFailure(kind.effect, errTimeout) // either write may change nothing only because the other has taken effect
+			overdue, second = nil, c.batcher.enqueue(ctx, kind, args)
+			defer c.batcher.withdraw(kind, second)
+		case <-second.done:
+			if second.err == nil && !second.locked { // a slow commit of the first keeps the row locked
+				return second, nil
+			}
+			second = new(batchRequest)
+		case <-ctx.Done():
+		}
 	}
-	err := r.ctx.Err()
-	if err == context.DeadlineExceeded && b.store.connecting.Load() { // the driver's error comes too late for this call
+	err := ctx.Err()
+	if err == context.DeadlineExceeded && c.connecting.Load() { // the driver's error comes too late for this call
 		err = fmt.Errorf("wait for a connection: %w; %s", err, connectAdvice)
 	}
+	withdrawn := c.batcher.withdraw(kind, first)
+	if withdrawn {
+		return nil, notSentError{error: err}
+	}
+	return nil, err
+}
+
+func (b *batcher) enqueue(ctx context.Context, kind *batchKind, args []any) *batchRequest {
+	r := &batchRequest{ctx: ctx, args: args, queued: time.Now(), done: make(chan struct{}), overdue: make(chan struct{})}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if r.sent {
-		return err
-	}
+	kind.queue = append(kind.queue, r)
+	b.dispatch(b.inFlight == 0 || len(kind.queue)%maxBatchRows == 0)
+	return r
+}
+
+// withdraw takes r out of its queue, and reports whether it was still there.
+func (b *batcher) withdraw(kind *batchKind, r *batchRequest) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	kind.queue = slices.DeleteFunc(kind.queue, func(other *batchRequest) bool { return other == r })
-	return notSentError{error: err}
+	return !r.sent
 }
 
 // dispatch starts a sender for the waiting calls, at once or after batchLinger. If maxBatches are in flight, the first of them
@@ -202,6 +230,11 @@ func (b *batcher) send() {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		go func() { // Close does not wait for this goroutine, because the driver may never return
 			defer cancel()
+			defer time.AfterFunc(repeatAfter, func() {
+				for _, r := range requests {
+					close(r.overdue)
+				}
+			}).Stop()
 			err := b.store.runAttempt(ctx, func(ctx context.Context) error { return kind.execute(ctx, requests) })
 			for _, r := range requests {
 				r.err = err

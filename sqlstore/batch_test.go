@@ -86,7 +86,7 @@ func TestBatch_BurstSharesFewStatementsAndConnections(t *testing.T) {
 	})
 }
 
-// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own end as single ones would.
+// A batch hangs on a connection that a silent failover has left. Later calls pass it, and its own call joins another.
 func TestBatch_WithoutAResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := new(batchDB)
@@ -103,15 +103,15 @@ func TestBatch_WithoutAResponse(t *testing.T) {
 		if took := releaseMany(t, s, 10); took > batchLinger {
 			t.Errorf("later calls took %v", took)
 		}
-		if err := <-first; !errors.Is(err, lease.ErrUnknownOutcome) || time.Since(began) != DefaultTimeout {
+		if err := <-first; err != nil || time.Since(began) != repeatAfter {
 			t.Errorf("the call of the batch returned %v after %v", err, time.Since(began))
 		}
 	})
 }
 
-// A slow commit or connect succeeds within Config.Timeout, and causes no further statement.
+// A slow commit or connect causes no further statement.
 func TestBatch_Slow(t *testing.T) {
-	for _, duration := range []time.Duration{2200 * time.Millisecond, 4 * time.Second, DefaultTimeout - time.Second} {
+	for _, duration := range []time.Duration{2200 * time.Millisecond, 4 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &batchDB{onBatch: respondAfter(duration, noRows)}
 			if took := releaseMany(t, db.newStore(t), 1); took != duration || db.batches.Load() != 1 || db.singles.Load() != 0 {
@@ -119,6 +119,49 @@ func TestBatch_Slow(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An overdue batch still succeeds within Config.Timeout, whatever becomes of the second one.
+func TestBatch_OverdueBatchGoesOn(t *testing.T) {
+	const duration = DefaultTimeout - time.Second
+	for what, second := range map[string]func(context.Context) response{
+		"hangs":      respondAfter(time.Hour, noRows),
+		"fails":      respondAfter(0, response{err: sqlState("55P03")}),
+		"is skipped": respondAfter(0, oneRowOf("job/0", int64(0))),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			db := new(batchDB)
+			db.onBatch = func(ctx context.Context) response {
+				if db.batches.Load() == 1 {
+					return respondAfter(duration, noRows)(ctx)
+				}
+				return second(ctx)
+			}
+			if took := releaseMany(t, db.newStore(t), 1); took != duration || db.batches.Load() != 2 || db.singles.Load() != 0 {
+				t.Errorf("the second %s: %d batches and %d single statements in %v", what, db.batches.Load(), db.singles.Load(), took)
+			}
+		})
+	}
+}
+
+// G6: the second write changes nothing, perhaps because the first has. An update must not report that it was not executed.
+func TestBatch_RepeatedUpdateHasAnUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := new(batchDB)
+		db.onBatch = func(ctx context.Context) response {
+			switch db.batches.Load() {
+			case 1:
+				return oneRowOf("job", "", int64(7), int64(0), int64(0), int64(1e6), false, int64(7), []byte("x"))
+			case 2:
+				return respondAfter(time.Hour, noRows)(ctx)
+			}
+			return noRows
+		}
+		_, err := dataTable{db.newStore(t)}.TryUpdate(batching, "job", time.Minute, func([]byte) ([]byte, error) { return []byte("y"), nil })
+		if !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, errUpdateUnconfirmed) {
+			t.Errorf("error %v, want an unconfirmed update", err)
+		}
+	})
 }
 
 // With commits of 4 s, a call that finds all batches in flight still ends within the 5 s that a job allows for an acquire.

@@ -60,13 +60,13 @@ func (f *fakeDB) newStore(t testing.TB, d Dialect, c Config) *Store {
 
 // Connect implements driver.Connector.
 func (f *fakeDB) Connect(context.Context) (driver.Conn, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.onConnect != nil {
+	if f.onConnect != nil { // may block, so it runs without the lock
 		if err := f.onConnect(); err != nil {
 			return nil, err
 		}
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.openedConnections++
 	return fakeConn{f}, nil
 }
