@@ -36,6 +36,9 @@ func (w *world) setLink(from, to string, l memnet.Link) {
 		if l.Lose != nil || l.Bandwidth > 0 {
 			path.slow.extend(linkRecoveryTime)
 		}
+		if l.Bandwidth > 0 { // a full window keeps its bandwidth after the link is repaired
+			path.slow.extend(windowSize * time.Second / time.Duration(l.Bandwidth))
+		}
 		path.slow.extend(asleep + 2*slow) // a dial incurs the delay twice
 		path.distant.extend(2 * far)
 		if far > maxDistance {
@@ -146,6 +149,9 @@ func slowDownLinks(w *world, m *machine) func() {
 
 // minBandwidth is the lowest bandwidth at which a node's timeouts are still long enough, in bytes per second.
 const minBandwidth = 64 << 10
+
+// windowSize is how many bytes package memnet queues on a connection.
+const windowSize = 1 << 20
 
 // lowBandwidthLink returns a link with a bandwidth of 64 KiB/s to 1 MiB/s.
 func (w *world) lowBandwidthLink() memnet.Link {

@@ -52,6 +52,24 @@ func TestNarrowLink_AFollowerCatchesUp(t *testing.T) {
 	}
 }
 
+// No bound of G9 applies to a repaired link while it still delivers its queue slowly.
+func TestNarrowLink_IsDegradedUntilItsQueueHasDrained(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		lead, follower := makeFollowerLag(t, w)
+		want := w.processOf(lead).node().Status().CommitIndex
+		time.Sleep(5 * time.Second)
+		w.setLinks(follower, memnet.Link{})
+		for c := degraded; c != healthy; time.Sleep(time.Second) {
+			w.mu.Lock()
+			c = w.pathCondition(lead.host, follower.host)
+			w.mu.Unlock()
+		}
+		if got := w.processOf(follower).node().Status().AppliedIndex; got < want {
+			t.Errorf("the path counts as healthy while the follower is at index %d of %d", got, want)
+		}
+	})
+}
+
 // The receiver of a snapshot votes for the next leader without waiting for the rest of the transfer.
 func TestLargeSnapshot_TheLeaderDiesDuringTheTransfer(t *testing.T) {
 	runScript(t, 3, func(t *testing.T, w *world) {
