@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261229125209-2b4f71d66b5c
+require github.com/raftlease/raftlease v0.0.0-20261229162025-e610cde18a8e
 
 require (
 	github.com/netresearch/go-cron v0.19.0 // indirect
