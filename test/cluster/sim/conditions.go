@@ -45,6 +45,26 @@ func (b *busyPeriod) extend(delay time.Duration) {
 
 func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load() }
 
+// maxRaftBackoff is the longest time for which a leader of hashicorp/raft waits after failed appends or snapshots.
+const maxRaftBackoff = 10240 * time.Millisecond
+
+// crashLoop counts how often a machine's node has failed in quick succession. Each failure lengthens the leader's
+// backoff, which docs/design/failover.md lists as a condition of G9. world.mu guards it.
+type crashLoop struct {
+	failures int
+	recent   busyPeriod
+}
+
+func (c *crashLoop) noteFailure() {
+	if !c.recent.active() {
+		c.failures = 0
+	}
+	c.failures++
+	c.recent.extend(maxRestartDelay + maxRaftBackoff)
+}
+
+func (c *crashLoop) delaysReplication() bool { return c.failures >= 4 && c.recent.active() }
+
 // path is the state of the network in one direction between two hosts.
 type path struct {
 	configuredCondition   condition            // guarded by world.mu
@@ -123,6 +143,7 @@ func (w *world) runningNodes() (all []runningNode) {
 		case p.clock.remainingSuspend() > 0:
 			r.condition = failed
 		case m == nil || m.process != p || m.opening || m.leaving || !slices.Contains([]string{"follower", "candidate", "leader"}, r.status.State):
+		case m.crashLoop.delaysReplication():
 		case m.disk.isHealthy() && !m.disk.slowPeriod.active() && m.maxSchedulingDelay.Load() == 0 && !m.starvedPeriod.active():
 			r.condition, r.address = healthy, m.addr
 		}
