@@ -76,7 +76,7 @@ func (c *Change) applyPause() {
 		return
 	}
 	for i, t := range r.Tasks {
-		if c.pauseDelays(t) {
+		if c.pauseDelays(t) && !c.awaitsFirstCall(t) {
 			r.Tasks[i].At = later(t.At, earlier(r.Pause.Until, c.Now))
 		}
 	}

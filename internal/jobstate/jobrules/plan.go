@@ -99,9 +99,9 @@ func (c *Change) isTooLate(t jobrecord.Task) bool {
 	return c.replica.CatchUp > 0 && !t.IsRequest() && c.Now.Sub(t.At)-own > c.replica.CatchUp
 }
 
-// dropLateTasks applies CatchUp to the tasks that no pause holds.
+// dropLateTasks applies CatchUp to the tasks that no pause holds, and to those that await their first call.
 func (c *Change) dropLateTasks() {
-	isLate := func(t jobrecord.Task) bool { return !c.isHeld(t) && c.isTooLate(t) }
+	isLate := func(t jobrecord.Task) bool { return (!c.isHeld(t) || c.awaitsFirstCall(t)) && c.isTooLate(t) }
 	c.retryUncalled(isLate)
 	c.TooLate = append(c.TooLate, filter(c.Record.Tasks, func(t jobrecord.Task) bool { return !isScheduled(t) && isLate(t) })...)
 	c.dropTasks(c.replica.LateReason(), isLate)

@@ -168,7 +168,7 @@ func (c *Change) restartAfter(e ending) jobrecord.Task {
 		restart.RetryAt = c.attemptAfter(e).At
 	}
 	if c.isAtMostOnce(restart) { // this will be its first call, so CatchUp counts from the scheduled time
-		restart.At, restart.Unmarked = earlier(e.at, e.ScheduledAt.Add(c.replica.Offset)), e.unmarked
+		restart.At, restart.Unmarked = earlier(e.Started, e.ScheduledAt.Add(c.replica.Offset)), e.unmarked
 	}
 	return restart
 }

@@ -15,6 +15,13 @@ func (c *Change) isAtMostOnce(t jobrecord.Task) bool {
 	return c.replica.Attempts <= 1 && !c.replica.Restartable && !t.Manual && !t.ScheduledAt.IsZero()
 }
 
+// awaitsFirstCall reports whether t restarts such a time. A pause does not extend its CatchUp. Unlike the restart that a former
+// replica with Restartable has left, it was due when its run started.
+func (c *Change) awaitsFirstCall(t jobrecord.Task) bool {
+	f := c.Record.LastFailure
+	return t.Reason == jobrecord.Restart && c.isAtMostOnce(t) && f != nil && !t.At.After(f.Started)
+}
+
 // restartCrashed restarts an uncalled run that another replica has recorded as crashed, unless a run or a command has followed.
 func (c *Change) restartCrashed(e ending) {
 	r := c.Record

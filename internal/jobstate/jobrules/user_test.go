@@ -104,6 +104,11 @@ func (u *user) excuse(match func(work) bool) {
 
 func (w *world) isHeld(k work) bool { return w.paused && !k.manual }
 
+// isExtended reports whether a pause suspends the CatchUp of k. It never does for a time that is called at most once.
+func (w *world) isExtended(k work) bool {
+	return w.isHeld(k) && (w.options.Attempts > 1 || w.options.Restartable || k.version != "")
+}
+
 func (w *world) seeTime() {
 	if jobrecord.IsTimeOf(schedules[w.record.Schedule], w.now) {
 		w.work(w.now, "").owed = true
@@ -116,7 +121,7 @@ func (w *world) excuseLateOrPaused() {
 		w.works[i].sawPause = k.owed && (k.sawPause || w.paused)
 	}
 	w.excuse(func(k work) bool {
-		if w.isHeld(k) {
+		if w.isExtended(k) {
 			return !k.restart && !w.options.EveryTime
 		}
 		return w.options.CatchUp > 0 && w.now.Sub(k.dueAt) > w.options.CatchUp
@@ -134,7 +139,7 @@ func (w *world) seeResume() bool {
 	w.excuseLateOrPaused()
 	w.resumedAt = w.now
 	for i, k := range w.works {
-		if k.attempt > 0 && w.isHeld(k) {
+		if k.attempt > 0 && w.isExtended(k) {
 			w.works[i].dueAt = later(k.dueAt, w.now)
 		}
 	}
@@ -201,7 +206,7 @@ func (w *world) seeStart() {
 	case run.Version != "":
 		w.expect(continues || !k.restart, "a restart uses up an attempt")
 	case continues:
-		w.expect(o.CatchUp == 0 || w.isHeld(*k) || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
+		w.expect(o.CatchUp == 0 || w.isExtended(*k) || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
 		w.expect(!w.now.Before(k.dueAt) || o.EveryTime && k.optional, "an attempt starts before its backoff has passed")
 	case run.Manual:
 		w.expect((k.requested || k.marked || k.backfilled) && run.Attempt == 1, "a run starts unasked")
@@ -249,7 +254,7 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	switch {
 	case k.succeeded || w.canceled || w.permanent:
 	case w.uncalled && o.Attempts <= 1 && !o.Restartable && !result.Manual && k.version == "":
-		k.attempt, k.dueAt, k.restart = 1, earlier(w.now, k.at.Add(w.replicas[w.actor].Offset)), true
+		k.attempt, k.dueAt, k.restart = 1, earlier(result.Started, k.at.Add(w.replicas[w.actor].Offset)), true
 	case w.uncalled, result.Outcome == jobrecord.Interrupted && o.Restartable:
 		k.attempt, k.dueAt, k.manual, k.restart = result.Attempt, w.now, result.Manual, true
 	case result.Attempt < o.Attempts:
