@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261229162025-e610cde18a8e
+	github.com/raftlease/raftlease v0.0.0-20261229180346-8a4ade2553c3
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
