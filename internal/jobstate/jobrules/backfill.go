@@ -51,7 +51,7 @@ func (c *Change) RerunRange(from, through time.Time) (int, error) {
 	g.Rerun, r.Spare = c.Now, 1 // in a full store, the request must not push out unfinished times
 	r.Backfill = append(r.Backfill, g)
 	slices.SortFunc(r.Backfill, jobrecord.CompareRanges)
-	c.adjoinRequest(s, g.Through)
+	c.adjoinRequest(s, g.From, g.Through)
 	return g.Times, nil
 }
 

@@ -30,12 +30,12 @@ func registeredAt(r *jobrecord.Record) time.Time {
 	return times.First()
 }
 
-// adjoinRequest fixes the start of a new job's first period when an operator asks for times of s, the record's schedule, up to last.
-// A later schedule then continues where those end.
+// adjoinRequest fixes the start of a new job's first period when an operator asks for times of s, the record's schedule, from first
+// through last. A later schedule then continues where those end.
 //
 // After a change of schedule, the request can reach into the first period. That period then starts after it, and the times that
 // take its place count as skipped. They are thus unfinished until they succeed, even if the request is canceled or leaves some out.
-func (c *Change) adjoinRequest(s lease.Schedule, last time.Time) {
+func (c *Change) adjoinRequest(s lease.Schedule, first, last time.Time) {
 	r := c.Record
 	followsRequest := jobrecord.IsTimeOf(s, r.PeriodEnd) && c.closedTimes().IsOpen(r.PeriodEnd, r.PeriodEnd) // the mark lacks such times
 	if !jobrecord.IsTimeOf(s, last) || r.PeriodEnd.After(registeredAt(r)) && !followsRequest {
@@ -44,7 +44,11 @@ func (c *Change) adjoinRequest(s lease.Schedule, last time.Time) {
 	if r.PeriodEnd.IsZero() {
 		r.PeriodEnd = firstPeriodStart(r, s, r.Next)
 	}
-	c.skip(s, s(r.PeriodEnd), last, reasonEarly)
+	next := s(r.PeriodEnd)
+	if first.Before(next) && !last.Before(next) { // a request for a former schedule may have ended inside this one, which must have no gap
+		r.PeriodEnd = jobrecord.PreviousTime(s, next).UTC()
+	}
+	c.skip(s, next, last, reasonEarly)
 }
 
 // assignPeriods gives periods to the times of s from first through last, which are being closed.

@@ -69,7 +69,7 @@ func (c *Change) Rerun(at time.Time) (time.Time, error) {
 	}
 	c.removeTasks(isFor(at))
 	r.Tasks = append(r.Tasks, rerunOf(at, c.Now))
-	c.adjoinRequest(c.replica.RecordedSchedule(r), at)
+	c.adjoinRequest(c.replica.RecordedSchedule(r), at, at)
 	return at, nil
 }
 
