@@ -116,8 +116,7 @@ func (a *account) wantBilledSince(start time.Time) {
 
 // backfillHistory bills periods before the sign-up. No gap may follow them.
 func (a *account) backfillHistory(limit time.Time) {
-	from, through := a.requestBackfill(limit)
-	a.history = through
+	from, _ := a.requestBackfill(limit)
 	a.wantBilledSince(from.Add(-a.cycle.every))
 }
 
@@ -142,11 +141,8 @@ func (a *account) backfillRecentTimes() (from, through time.Time) {
 // billAgain requests a backfill that must bill each of its rows once more. No time may be unfinished.
 func (a *account) billAgain() (end time.Time) {
 	from, through := a.backfillRecentTimes()
-	a.visitRows(from.Add(-a.cycle.every), through, func(at time.Time, r *ledgerRow) {
-		r.atMost++
-		if mayContinueHistory := at.Before(a.history) && from.After(a.history); !mayContinueHistory {
-			r.atLeast = max(r.atLeast, r.billed+1)
-		}
+	a.visitRows(from.Add(-a.cycle.every), through, func(_ time.Time, r *ledgerRow) {
+		r.atLeast, r.atMost = max(r.atLeast, r.billed+1), r.atMost+1
 	})
 	return through
 }

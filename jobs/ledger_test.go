@@ -81,7 +81,6 @@ type account struct {
 	cycle    billingCycle
 	options  jobs.Options
 	signedUp time.Time
-	history  time.Time // the end of the backfill at the sign-up
 	live     []*replica
 
 	books    sync.Mutex
