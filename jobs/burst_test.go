@@ -43,6 +43,9 @@ func (s *service) burst(jobCount int, options jobs.Options, fault func(*replica)
 }
 
 func TestBurst_AFaultCostsFewRuns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const concurrentCalls = 8
 	cutOff := func(r *replica) { r.disconnectFor(18 * time.Second) }
 	outage := func(r *replica) {

@@ -166,6 +166,9 @@ func TestCron_SurvivesPutInsideARun(t *testing.T) {
 }
 
 func TestCron_WritesNothingBetweenRuns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	withAndWithoutWatch(t, func(t *testing.T, s *service) {
 		register := func(r *jobs.Runner, _ string) {
 			r.Startup("migrate", "v1", func(context.Context, *jobs.Run) error { return nil })

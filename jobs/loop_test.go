@@ -171,6 +171,9 @@ func TestRun_RefusedCheckpointIsNotStoredLater(t *testing.T) {
 }
 
 func TestShards_APermanentErrorCausesNoMoreCallsThanAnother(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, replicas := range []int{1, 3} {
 		var calls []int
 		for _, err := range []error{errors.New("timeout"), jobs.Permanent(errors.New("invalid account"))} {

@@ -11,6 +11,9 @@ import (
 
 // Tenants keep MaxRuns busy for two hours, and a round of the queue takes five minutes.
 func TestMaxRuns_AFrequentJobKeepsUpWithABusyQueue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, replicas := range []int{1, 2} {
 		withService(t, func(t *testing.T, s *service) {
 			s.config.MaxRuns, s.config.TTL = 4/replicas, time.Minute
@@ -30,6 +33,9 @@ func TestMaxRuns_AFrequentJobKeepsUpWithABusyQueue(t *testing.T) {
 
 // Ten tenants owe many times, for different reasons. Another job waits for one run of each at most.
 func TestMaxRuns_ABacklogPassesNoOtherJob(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const tenants, backlog = 10, 2 * time.Hour
 	forAll := func(s *service, command func(name string) error) {
 		for i := range tenants {

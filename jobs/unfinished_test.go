@@ -97,6 +97,9 @@ func TestUnfinished_OutlastTheirSchedule(t *testing.T) {
 }
 
 func TestUnfinished_CountWhatDoesNotFit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, full := range []bool{false, true} {
 		withService(t, func(t *testing.T, s *service) {
 			q := s.withQuota(1 << 20)

@@ -168,6 +168,9 @@ func (c chooser) checkAllCombinations(n int) (violation string, count int) {
 }
 
 func TestChoice_EveryMix(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	violation, count := defaultChooser.checkAllCombinations(8)
 	if violation != "" {
 		t.Fatal(violation)

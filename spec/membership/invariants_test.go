@@ -116,6 +116,9 @@ func TestRecorded_Holds(t *testing.T) {
 }
 
 func TestRecorded_NeedsEveryRule(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, m := range map[string]struct {
 		registryModel
 		want   string

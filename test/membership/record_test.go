@@ -24,6 +24,9 @@ func replaceAllReplicas(s *nodetest.Replicas) {
 // G1: the record is deleted while a long grant is live, and the leader changes. Then all replicas are lost, and the
 // next cluster still waits for that grant.
 func TestRecord_DeletedWhileALongGrantIsLive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.StartReplicas("a", "b", "c")
 		s.Ready()
@@ -135,6 +138,9 @@ func TestRecord_ReadRateIgnoresStandbys(t *testing.T) {
 // During a rolling restart the registry is unavailable, so the replicas cannot fetch their places. The record must
 // still name those places, or no later cluster could form.
 func TestRecord_KeepsPlacesAcrossRestartsDuringOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.StartReplicas("a", "b", "c")
 		s.Ready()

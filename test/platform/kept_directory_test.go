@@ -152,6 +152,9 @@ func (p *platform) assertLogged(level, text string) {
 
 // G1: directories that an operator has declared lost return without the registry, after their cluster was replaced.
 func TestKeptDirectory_GrantsNothingWithoutTheRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, size := range []int{1, 3} {
 		for _, crash := range []bool{false, true} {
 			t.Run(fmt.Sprint(size, " voters, crash ", crash), func(t *testing.T) {
@@ -244,6 +247,9 @@ func TestKeptDirectory_WithASlowRegistry(t *testing.T) {
 
 // While the registry is down, a member rejoins its leader, also if it cannot reach the other voter.
 func TestKeptDirectory_RejoinsALeaderWithoutTheRegistry(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for isolated, within := range map[bool]time.Duration{false: 5 * time.Second, true: 30 * time.Second} {
 		t.Run(fmt.Sprint("isolated ", isolated), func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {

@@ -29,6 +29,9 @@ func (p *platform) openNodes(pods ...*pod) {
 
 // The members wait for the database. It returns shortly before they are restarted, or during that stop.
 func TestReturningDirectory_IsRestartedAsTheDatabaseReturns(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, size := range []int{1, 2, 3} {
 		for _, after := range []time.Duration{-2 * time.Second, -time.Second, 0, 2 * time.Second} {
 			t.Run(fmt.Sprint(size, " members, after ", after), func(t *testing.T) {
@@ -76,6 +79,9 @@ func TestReturningDirectory_IsStoppedWithoutAMajority(t *testing.T) {
 
 // Each voter in turn is the only one that reaches the database. It starts Raft, and is stopped without an election.
 func TestReturningDirectory_IsStoppedBeforeAnElection(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	onPlatform(t, func(t *testing.T, p *platform) {
 		pods := p.crashAll(3, new(clusterTable))
 		p.openNodes(pods...)

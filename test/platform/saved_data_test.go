@@ -60,6 +60,9 @@ func (p *platform) saveAndStop(options ...func(*pod)) {
 // G2, G3: the next cluster has the data and no grants. It waits for a grant that was live, and issues larger tokens.
 // Its founder is one of several pods that start at once.
 func TestSavedData_SurvivesAStopOfAllPods(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, c := range []struct {
 		pods int
 		gap  time.Duration

@@ -111,6 +111,9 @@ func TestStop_StandbyStopsDuringItsPromotion(t *testing.T) {
 
 // The last voter does not wait for a replica that has crashed, however recently.
 func TestStop_AfterACrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, crashed := range []time.Duration{time.Millisecond, 20 * time.Second} {
 		for _, voter := range []bool{false, true} {
 			s := stop{signals: make([]time.Duration, 3), crashed: crashed, voter: voter, within: 10 * time.Second}

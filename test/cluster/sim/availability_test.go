@@ -69,6 +69,9 @@ func TestAvailability_AfterAStall(t *testing.T) {
 // G9: while writes continue, a distant voter's log lags, so that voter cannot win an election. The nearby voter has to
 // request the distant voter's vote a second time.
 func TestAvailability_WithADistantVoter(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for run := range 4 {
 		runFailoverScript(t, func(t *testing.T, w *world, leader *machine, followers []*machine) {
 			followers[run%2].networkDelay.Store(int64(maxDistance))
@@ -103,6 +106,9 @@ func TestAvailability_WithAllVotersDistant(t *testing.T) {
 
 // G9: every election restarts the TTLs, so reloading proxies must not cause repeated elections.
 func TestAvailability_ConnectionResets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, c := range map[string]struct {
 		all       bool
 		refusal   time.Duration
@@ -142,6 +148,9 @@ func TestAvailability_ConnectionResets(t *testing.T) {
 
 // G9: a leader is replaced if its heartbeats arrive but its large messages are lost.
 func TestAvailability_LargePacketsLost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for name, c := range map[string]struct{ to, from bool }{"to": {to: true}, "from": {from: true}, "both": {true, true}} {
 		t.Run(name, func(t *testing.T) {
 			runFailoverScript(t, func(t *testing.T, w *world, leader *machine, _ []*machine) {

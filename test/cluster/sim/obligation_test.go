@@ -37,6 +37,9 @@ func TestAvailability_WhenLatencyRisesAndFalls(t *testing.T) {
 // Rules 28 and 29: the two voters that campaign first cannot reach each other, and each shares its site with one of the
 // other two. The leader's site fails.
 func TestAvailability_WithRivalCandidates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, c := range []struct{ distance, firstWriteTime time.Duration }{
 		{200 * time.Millisecond, 0},
 		{35 * time.Millisecond, 5 * time.Millisecond},
