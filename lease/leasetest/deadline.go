@@ -33,24 +33,32 @@ func renewalDeadlineFromSendTime(e *env) {
 	e.assertDeadlineFromSendTime(func(i int) timedGrant { return e.renew(e.store(i), g.Grant, e.longTTL) })
 }
 
-// assertDeadlineFromSendTime checks that the store measures deadlines from the start of a call. For each call, it
-// computes from the grant's remaining time when the deadline started. The case fails if that moment is in the second
-// half of every call. Contention for a database can delay the calls of a correct store for a while, so the calls are
-// repeated for at least minDeadlineCheckDuration.
+// assertDeadlineFromSendTime checks that the store does not measure deadlines from the response. For each call, it
+// computes from the grant's remaining time when the deadline started. The case passes as soon as that moment is in the
+// first half of a call.
+//
+// A correct store may start the deadline later, because it can read before it sends the write that grants the lease.
+// So the case fails only if that moment is in the last tenth of most calls. A single call would not decide this,
+// because a short pause after the response looks like a write. Contention for a database can delay the reads for a
+// while, so the calls are repeated for at least minDeadlineCheckDuration.
 func (e *env) assertDeadlineFromSendTime(call func(i int) timedGrant) {
 	e.Helper()
-	latest := time.Duration(0)
-	for i, began := 0, time.Now(); i < minDeadlineCheckCalls || time.Since(began) < minDeadlineCheckDuration; i++ {
-		h := call(i)
+	calls, late := 0, 0
+	for began := time.Now(); calls < minDeadlineCheckCalls || time.Since(began) < minDeadlineCheckDuration; calls++ {
+		h := call(calls)
 		took := h.receivedAt.Sub(h.sentAt)
 		now := time.Now()
 		anchor := now.Add(h.Remaining() - lease.Shorter(h.TTL)) // the true start of the deadline is no earlier
 		if took < minMeasurableCallTime || anchor.Before(h.sentAt.Add(took/2)) {
 			return
 		}
-		latest = max(latest, anchor.Sub(h.sentAt))
+		if h.receivedAt.Sub(anchor) < took/10 {
+			late++
+		}
 	}
-	e.Errorf("in each of at least %d calls, the deadline was measured from up to %v after the call began; call lease.NewAnchor before sending the request (G4)", minDeadlineCheckCalls, latest)
+	if late > calls/2 {
+		e.Errorf("in %d of %d calls, the deadline was measured from the last tenth of the call; call lease.NewAnchor before sending the request (G4)", late, calls)
+	}
 }
 
 func expiresLocally(e *env) {

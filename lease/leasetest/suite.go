@@ -41,7 +41,9 @@
 // uses random lease names, so the store may be shared and need not be empty.
 //
 // The suite is a black-box test of a healthy store. Crashes, disk and network failures, and clock
-// steps need separate tests.
+// steps need separate tests. So does G4 for a store that makes several requests in one call: the
+// suite cannot see which of them grants the lease, and detects only a deadline that starts in the
+// last tenth of the call.
 package leasetest
 
 import (
