@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261229210620-6e77161ae254
+	github.com/raftlease/raftlease v0.0.0-20261230042529-3ae4c16319fc
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )

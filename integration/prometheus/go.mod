@@ -2,7 +2,7 @@ module github.com/raftlease/raftlease/integration/prometheus
 
 go 1.26.0
 
-require github.com/raftlease/raftlease v0.0.0-20261229210620-6e77161ae254
+require github.com/raftlease/raftlease v0.0.0-20261230042529-3ae4c16319fc
 
 require (
 	github.com/netresearch/go-cron v0.19.0 // indirect
