@@ -82,7 +82,7 @@ mutants: ## each rule of docs/design/overview.md left out in turn; simulated clu
 sim: ## RUNS simulated clusters under faults, from a random seed
 	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
 
-RELEASES ?= a80d177e
+RELEASES ?= 78220772
 regressions: ## failover in 500 fresh network scenarios against the latest release, and jobs under faults in a burst against RELEASES; needs PostgreSQL
 	go -C tools run ./regressions
 	go test ./test/external/burst -v -count=1 -timeout 40m -burst.releases=$(RELEASES)

@@ -32,6 +32,8 @@ type jobCase struct {
 	events []string
 	// next lists the calls from 03:10 to 04:10 if every call succeeds, as describeRun formats them.
 	next string
+	// putDelay is how long the first replica waits for the response to a write of data.
+	putDelay time.Duration
 	// retired means that only earlier releases can reach the state, so it is no longer recorded.
 	retired bool
 }
@@ -86,6 +88,9 @@ var jobCases = []jobCase{
 	// The trigger waits for the restart.
 	{name: "cron/restart-before-trigger", state: "overdue", behavior: "block-scheduled", options: jobs.Options{Restartable: true}, events: []string{"3h4m pause", "3h5m stop", "3h6m trigger", "3h7m start", "3h8m stop", "3h9m resume"}, next: "03:00#1=03:00 03:06#1=03:00 04:00#1=03:00"},
 
+	// Releases before 78220772 do not restart a run that was stopped before its function was called.
+	{name: "cron/uncalled", state: "overdue", behavior: "succeed", putDelay: 2 * time.Second, events: []string{"3h0m1.5s stop"}, next: "03:00#1=02:00 04:00#1=02:00"},
+
 	{name: "loop/running", state: "running", behavior: "block", next: "#1=saved"},
 	{name: "loop/crashed", state: "crashed", behavior: "block", events: []string{"3h5m kill"}, next: "#1=saved"},
 	{name: "loop/unheld", state: "unheld", behavior: "block", events: []string{"3h5m stop"}, next: "#1=saved"},
@@ -114,7 +119,13 @@ func (c jobCase) kind() string {
 // severedStore simulates a crash: once severed is set, no write reaches the store.
 type severedStore struct {
 	jobs.Store
-	severed atomic.Bool
+	severed  atomic.Bool
+	putDelay time.Duration
+}
+
+func (s *severedStore) Put(ctx context.Context, g lease.Grant, data []byte) error {
+	defer time.Sleep(s.putDelay)
+	return s.Store.Put(ctx, g, data)
 }
 
 func (s *severedStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
@@ -134,6 +145,9 @@ func (s *severedStore) Release(ctx context.Context, g lease.Grant) error {
 // start runs the job on a replica of its own. The returned function stops or crashes that replica.
 func (c jobCase) start(store *memstore.Store, replica, schedule string, f func(context.Context, *jobs.Run) error) (stop func(crash bool)) {
 	connection := &severedStore{Store: store}
+	if replica == "old" {
+		connection.putDelay = c.putDelay
+	}
 	runner := jobs.New(struct {
 		*severedStore
 		lease.Watcher
