@@ -106,7 +106,7 @@ func inspectSource(t *testing.T, dir string, visit func(ast.Node)) {
 func configurationReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Configuration")
 	page.paragraph("These structs configure the Go API: first the jobs, and then the store that they use. The [command line](cli.md) has its own page.\n" +
-		"For the settings of the lower-level [package `lease`](../guides/recipes.md#package-lease), run `go doc github.com/raftlease/raftlease/lease.Job`.")
+		"For the settings of the lower-level [package `lease`](../guides/leases.md), run `go doc github.com/raftlease/raftlease/lease.Job`.")
 	for _, s := range []struct{ dir, name, about string }{
 		{"jobs", "jobs.Config", "The argument of `jobs.New`, for all jobs of a replica. No field is required."},
 		{"jobs", "jobs.Options", "The last argument of `Cron`, `Loop`, `Shards` and `Startup`, for one job. No field is required."},

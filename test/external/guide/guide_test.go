@@ -1,0 +1,147 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "modernc.org/sqlite"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openNode(ctx context.Context) (lease.CommonStore, error) {
+	node, err := raftlease.Open(raftlease.Config{Dir: "raft", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return nil, err
+	}
+	return node, node.Ready(ctx)
+}
+
+func TestSnippets_OnRaftAndSQLite(t *testing.T) {
+	for name, open := range map[string]func(context.Context) (lease.CommonStore, error){"raft": openNode, "sqlite": openTable} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			store, err := open(t.Context())
+			check(t, err)
+			defer store.Close()
+			t.Run("fencing", func(t *testing.T) { testFencing(t, store) })
+			t.Run("three calls", func(t *testing.T) { testThreeCalls(t, store) })
+			t.Run("permits", func(t *testing.T) { testPermits(t, store) })
+			if held, err := store.List(t.Context(), ""); len(held) != 0 || err != nil {
+				t.Errorf("got leases %v and error %v, want all released", held, err)
+			}
+		})
+	}
+}
+
+func testFencing(t *testing.T, store raftlease.LeaseStore) {
+	gate := fence.NewGate(fence.NewMemory())
+	var written []uint64
+	write := func(ctx context.Context, token uint64) error {
+		return writeFenced(ctx, gate, lease.Grant{Name: "report", Token: token}, func(context.Context) error {
+			written = append(written, token)
+			return nil
+		})
+	}
+	check(t, report(t.Context(), store, write))
+	check(t, report(t.Context(), store, write))
+	if err := write(t.Context(), written[0]); !errors.Is(err, fence.ErrStale) || len(written) != 2 {
+		t.Errorf("the first holder's late write: got error %v and writes %v, want ErrStale", err, written)
+	}
+}
+
+func testThreeCalls(t *testing.T, store raftlease.LeaseStore) {
+	var tokens []uint64
+	check(t, importBatches(t.Context(), store, "a", 2, func(ctx context.Context, token uint64) error {
+		tokens = append(tokens, token)
+		if err := importBatches(ctx, store, "b", 0, nil); !errors.Is(err, lease.ErrHeld) {
+			t.Errorf("a second owner got %v, want ErrHeld", err)
+		}
+		return nil
+	}))
+	if len(tokens) != 2 || tokens[0] != tokens[1] {
+		t.Errorf("got tokens %v, want two batches under one grant", tokens)
+	}
+}
+
+func testPermits(t *testing.T, store raftlease.LeaseStore) {
+	var held []string
+	var load func(context.Context, string) error
+	load = func(ctx context.Context, permit string) error {
+		held = append(held, permit)
+		if len(held) == 3 {
+			return nil
+		}
+		return loadWithPermit(ctx, store, load)
+	}
+	check(t, loadWithPermit(t.Context(), store, load))
+	slices.Sort(held)
+	if want := []string{"import/slot/1", "import/slot/2", "import/slot/3"}; !slices.Equal(held, want) {
+		t.Errorf("held %q together, want %q", held, want)
+	}
+}
+
+func TestLockAccount_NamesTheHolderAfterMaxWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		var first uint64
+		err := lockAccount(t.Context(), store, func(ctx context.Context, token uint64) error {
+			first = token
+			return lockAccount(ctx, store, func(context.Context, uint64) error { return nil })
+		})
+		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Token != first {
+			t.Errorf("got %v, want a HeldError with token %d", err, first)
+		}
+	})
+}
+
+// cutOffStore grants a lease and then blocks, as a node does that has lost its majority.
+type cutOffStore struct {
+	raftlease.LeaseStore
+	released   lease.Grant
+	releasedAt time.Time
+}
+
+func (*cutOffStore) Renew(ctx context.Context, _ lease.Grant, _ time.Duration) (lease.Grant, error) {
+	<-ctx.Done()
+	return lease.Grant{}, lease.ErrUnavailable
+}
+
+func (s *cutOffStore) Release(ctx context.Context, g lease.Grant) error {
+	s.released, s.releasedAt = g, time.Now()
+	<-ctx.Done()
+	return lease.ErrUnavailable
+}
+
+func TestImportBatches_StopsByTheDeadline(t *testing.T) {
+	for name, batch := range map[string]work{
+		"blocked renewal": func(context.Context, uint64) error { return nil },
+		"blocked work":    func(ctx context.Context, _ uint64) error { <-ctx.Done(); return ctx.Err() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			inner := memstore.New()
+			defer inner.Close()
+			store, start := &cutOffStore{LeaseStore: inner}, time.Now()
+			err := importBatches(t.Context(), store, "a", 2, batch)
+			if took := store.releasedAt.Sub(start); err == nil || store.released.Token == 0 || took > store.released.TTL {
+				t.Errorf("%s: got error %v, and released %v after %v; want an error, and the grant within its TTL", name, err, store.released, took)
+			}
+		})
+	}
+}
