@@ -206,7 +206,7 @@ run is on a replica whose version cannot cancel it.`,
 				message += " The backfill has ended."
 			}
 			if job.Requested > 0 || job.Current != nil && job.Current.Manual {
-				message += billedAgainNote
+				message += repeatedWorkNote
 			}
 			if job.State == jobrecord.StateHung {
 				message += " The run has already ignored a request to stop, so restart that replica."

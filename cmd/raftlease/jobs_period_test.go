@@ -49,7 +49,7 @@ func billForever(ctx context.Context, _ *jobs.Run) error {
 func TestJobs_ShowsWhatABackfillCovers(t *testing.T) {
 	withTenant(t, "@monthly", billForever, func(t *testing.T, _ tenant) {
 		const october = "the period from 1999-10-01 00:00:00 UTC to 1999-11-01 00:00:00 UTC"
-		wantJobsOutput(t, "rerun bill/a --from 1999-11-01 --through 1999-11-30 --dry-run", october, "bill again")
+		wantJobsOutput(t, "rerun bill/a --from 1999-11-01 --through 1999-11-30 --dry-run", october, "have succeeded run again")
 		wantJobsOutput(t, "rerun bill/a 1999-11-01 --dry-run", october)
 		wantJobsOutput(t, "rerun --prefix bill/ --from 1999-11-01 --through 1999-11-30", "matches 0 unfinished times", "To backfill")
 		wantJobsOutput(t, "rerun bill/a --from 1999-11-01 --through now", "the period from 1999-10-01 00:00:00 UTC to 2000-01-01")
@@ -60,9 +60,9 @@ func TestJobs_ShowsWhatABackfillCovers(t *testing.T) {
 			wantJobsOutput(t, line, goesOn)
 		}
 		wantJobsOutput(t, "list", "2 requested, unless you cancel")
-		wantJobsOutput(t, "cancel bill/a", october, "The backfill has ended", "is billed again")
+		wantJobsOutput(t, "cancel bill/a", october, "The backfill has ended", "repeats its work")
 		wantJobsOutput(t, "dismiss bill/a --dry-run", october)
-		wantJobsOutput(t, "rerun bill/a --unfinished --dry-run", october, "is billed again")
+		wantJobsOutput(t, "rerun bill/a --unfinished --dry-run", october, "repeats its work")
 		wantJobsOutput(t, "rerun --prefix bill/ --unfinished", october)
 	})
 }
@@ -90,7 +90,7 @@ func TestJobs_WarnsOfABackfillOverAFormerSchedule(t *testing.T) {
 				t.Errorf("rerun %s: want a warning: %v\n%s", times, want, out)
 			}
 		}
-		wantJobsOutput(t, "rerun bill/a --from 00:01 --through 00:03", "bills it twice", "Use --unfinished")
+		wantJobsOutput(t, "rerun bill/a --from 00:01 --through 00:03", "covers it twice", "Use --unfinished")
 		wantJobsOutput(t, "rerun bill/a --unfinished --dry-run", "belong to a former schedule")
 	})
 }

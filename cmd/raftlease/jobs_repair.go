@@ -65,9 +65,9 @@ lists no unfinished times ignores a request with --unfinished, --prefix or
 	return c.addBulkForm(cmd, newBulkRerun(times))
 }
 
-// billedAgainNote warns of what the record cannot tell: it forgets old successes.
-const billedAgainNote = " A backfilled time that fails or is canceled is unfinished even if it had succeeded before;" +
-	" dismiss such a time, or it is billed again by rerun --unfinished."
+// repeatedWorkNote warns of what the record cannot tell: it forgets old successes.
+const repeatedWorkNote = " A backfilled time that fails or is canceled is unfinished even if it had succeeded before;" +
+	" dismiss such a time, or rerun --unfinished repeats its work."
 
 // backfill requests every time of the range that the flags give.
 func backfill(ctx context.Context, backend store, job jobs.Status, times *timeFlags) (changedTimes, error) {
@@ -83,8 +83,8 @@ func backfill(ctx context.Context, backend store, job jobs.Status, times *timeFl
 	ranges := jobview.ScheduledBetween(job, span.from, span.through)
 	return changedTimes{
 		object: fmt.Sprintf("a backfill of job %q %s", job.Name, describeResolved(n, ranges, span, job)), count: n, ranges: ranges,
-		notes: describeCoverage(ranges, job) + " Times that have succeeded run again, and bill again, so repeating the command can repeat runs." +
-			billedAgainNote + describeStartDelay(job) + warnOfOverlap(ranges, job),
+		notes: describeCoverage(ranges, job) + " Times that have succeeded run again, so repeating the command can repeat runs." +
+			repeatedWorkNote + describeStartDelay(job) + warnOfOverlap(ranges, job),
 	}, err
 }
 
@@ -101,7 +101,7 @@ func warnOfOverlap(ranges []jobs.Range, job jobs.Status) string {
 	if !slices.ContainsFunc(ranges, func(g jobs.Range) bool { return jobview.OverlapsUnfinished(g, job) }) {
 		return ""
 	}
-	return " Warning: that period overlaps unfinished times of a former schedule, and running both bills it twice." +
+	return " Warning: that period overlaps unfinished times of a former schedule, and running both covers it twice." +
 		" Use --unfinished instead, which runs those times with their own periods."
 }
 

@@ -40,7 +40,7 @@ func newBulkRerun(flags *timeFlags) bulkChange {
 			note += " With --prefix or --state, only unfinished times run. To backfill or repeat other times, run the command for each job's NAME."
 		}
 		if rerun > 0 {
-			note += billedAgainNote
+			note += repeatedWorkNote
 		}
 		if rescheduled > 0 {
 			note += fmt.Sprintf(" Warning: times of %s belong to a former schedule. If a backfill has covered their periods, dismiss them instead.", text.Plural(rescheduled, "job"))

@@ -55,6 +55,9 @@ The above applies to Linux. On other systems the program has its own process gro
 it cannot read from a terminal. It is stopped as a group, and keeps running if this
 command is killed.
 
+Work that a server does for the program, such as a statement sent by psql, is not
+stopped with it, and can go on beside the next run.
+
 With --cron, the command stays running, and one of the hosts that run it starts the
 program at each scheduled time. "raftlease jobs" shows the outcomes, and pauses,
 triggers or cancels runs. The expression has five fields, or six with seconds first, or is like

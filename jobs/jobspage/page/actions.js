@@ -72,7 +72,7 @@ function cancelOffer(j) {
 const rerunOffer = g => ({
   title: 'Rerun', times: describeRange(g), covers: periodsOf(g), request: { action: 'rerun', from: g.from, through: g.through },
   effect: (g.times > 1 ? 'These unfinished times run again, the oldest first.' : 'This unfinished time runs again.') +
-    ' A period that an earlier run or a backfill has billed is billed again.',
+    ' If an earlier run or a backfill has covered a period, its work is repeated.',
 })
 
 const dismissOffer = g => ({

@@ -98,7 +98,7 @@ func TestJobsPage_BehindAProxy(t *testing.T) {
 		}
 		page.ServeHTTP(w, r)
 	}))
-	const secure, plain, done = "https://admin:secret@%s/jobs/", "http://%s/admin/jobs", "A run is requested."
+	const secure, plain, done = "https://admin:secret@%s/jobs", "http://%s/admin/jobs", "A run is requested."
 	strict := withPolicy("default-src 'self'")
 	for _, c := range []struct{ name, program, site, upstream, url, want string }{
 		{"nginx", "nginx", readSetup(t, "nginx"), command, secure, done},
