@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 	"github.com/raftlease/raftlease/test/loopback"
 )
@@ -32,13 +32,15 @@ func TestWriteReport_ReplicasTakeTurns(t *testing.T) {
 	})
 }
 
-func TestWriteReport_StopsWhenTheStoreCloses(t *testing.T) {
+func TestWriteReport_StopsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
-		time.AfterFunc(time.Second/2, func() { store.Close() })
+		defer store.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		defer cancel()
 		out := make(lines, 2)
-		if err := writeReport(t.Context(), store, "a", out); !errors.Is(err, lease.ErrClosed) || len(out) != 1 {
-			t.Errorf("got error %v and %d lines, want ErrClosed before the work is done", err, len(out))
+		if err := writeReport(ctx, store, "a", out); !errors.Is(err, context.DeadlineExceeded) || len(out) != 1 {
+			t.Errorf("got error %v and %d lines, want the context's error before the work is done", err, len(out))
 		}
 	})
 }
