@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/loopback"
 )
 

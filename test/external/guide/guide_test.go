@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,8 +14,10 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
 func check(t *testing.T, err error) {
@@ -144,4 +147,32 @@ func TestImportBatches_StopsByTheDeadline(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The guide to jobs recommends a nested lock for work on two schedules.
+func TestNestedLock_KeepsTwoJobsApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		var started, finished atomic.Int32
+		locked := func(ctx context.Context, _ *jobs.Run) error {
+			return report(ctx, store, func(context.Context, uint64) error {
+				if started.Add(1) != finished.Load()+1 {
+					t.Error("two jobs work at once")
+				}
+				time.Sleep(time.Minute)
+				finished.Add(1)
+				return nil
+			})
+		}
+		r := jobs.New(store, jobs.Config{})
+		r.Cron("hourly", "5 * * * *", locked)
+		r.Cron("daily", "5 0 * * *", locked)
+		ctx, stop := context.WithTimeout(t.Context(), 10*time.Minute) // virtual time starts at midnight
+		defer stop()
+		check(t, r.Run(ctx))
+		if got := finished.Load(); got != 2 {
+			t.Errorf("%d runs, want one of each job", got)
+		}
+	})
 }
