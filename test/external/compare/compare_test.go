@@ -2,14 +2,21 @@ package compare
 
 import (
 	"flag"
-	"os"
+	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 )
 
 var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/guides/choosing-a-store.md")
+
+// TestTradeOff is the short form of TestCompare. It needs only Go, because SQLite takes the place of PostgreSQL.
+func TestTradeOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real leases to expire")
+	}
+	printTable(measureScenarios(t, scenario.scriptsWithoutServer))
+}
 
 // TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/guides/choosing-a-store.md states, and prints
 // the measurements as that document's table. Holders must overlap on the SQL store exactly where the document says so,
@@ -17,36 +24,42 @@ var updateDocument = flag.Bool("write", false, "write what TestCompare measured 
 func TestCompare(t *testing.T) {
 	// These subtests mostly wait, and measure no time, so they run beside the others.
 	var nightly sync.WaitGroup
-	defer nightly.Wait()
 	nightly.Go(func() {
 		for _, sc := range nightlyScenarios {
 			t.Run("nightly job/"+sc.name+"/PostgreSQL", sc.runOnPostgres)
 			t.Run("nightly job/"+sc.name+"/Raft", sc.runOnRaft)
 		}
 	})
-	var mu sync.Mutex
+	rows := measureScenarios(t, scenario.scripts)
+	nightly.Wait()
+	printTable(rows)
+	if err := checkComplete(rows); err != nil {
+		fmt.Println(err)
+	}
+	if *updateDocument && !t.Failed() {
+		must(t, writeTable(documentPath, rows))
+	}
+}
+
+// measureScenarios runs and checks the selected scripts of each scenario. It returns a row of the table for each script
+// that ran to its end.
+func measureScenarios(t *testing.T, selectScripts func(scenario) []storeScript) [][]string {
 	rows := make([][][]string, len(scenarios))
-	ok := t.Run("scenarios", func(t *testing.T) {
+	t.Run("scenarios", func(t *testing.T) {
 		for i, sc := range scenarios {
-			rows[i] = make([][]string, len(sc.scripts()))
-			for k, script := range sc.scripts() {
+			scripts := selectScripts(sc)
+			rows[i] = make([][]string, len(scripts))
+			for k, script := range scripts {
 				t.Run(sc.name+"/"+script.store, func(t *testing.T) {
 					t.Parallel()
 					o := script.runOn(script.open(t))
 					script.check(t, o)
-					mu.Lock()
-					defer mu.Unlock()
 					rows[i][k] = append([]string{sc.name, script.store}, o.row()...)
 				})
 			}
 		}
 	})
-	text := formatTable(slices.Concat(rows...))
-	t.Log("with a TTL of", ttl, "\n"+text)
-	if *updateDocument && ok {
-		doc := readDocument(t)
-		must(t, os.WriteFile(documentPath, []byte(strings.Replace(doc, findTable(t, doc), text, 1)), 0o644))
-	}
+	return slices.DeleteFunc(slices.Concat(rows...), func(row []string) bool { return row == nil })
 }
 
 // storeScript is a script with the store on which it runs.
@@ -64,6 +77,16 @@ func (x scenario) scripts() []storeScript {
 		on.open = openRaftWithRegistry
 	}
 	return append(all, on)
+}
+
+// scriptsWithoutServer returns the scenario's scripts for SQLite and Raft, or none if it has no script for SQLite.
+func (x scenario) scriptsWithoutServer() []storeScript {
+	if x.runOnSQLite == nil {
+		return nil
+	}
+	onSQLite := x.sql
+	onSQLite.run = x.runOnSQLite
+	return []storeScript{{"SQLite", openSQLite, onSQLite}, {"Raft", openRaft, x.raft}}
 }
 
 func (x script) runOn(s *testbed) outcome {

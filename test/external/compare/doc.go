@@ -4,17 +4,23 @@
 //
 // In each scenario two worker processes compete for one lease with lease.Run: a holds it, and b
 // keeps trying to acquire it. The workers are identical on both stores. The stores are a private
-// PostgreSQL server and a cluster of three node processes.
+// PostgreSQL server and a cluster of three node processes. TestCompare runs all scenarios and prints the table.
+// With -write it also updates the guide, provided that every scenario ran and passed:
+//
+//	go test -C test/external/compare -run TestCompare -abreast=1 -write
+//
+// TestTradeOff needs only Go. It runs three of the scenarios, with a SQLite file in place of PostgreSQL.
 //
 // The faults are injected as follows:
 //
 //   - Holder paused, on both stores: a gets SIGSTOP between a check and its write, until b has written.
 //   - Store's clock. PostgreSQL: clock_timestamp() jumps by an hour. Raft: The wall clocks of all nodes jump by an
-//     hour.
+//     hour. SQLite: julianday() jumps by an hour.
 //   - Workers' clocks, on both stores: b is an hour ahead. a is an hour behind, and goes back another hour.
 //   - Store restarted. PostgreSQL: The server restarts cleanly. Raft: All nodes restart at once.
 //   - Old backup. PostgreSQL: A backup from before the grant replaces the server. a cannot reach it until its grant
 //     has expired. Raft: One node's directory is rolled back. The node refuses to start, and rejoins empty.
+//     SQLite: The backup is restored into the open file, and a notices at its next renewal.
 //   - All disks lost. PostgreSQL: As for the old backup. Raft: All nodes restart empty, and their disks are declared
 //     lost.
 //   - Failover. PostgreSQL: A standby that lacks the grant is promoted. a is cut off as above. Raft: A follower is

@@ -20,11 +20,13 @@ import (
 const childEnv = "RAFTLEASE_TEST_CHILD"
 
 // childSpec describes a child process. If Peers is set, it is a node, and DSN optionally names its registry.
-// Otherwise it is a worker, which uses the database DSN if that is set, or else the cluster at Addrs.
+// Otherwise it is a worker, which uses whichever is set: the PostgreSQL database DSN, SQLiteFile or the cluster at Addrs.
 type childSpec struct {
 	ID          string
 	TTL         time.Duration
 	DSN         string
+	SQLiteFile  string
+	NoProbes    bool // the worker does not probe whether the store grants leases
 	Addrs       []string
 	ClockOffset time.Duration // how far off the child's wall clock is
 
@@ -57,8 +59,9 @@ func TestMain(m *testing.M) {
 // child is the state of a child process.
 type child struct {
 	childSpec
-	network *faultyNetwork
-	clock   *wallClock
+	network     *faultyNetwork
+	clock       *wallClock
+	sqliteClock wallClock // the time of day as SQLite sees it in this process
 
 	mu              sync.Mutex
 	out             *json.Encoder
@@ -83,7 +86,7 @@ func runChild(spec childSpec) error {
 	return c.runWorker(ctx)
 }
 
-// execute executes a command: "contend", "cut ADDR…", "heal" or "step DURATION".
+// execute executes a command: "contend", "cut ADDR…", "heal", "step DURATION" or "step-sqlite DURATION".
 func (c *child) execute(words []string) {
 	switch words[0] {
 	case "contend":
@@ -93,14 +96,20 @@ func (c *child) execute(words []string) {
 	case "heal":
 		c.network.heal()
 	case "step":
-		d, err := time.ParseDuration(words[1])
-		if err != nil {
-			panic(err)
-		}
-		c.clock.shift(d)
+		c.clock.shift(mustParseDuration(words[1]))
+	case "step-sqlite":
+		c.sqliteClock.shift(mustParseDuration(words[1]))
 	default:
 		panic("unknown command " + words[0])
 	}
+}
+
+func mustParseDuration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		panic(err)
+	}
+	return d
 }
 
 func (c *child) emit(what string, token uint64, at time.Time) {

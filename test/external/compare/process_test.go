@@ -24,7 +24,9 @@ type childProcess struct {
 func (s *testbed) startChild(p childSpec) *childProcess {
 	s.t.Helper()
 	c := &childProcess{childSpec: p, t: s.t, testbed: s, reportCounts: map[string]int{}}
-	c.Process = process.Options{OnLine: process.DecodeJSON(c.addReport)}.Start(s.t, process.Self(s.t, childEnv, p))
+	cmd := process.Self(s.t, childEnv, p)
+	cmd.Stderr = nil // Start then shows the log only after a failure, so that it does not bury the table
+	c.Process = process.Options{OnLine: process.DecodeJSON(c.addReport)}.Start(s.t, cmd)
 	return c
 }
 

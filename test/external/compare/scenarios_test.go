@@ -6,6 +6,8 @@ import "os"
 type scenario struct {
 	name      string
 	sql, raft script
+	// runOnSQLite replaces sql.run on SQLite, and must have the same outcome. It is nil if TestTradeOff omits the fault.
+	runOnSQLite func(s *testbed)
 	// needsRegistry is true if the Raft store keeps its cluster record in a database.
 	needsRegistry bool
 }
@@ -29,9 +31,10 @@ const (
 
 var scenarios = []scenario{
 	{
-		name: "holder paused past its TTL",
-		sql:  script{run: freezeHolder, wantStale: staleRejected},
-		raft: script{run: freezeHolder, wantStale: staleRejected},
+		name:        "holder paused past its TTL",
+		sql:         script{run: freezeHolder, wantStale: staleRejected},
+		runOnSQLite: freezeHolder,
+		raft:        script{run: freezeHolder, wantStale: staleRejected},
 	},
 	{
 		name: "store's clock set forward",
@@ -39,6 +42,7 @@ var scenarios = []scenario{
 			s.establishHolder()
 			s.exec("UPDATE clock.step SET by = '1 hour'")
 		}},
+		runOnSQLite: stepSQLiteClock,
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.establishHolder()
 			for _, n := range []*childProcess{s.n1, s.n2, s.n3} {
@@ -65,8 +69,9 @@ var scenarios = []scenario{
 		}},
 	},
 	{
-		name: "old backup restored",
-		sql:  script{wantOverlap: true, wantStale: staleRejected, run: restoreOldBackup},
+		name:        "old backup restored",
+		sql:         script{wantOverlap: true, wantStale: staleRejected, run: restoreOldBackup},
+		runOnSQLite: restoreOldSQLiteBackup,
 		raft: script{wantStale: noStaleWrites, run: func(s *testbed) {
 			s.n3.Kill()
 			s.backUpDir("n3")

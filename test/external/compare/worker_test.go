@@ -40,7 +40,9 @@ func (c *child) runWorker(ctx context.Context) error {
 	c.emit("ready", 0, time.Now())
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { c.probe(ctx, probes) })
+	if !c.NoProbes {
+		all.Go(func() { c.probe(ctx, probes) })
+	}
 	select {
 	case <-c.startContending:
 	case <-ctx.Done():
@@ -60,7 +62,7 @@ func (c *child) runWorker(ctx context.Context) error {
 
 // openStores returns the store of the job, and another one for the availability probes.
 func (c *child) openStores() (leases, probes lease.Store, done func() error, err error) {
-	if c.DSN == "" {
+	if c.Addrs != nil {
 		cl, err := client.Open(client.Config{Addrs: c.Addrs, AttemptTimeout: time.Second, Dial: c.network.Dial})
 		if err != nil {
 			return nil, nil, nil, err
@@ -79,8 +81,12 @@ func (c *child) openStores() (leases, probes lease.Store, done func() error, err
 	return clockedStore{l, c.clock}, p, db.Close, err
 }
 
-// openDatabase opens the database DSN over the child's faulty network.
+// openDatabase opens the SQLite file, or else the database DSN over the child's faulty network.
 func (c *child) openDatabase() (*sql.DB, sqlstore.Dialect, error) {
+	if c.SQLiteFile != "" {
+		db, err := c.openSQLiteFile()
+		return db, sqlstore.SQLite, err
+	}
 	cfg, err := pgx.ParseConfig(c.DSN)
 	if err != nil {
 		return nil, sqlstore.Dialect{}, err
