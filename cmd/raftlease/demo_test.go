@@ -14,6 +14,17 @@ import (
 func TestCommand_Demo(t *testing.T) {
 	skipIfShort(t, "runs the whole demo")
 	t.Parallel()
+	for range 2 { // a stall of the machine can also end the lease
+		keptLease := runDemo(t)
+		if keptLease {
+			return
+		}
+	}
+	t.Error("in both runs, the lease ended after one node lost its latest writes")
+}
+
+// runDemo runs and checks the demo, and reports whether the holder on Raft kept its lease through the data loss.
+func runDemo(t *testing.T) (keptLease bool) {
 	cmd := newProcess(t, "demo", "--once", "--json")
 	dir := t.TempDir()
 	cmd.Env = append(cmd.Env, "TMPDIR="+dir)
@@ -31,24 +42,28 @@ func TestCommand_Demo(t *testing.T) {
 		t.Fatalf("the demo printed no checks: %v\n%s\n%s", runErr, &errs, &out)
 	}
 	var names []string
-	wantCode := exitOK
+	wantCode, keptLease := exitOK, true
 	for _, c := range verdict.Checks {
 		names = append(names, c.Promise)
 		if c.Held {
 			continue
 		}
 		wantCode = exitFailed
-		if !isOnlyLate(c.Promise, c.Evidence) {
+		if c.Promise == "Raft loss" {
+			keptLease = false
+			t.Log(&out)
+		} else if !isOnlyLate(c.Promise, c.Evidence) {
 			t.Errorf("check %s failed: %s\n%s", c.Promise, c.Evidence, &out)
 		}
 	}
-	if got, want := strings.Join(names, " "), "G1 G2 G3 G4 G5 G7 SQL"; got != want {
+	if got, want := strings.Join(names, ", "), "G1, G2, G3, G4, G5, G7, SQL, Raft loss, SQL loss"; got != want {
 		t.Errorf("checks %s, want %s\n%s", got, want, &out)
 	}
 	cliResult{code: cmd.ProcessState.ExitCode(), err: errs.String()}.want(t, wantCode)
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
+	return keptLease
 }
 
 // isOnlyLate reports whether the evidence of a failed check shows that something happened too late, and that no

@@ -2,6 +2,7 @@ package demo
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -41,7 +42,7 @@ func (l *ledger) checkExclusion() checkResult {
 	tenures := l.sortedTenures()
 	for i, t := range tenures {
 		for _, earlier := range tenures[:i] {
-			if earlier.end() > t.startedAt {
+			if earlier.end() > t.startedAt && !earlier.forgotten {
 				c.Evidence = fmt.Sprintf("%s still held token %d for another %v when %s started with token %d",
 					earlier.node, earlier.token, roundToMillisecond(earlier.end()-t.startedAt), t.node, t.token)
 				return c
@@ -151,6 +152,44 @@ func (l *ledger) checkSQLFreeze() checkResult {
 	fencing := l.checkFencing()
 	c.Passed = l.checkExclusion().Passed && l.checkTakeoverTime().Passed && l.checkExpiryDetection().Passed && fencing.Passed
 	c.Evidence = fmt.Sprintf("takeover in %v, expiry detected in %v, %s", roundToMillisecond(l.takeovers[0].duration), roundToMillisecond(l.detectionDelay), fencing.Evidence)
+	return c
+}
+
+// checkLossOnRaft checks that the holder still wrote with the same token more than a TTL after one node lost its
+// latest writes. The cluster must have renewed the grant since.
+func (l *ledger) checkLossOnRaft() checkResult {
+	c := checkResult{Guarantee: "Raft loss", Description: "the holder keeps its lease", Evidence: "the lease ended after one node lost writes"}
+	c.Passed = slices.ContainsFunc(l.writes, func(w resourceWrite) bool {
+		return w.token == l.loss.token && w.accepted && w.at > l.loss.at+ttl
+	})
+	if c.Passed {
+		c.Evidence = fmt.Sprintf("%s kept writing with token %d", l.loss.holder, l.loss.token)
+	}
+	return c
+}
+
+// checkLossOnSQL checks that two workers held the lease after the database lost its latest writes, for at most the TTL,
+// and that the resource rejected the first holder once it had seen the second.
+func (l *ledger) checkLossOnSQL() checkResult {
+	c := checkResult{Guarantee: "SQL loss", Description: "fencing rejects one of two holders", Evidence: "no two workers held the lease at once"}
+	if order := l.checkTokenOrder(); !order.Passed {
+		c.Evidence = order.Evidence
+		return c
+	}
+	first, tenures := l.findTenure(l.loss.holder, l.loss.token), l.sortedTenures()
+	next := slices.IndexFunc(tenures, func(t tenure) bool { return t.startedAt > l.loss.at })
+	if first == nil || next < 0 || first.end() <= tenures[next].startedAt {
+		return c
+	}
+	overlap, rejected := first.end()-tenures[next].startedAt, 0
+	for _, w := range l.writes {
+		if w.token == first.token && !w.accepted {
+			rejected++
+		}
+	}
+	c.Passed = overlap <= ttl && rejected > 0
+	c.Evidence = fmt.Sprintf("%s and %s both held the lease for %v; fencing rejected %d of %[1]s's writes",
+		first.node, tenures[next].node, roundToMillisecond(overlap), rejected)
 	return c
 }
 

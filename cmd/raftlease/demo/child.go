@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	_ "modernc.org/sqlite" // driver "sqlite"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/base/wait"
@@ -32,7 +30,8 @@ type child struct {
 	out *json.Encoder
 }
 
-// pollInterval is how often a child reads its node's state, and how often the director checks a condition.
+// pollInterval is how often a child reads its node's state or asks for the SQL lease, and how often the director checks
+// a condition.
 const pollInterval = 50 * time.Millisecond
 
 // Child runs one child process of the demo. It reads its configuration and commands from in,
@@ -75,7 +74,7 @@ func (c *child) workOnNode(ctx context.Context, p childConfig, log io.Writer) er
 }
 
 func (c *child) workOnTable(ctx context.Context, p childConfig) error {
-	db, err := sql.Open("sqlite", "file:"+p.Table+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)")
+	db, err := openDatabase(p.Table)
 	if err != nil {
 		return err
 	}
@@ -112,7 +111,7 @@ func (c *child) competeForLease(ctx context.Context, store lease.Store, id strin
 	go func() { // ends with stdin, or with the process
 		cancel(fmt.Errorf("read commands from the parent process: %w", c.executeCommands()))
 	}()
-	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Events: c.reportHoldEvent}
+	job := lease.Job{Name: leaseName, Owner: fmt.Sprintf("%s/%d", id, os.Getpid()), TTL: ttl, Poll: pollInterval, Events: c.reportHoldEvent}
 	return errors.Join(lease.RunLoop(ctx, store, job, c.runJob), context.Cause(ctx))
 }
 

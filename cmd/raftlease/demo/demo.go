@@ -56,7 +56,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		page = "http://" + cfg.Page.Addr().String()
 	}
 	narration.printOpening(dir, page)
-	for _, step := range []func(context.Context) error{d.startAll, d.runCrash, d.runFreeze, d.runPartition} {
+	for _, step := range []func(context.Context) error{d.startAll, d.runCrash, d.backUpStores, d.runFreeze, d.runPartition, d.runDataLoss} {
 		if err := step(ctx); err != nil {
 			narration.flushWriteCount()
 			return err
@@ -76,7 +76,8 @@ func Run(ctx context.Context, cfg Config) (err error) {
 
 // runChecks checks the guarantees on the cluster and on the SQL table.
 func (d *director) runChecks() []checkResult {
-	return append(d.clusterGroup.ledger.checkAll(), d.sqlGroup.ledger.checkSQLFreeze())
+	onRaft, onSQL := &d.clusterGroup.ledger, &d.sqlGroup.ledger
+	return append(onRaft.checkAll(), onSQL.checkSQLFreeze(), onRaft.checkLossOnRaft(), onSQL.checkLossOnSQL())
 }
 
 // runUntilCanceled lets the job run until ctx ends, and periodically prints the number of its writes.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -55,6 +54,7 @@ type director struct {
 
 	clusterGroup, sqlGroup *workerGroup
 	pageProxy              *pageProxy
+	backedUpNodes          []string // the nodes whose data directory has a backup
 
 	jeopardyToken uint64 // the token of the last grant that was reported to be in jeopardy
 	failure       error  // an unexpected failure of a child or of the resource
@@ -74,7 +74,16 @@ func (d *director) listen(id string) error {
 
 // startNode starts a node on its data directory.
 func (d *director) startNode(id string) error {
-	return d.launch(d.clusterGroup, childConfig{ID: id, Dir: filepath.Join(d.dir, id), Peers: d.peers}, d.listeners[id])
+	return d.launch(d.clusterGroup, childConfig{ID: id, Dir: d.nodeDir(id), Peers: d.peers}, d.listeners[id])
+}
+
+// killNode sends SIGKILL to a node, and returns its process.
+func (d *director) killNode(id string) *process {
+	node := d.clusterGroup.members[id]
+	node.killed = true
+	d.pageProxy.markUnavailable(id)
+	node.kill()
+	return node
 }
 
 // waitUntil handles reports until ok returns true. After stepTimeout, it returns an error that quotes what.
@@ -146,7 +155,8 @@ func (d *director) handleReport(ctx context.Context, s childReport) {
 			announce("state", "is no longer the leader")
 		}
 	case reportExited:
-		if !p.killed {
+		p.exited = true
+		if !p.killed && !p.rejectedItsBackup() {
 			d.failure = fmt.Errorf("node %s exited unexpectedly: %s\n%s", p.node, s.Why, p.log.String())
 		}
 	}

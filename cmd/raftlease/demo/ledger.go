@@ -16,6 +16,7 @@ type tenure struct {
 	startedAt time.Duration // when the holder started its job
 	deadline  time.Duration // the deadline after its last renewal
 	stoppedAt time.Duration // when the holder stopped its job; 0 while the job is running
+	forgotten bool          // the SQL database lost the grant, so a later tenure may overlap with it
 }
 
 // end returns when the holder stopped, or its deadline if that is earlier.
@@ -44,12 +45,20 @@ type takeover struct {
 	duration time.Duration // from the old holder's last renewal to the new holder's start
 }
 
+// dataLoss records when a store lost its latest writes, and which grant was live then.
+type dataLoss struct {
+	holder string
+	token  uint64
+	at     time.Duration
+}
+
 // ledger records everything that the workers reported about grants and writes. It is the only input of the
 // checks.
 type ledger struct {
 	tenures   []tenure // in the order of the reports
 	writes    []resourceWrite
 	takeovers []takeover
+	loss      dataLoss
 
 	detectionDelay         time.Duration // how long the frozen holder took to detect the expiry after resuming
 	holderResumed          bool          // a frozen holder was resumed, so detectionDelay is valid

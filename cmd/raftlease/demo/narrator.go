@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 )
@@ -47,8 +48,8 @@ const (
 var (
 	nodeColors  = map[string]string{"a": "1;36", "b": "1;35", "c": "1;34"}
 	eventColors = map[string]string{
-		"killed": red, "frozen": red, "cut": red, "thawed": green, "healed": green, "started": green,
-		"held": bold, "refused": yellow, "ended": yellow, "ticks": dim, "state": dim,
+		"killed": red, "frozen": red, "cut": red, "restored": red, "thawed": green, "healed": green, "started": green,
+		"held": bold, "overlap": bold, "kept": bold, "refused": yellow, "ended": yellow, "ticks": dim, "state": dim,
 	}
 )
 
@@ -88,17 +89,19 @@ func (n *narrator) printOpening(dir, page string) {
 			n.colorize("    time  node             token  event", dim))
 }
 
-// printHeading prints the title and the explanation of a new scenario.
-func (n *narrator) printHeading(scenario int, title, why string) {
+// printHeading prints the title of a new scenario, and the lines that explain it.
+func (n *narrator) printHeading(scenario int, title string, why ...string) {
 	n.flushWriteCount()
 	n.scenario = scenario
 	n.printLine(outputEvent{Event: "act", Text: title},
-		n.colorize(fmt.Sprintf("\n%d. %s", scenario, title), bold)+"\n"+n.colorize("   "+why, dim))
+		n.colorize(fmt.Sprintf("\n%d. %s", scenario, title), bold)+"\n"+n.colorize("   "+strings.Join(why, "\n   "), dim))
 }
 
 // announce prints one event. node may be empty, and token may be zero.
 func (n *narrator) announce(event, node string, token uint64, format string, args ...any) {
-	n.flushWriteCount()
+	if !slices.Contains(sqlWorkerIDs, node) { // the count of the cluster's writes would interrupt the events on SQL
+		n.flushWriteCount()
+	}
 	n.printEvent(outputEvent{Event: event, Node: node, Token: token, Text: fmt.Sprintf(format, args...)})
 }
 
@@ -111,7 +114,7 @@ func (n *narrator) printEvent(l outputEvent) {
 		n.colorize(fmt.Sprintf("%4s", l.Node), nodeColors[l.Node]), token, n.colorize(l.Text, eventColors[l.Event])))
 }
 
-// countWrite counts an accepted write. The count is printed before the next event.
+// countWrite counts an accepted write. The count is printed before the cluster's next event.
 func (n *narrator) countWrite(node string, token uint64) {
 	if n.pendingWrites.Node != node || n.pendingWrites.Token != token {
 		n.flushWriteCount()
@@ -142,9 +145,9 @@ func (n *narrator) printChecks(checks []checkResult) {
 	if !passed {
 		text, color = "A GUARANTEE WAS VIOLATED.", red
 	}
-	width := 0
+	nameWidth, width := 0, 0
 	for _, c := range checks {
-		width = max(width, len(c.Description))
+		nameWidth, width = max(nameWidth, len(c.Guarantee)), max(width, len(c.Description))
 	}
 	var all strings.Builder
 	all.WriteString(n.colorize("\nChecks", bold) + n.colorize(" (docs/design/overview.md defines the numbered guarantees)", dim) + "\n")
@@ -153,7 +156,7 @@ func (n *narrator) printChecks(checks []checkResult) {
 		if !c.Passed {
 			mark = n.colorize("FAIL", "1;"+red)
 		}
-		fmt.Fprintf(&all, "  %s  %-3s  %-*s  %s\n", mark, c.Guarantee, width, c.Description, n.colorize(c.Evidence, dim))
+		fmt.Fprintf(&all, "  %s  %-*s  %-*s  %s\n", mark, nameWidth, c.Guarantee, width, c.Description, n.colorize(c.Evidence, dim))
 	}
 	n.printLine(outputEvent{Event: "verdict", Checks: checks, Held: &passed, Text: text}, all.String()+"\n"+n.colorize(text, "1;"+color))
 }

@@ -21,6 +21,9 @@ type process struct {
 	log    strings.Builder // may be read only after the child has exited
 	killed bool            // the demo killed it on purpose
 	state  report          // the last reportState of its node
+
+	exited     bool // the director has handled its reportExited
+	rolledBack bool // it started from a backup of its data directory
 }
 
 // childReport is a report together with its sender.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -27,7 +26,7 @@ func (d *director) startAll(ctx context.Context) error {
 		}
 	}
 	for _, id := range sqlWorkerIDs {
-		if err := d.launch(d.sqlGroup, childConfig{ID: id, Table: filepath.Join(d.dir, "leases.db")}, nil); err != nil {
+		if err := d.launch(d.sqlGroup, childConfig{ID: id, Table: d.databaseFile()}, nil); err != nil {
 			return err
 		}
 	}
@@ -46,15 +45,14 @@ func (d *director) waitUntilStable(ctx context.Context) error {
 // runCrash kills the leader while it holds the lease.
 func (d *director) runCrash(ctx context.Context) error {
 	d.narrator.printHeading(1, "Crash: the leader is killed while it holds the lease",
-		"SIGKILL ends the node and its worker. The lease is not released, so it has to expire.")
+		"SIGKILL ends the node and its worker. The lease is not released, so it has to expire.",
+		"The demo keeps the dead node's port open, so the others need a second of silence to detect the crash.",
+		"Normally the port refuses connections, and a new leader serves after about 45 ms.")
 	before, err := d.prepareScenario(ctx, true)
 	if err != nil {
 		return err
 	}
-	victim := d.clusterGroup.members[before.node]
-	victim.killed = true
-	d.pageProxy.markUnavailable(before.node)
-	victim.kill()
+	d.killNode(before.node)
 	d.narrator.announce("killed", before.node, before.token, "killed just after a renewal")
 	if err := d.waitForTakeover(ctx, d.clusterGroup, "crash", "the lease", before); err != nil {
 		return err
@@ -114,7 +112,7 @@ func (d *director) runFreeze(ctx context.Context) error {
 	if err := d.resumeHolder(ctx, d.sqlGroup, onTable); err != nil {
 		return err
 	}
-	d.narrator.announce("same", onTable.node, onTable.token, "same result with SQL: with any store, only the fencing token stops a stale write")
+	d.narrator.announce("same", onTable.node, onTable.token, "a freeze affects both stores alike: only the fencing token stops a stale write")
 	d.sqlGroup.printEvents = false
 	return d.runFor(ctx, eventPause)
 }
