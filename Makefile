@@ -3,13 +3,15 @@
 FUZZTIME ?= 30s
 RUNS ?= 1000
 
+## Everyday work
+
 all: check test ## the default: the static checks and the quick tests
 
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-18s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^## / { print gap substr($$0, 4); gap = "\n" } /^[a-z-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' Makefile
 
-generate: ## protobuf code from proto/
-	tools/generate
+demo: ## three nodes on loopback, crashed, frozen, cut off and rolled back, beside the SQL store
+	go run ./cmd/raftlease demo --once
 
 check: ## formatting, vet, staticcheck, generated code, modules, the CI workflow, wording
 	tools/check
@@ -23,29 +25,62 @@ test-jobs: ## package jobs, its rules, their search and the model; needs only Go
 test-all: ## every test of every module, with the race detector
 	tools/test-all
 
+generate: ## protobuf code from proto/
+	tools/generate
+
+## Performance
+
 bench: ## the benchmarks of the library and the command
 	go test -run '^$$' -bench . -benchmem ./... ./cmd/raftlease/...
 
 compare: ## the same load on raftlease, etcd, NATS, Redis and others, and scheduled jobs beside River; ARGS=-h lists the flags
 	go -C bench/compare run -tags peers . $(ARGS)
 
-demo: ## three nodes on loopback, crashed, frozen and cut off
-	go run ./cmd/raftlease demo --once
+## Simulations and searches
+
+sim: ## RUNS simulated clusters under faults, from a random seed
+	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
+
+SEED ?= 1
+replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
+	go -C tools run ./replay -seed $(SEED) -runs $(RUNS)
+
+year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
+	go test ./test/membership -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
+
+model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
+	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
+
+job-search: ## every order of events on the rules of jobs with three disturbances, random walks with more, and 500 tenants against a ledger; needs about 12 GB
+	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=3
+	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -run TestWalks -walks.count=200000
+	go test ./jobs -count=1 -timeout 1h -run TestLedger -ledger.seeds=500
+
+mutants: ## each rule of docs/design/overview.md left out in turn; simulated clusters or a test have to notice
+	go -C tools run ./mutants
 
 fuzz: ## every fuzz target there is, FUZZTIME each
 	tools/fuzz $(FUZZTIME)
 
+## Real processes under faults
+
 chaos: ## RUNS faults of real processes, one after another
 	go test ./test/cluster -run TestProcesses_Chaos -timeout 4h -v -chaos.rounds=$(RUNS)
+
+drills: ## RUNS clusters lost under load and restored from a backup, and as many recovered from one disk
+	go test ./test/cluster -run TestDrill -timeout 4h -v -drill.runs=$(RUNS)
+
+STEPS ?= 100
+operations: ## real processes through STEPS ordinary operations in any order, from a random seed
+	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0 -operations.outages
 
 busy: ## three replicas whose jobs use all CPU, for 5 minutes in each of four ways; as root for the quota
 	go test ./test/busy -v -count=1 -timeout 1h -busy.for=5m
 
-kubernetes: ## the manifests and examples/orders on a real control plane, as root, with the programs in test/kubernetes/doc.go; about 5 minutes
-	go test ./test/kubernetes -v -count=1 -timeout 30m -lab
+hostile: ## floods at full size against three local nodes; renewal p99 must stay under 500 ms
+	go test ./test/hostile -timeout 1h -v -hostile.full
 
-kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
-	go test ./test/kubernetes -v -count=1 -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6
+## Rehearsals with PostgreSQL
 
 move: ## three replicas move from PostgreSQL to Raft and back, beside a forgotten one of be943853; about 2 minutes
 	go test ./test/external/move -v -count=1 -move
@@ -63,57 +98,36 @@ fullsize: ## TENANTS cron jobs on three processes without disks, through a rollo
 stops: ## 200 orderly stops of real processes without disks, in ten services at once; needs PostgreSQL
 	go test ./test/external/stop -v -count=1 -timeout 1h -parallel 10 -stop.services=10 -stop.rounds=20
 
+## Kubernetes
+
+kubernetes: ## the manifests and examples/orders on a real control plane, as root, with the programs in test/kubernetes/doc.go; about 5 minutes
+	go test ./test/kubernetes -v -count=1 -timeout 30m -lab
+
+kubernetes-jobs: ## deployments of examples/orders during a run, on a real control plane, as root; 5 to 8 minutes
+	go test ./test/kubernetes -v -count=1 -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6
+
 OPERATIONS ?= 200
 kubernetes-random: ## OPERATIONS random operations on a real control plane, as root
 	go test ./test/kubernetes -v -count=1 -timeout 3h -lab -run TestRandom -lab.operations=$(OPERATIONS)
 
-hostile: ## floods at full size against three local nodes; renewal p99 must stay under 500 ms
-	go test ./test/hostile -timeout 1h -v -hostile.full
+## Releases
 
-vuln: ## known vulnerabilities in the dependencies; needs access to vuln.go.dev
-	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./... ./cmd/raftlease/... $(patsubst %,./%/...,$(wildcard integration/*))
-
-drills: ## RUNS clusters lost under load and restored from a backup, and as many recovered from one disk
-	go test ./test/cluster -run TestDrill -timeout 4h -v -drill.runs=$(RUNS)
-
-mutants: ## each rule of docs/design/overview.md left out in turn; simulated clusters or a test have to notice
-	go -C tools run ./mutants
-
-sim: ## RUNS simulated clusters under faults, from a random seed
-	go test ./test/cluster -run TestSimulation -timeout 2h -v -sim.runs=$(RUNS)
+compat: ## the API, and upgrades of running clusters, against the released commits
+	tools/check-compat all
 
 RELEASES ?= 78220772
 regressions: ## failover in 500 fresh network scenarios against the latest release, and jobs under faults in a burst against RELEASES; needs PostgreSQL
 	go -C tools run ./regressions
 	go test ./test/external/burst -v -count=1 -timeout 40m -burst.releases=$(RELEASES)
 
-year: ## RUNS services of each kind through restarts, updates and moves in any order, from a random seed
-	go test ./test/membership -run 'TestYear$$' -timeout 6h -v -year.runs=$(RUNS) -year.seed=0
-
-STEPS ?= 100
-operations: ## real processes through STEPS ordinary operations in any order, from a random seed
-	go test ./test/cluster -run 'TestBinary/operations' -timeout 4h -v -operations.steps=$(STEPS) -operations.seed=0 -operations.outages
-
-SEED ?= 1
-replay: ## RUNS simulated clusters from SEED on, on a deterministic runtime
-	go -C tools run ./replay -seed $(SEED) -runs $(RUNS)
-
-model: ## the models of leases (with spin) and of membership, also within wider bounds; prints what each mutant does
-	go test ./spec/... -v -count=1 -timeout=20m -spec.wide
-
-job-search: ## every order of events on the rules of jobs with three disturbances, random walks with more, and 500 tenants against a ledger; needs about 12 GB
-	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -parallel 2 -run TestSearch -search.disturbances=3
-	go test ./internal/jobstate/jobrules -v -count=1 -timeout 1h -run TestWalks -walks.count=200000
-	go test ./jobs -count=1 -timeout 1h -run TestLedger -ledger.seeds=500
-
-release: ## the command for all systems, with checksums and SBOM, in dist/
-	tools/release
-
-pin: ## for maintainers, on main: make the installable modules require this commit's library, and commit; VERSION=v0.2.0 also tags a release
-	tools/pin $(VERSION)
-
-compat: ## the API, and upgrades of running clusters, against the released commits
-	tools/check-compat all
+vuln: ## known vulnerabilities in the dependencies; needs access to vuln.go.dev
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./... ./cmd/raftlease/... $(patsubst %,./%/...,$(wildcard integration/*))
 
 install-check: ## install HEAD from a git URL, a tag and a release archive, and run a job with each
 	tools/check-install
+
+pin: ## for maintainers, on main: make the nested modules require this commit's library, and commit; VERSION=v0.2.0 also tags a release
+	tools/pin $(VERSION)
+
+release: ## the command for all systems, with checksums and SBOM, in dist/
+	tools/release
