@@ -98,11 +98,11 @@ func TestJobsPage_BehindAProxy(t *testing.T) {
 		}
 		page.ServeHTTP(w, r)
 	}))
-	const secure, plain, done = "https://admin:secret@%s/jobs", "http://%s/admin/jobs", "A run is requested."
+	const secure, plain, done = "https://admin:secret@%s/jobs/", "http://%s/admin/jobs", "A run is requested."
 	strict := withPolicy("default-src 'self'")
 	for _, c := range []struct{ name, program, site, upstream, url, want string }{
 		{"nginx", "nginx", readSetup(t, "nginx"), command, secure, done},
-		{"caddy", "caddy", readSetup(t, "caddyfile"), command, secure, done},
+		{"caddy", "caddy", readSetup(t, "caddyfile"), command, strings.TrimSuffix(secure, "/"), done}, // nginx adds the slash by itself
 		{"plain-caddy", "caddy", "http://ops.example.com:443 {\nreverse_proxy 127.0.0.1:7490\n}\n", service, plain, done},
 		{"policy", "nginx", strict, service, plain, done},
 		{"dropped-port", "nginx", strings.Replace(strict, "$http_host", "$host", 1), service, plain, "pass on Host with its port"},
