@@ -43,7 +43,7 @@ type Anchor struct {
 }
 
 // NewAnchor returns an Anchor for the current time. Its clock also counts time during which the
-// machine is suspended.
+// machine is suspended, and on Linux a time daemon cannot slow it.
 //
 // It is for store authors.
 func NewAnchor() Anchor { return AnchorOn(clock.System()) }

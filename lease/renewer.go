@@ -113,10 +113,10 @@ func (r *renewer) wake() {
 }
 
 // setTimer sets the timer to fire when only renewAt remains of the grant. left is the time that remains now. If renewAt
-// is 0, the timer fires at the deadline. The caller holds r.mu.
+// is 0, the timer approaches the deadline in steps, because a slewed timer would overshoot it. The caller holds r.mu.
 func (r *renewer) setTimer(left, renewAt time.Duration) {
 	r.renewAtRemaining = max(renewAt, 0)
-	r.timer.Reset(left - r.renewAtRemaining)
+	r.timer.Reset(min(left-r.renewAtRemaining, clock.TimerDelay(left)))
 }
 
 // scheduleNext schedules the next renewal after a successful one. It uses the store's shared schedule if there is one,
@@ -129,7 +129,7 @@ func (r *renewer) scheduleNext(left time.Duration) {
 		return
 	}
 	r.renewAtRemaining = renewAt
-	r.timer.Reset(left)
+	r.timer.Reset(clock.TimerDelay(left))
 	r.starter.Schedule.After(wait, r.renewIfDue)
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -265,4 +266,37 @@ func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
 			t.Errorf("%d renewals, want one for each fifth of the TTL that they hung", got)
 		}
 	})
+}
+
+// slowedClock is the clock of a machine whose time daemon slows it by a tenth. Virtual time is the slowed time, so
+// that timers are slow too, and Raw is the true time.
+type slowedClock struct{ start time.Time }
+
+func (c slowedClock) Now() clock.Reading {
+	d := time.Since(c.start)
+	return clock.Reading{Boot: d, Wall: d, Raw: d * 10 / 9}
+}
+
+// G4, rule 33: Done closes at the deadline although all timers are slow, and nothing calls Check or Err.
+func TestRun_SlewedTimers(t *testing.T) {
+	for _, renew := range []interceptor{hangCall, failCall} {
+		for length := time.Second; length < time.Hour; length *= 3 {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+				c := slowedClock{time.Now()}
+				s.onRenew = renew
+				s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+					g, err := call(ctx)
+					return lease.AnchorOn(c).Grant(g.Name, g.Owner, g.Token, g.TTL, 0), err
+				}
+				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: length}, func(ctx context.Context, _ lease.Grant) error {
+					<-ctx.Done()
+					if late := c.Now().Raw - lease.Shorter(length); late < 0 || late > 200*time.Microsecond {
+						t.Errorf("TTL %v: stopped %v after the deadline", length, late)
+					}
+					return nil
+				})
+				assertLost(t, err, lease.ReasonExpired)
+			})
+		}
+	}
 }

@@ -37,15 +37,15 @@ func TestReading_Since(t *testing.T) {
 }
 
 // A holder's clock may run fast, never slow.
-func TestReading_SinceIsNeverLessThanEitherClock(t *testing.T) {
+func TestReading_SinceIsNeverLessThanAnyClock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := rapid.Int64Range(0, math.MaxInt64/2)
 		draw := func(what string) Reading {
-			return Reading{Boot: time.Duration(d.Draw(t, what+" boot")), Wall: time.Duration(d.Draw(t, what+" wall"))}
+			return Reading{Boot: time.Duration(d.Draw(t, what+" boot")), Wall: time.Duration(d.Draw(t, what+" wall")), Raw: time.Duration(d.Draw(t, what+" raw"))}
 		}
 		a, b := draw("earlier"), draw("later")
 		got := b.Since(a)
-		if got < 0 || got < b.Boot-a.Boot || got < b.Wall-a.Wall {
+		if got < 0 || got < b.Boot-a.Boot || got < b.Wall-a.Wall || got < b.Raw-a.Raw {
 			t.Errorf("%v from %+v to %+v", got, a, b)
 		}
 	})
@@ -91,6 +91,23 @@ func TestSystem_InVirtualTime(t *testing.T) {
 	})
 }
 
+// Rule 31: the holder counts time that only the raw clock has seen. A reading in a bubble must not disturb that.
+func TestSystem_CountsWhatWasSlewedAway(t *testing.T) {
+	var slewedAway time.Duration
+	meter := &leadMeter{monotonic: systemLead.monotonic, raw: func() (time.Duration, bool) { return systemLead.monotonic() + slewedAway, true }}
+	first := readSystem(meter)
+	synctest.Test(t, func(*testing.T) {
+		time.Sleep(100 * 365 * 24 * time.Hour)
+		readSystem(meter)
+	})
+	slewedAway = time.Hour
+	for start := time.Now(); time.Since(start) < rawReadInterval; {
+	}
+	if got := readSystem(meter).Since(first); got.Round(time.Hour) != time.Hour {
+		t.Errorf("%v passed, want about 1h", got)
+	}
+}
+
 func TestMonotonic(t *testing.T) {
 	now := Monotonic()
 	before := now()
@@ -119,4 +136,10 @@ func TestMonotonic_InVirtualTime(t *testing.T) {
 			t.Errorf("the other clock says %v, want 1m", got)
 		}
 	})
+}
+
+func BenchmarkSystem(b *testing.B) {
+	for b.Loop() {
+		System().Now()
+	}
 }

@@ -1,13 +1,18 @@
 // Package clock provides the two clocks that time a lease. The leader's clock must never run fast,
 // and the holder's must never run slow, so that the holder's deadline always comes first.
 //
-// [Granter] is the leader's clock. It is Go's monotonic clock (CLOCK_MONOTONIC on Linux), which
-// stops while the machine is suspended. That only makes leases longer.
+// A time daemon corrects an offset by slewing: it changes the rate of the machine's clocks and
+// timers, in the case of chrony by up to a twelfth. Only the raw clock, CLOCK_MONOTONIC_RAW, is
+// exempt. Nothing corrects the errors of that clock, so it is used only in addition to the others.
 //
-// [Holder] is the holder's clock. It measures elapsed time on both CLOCK_BOOTTIME, which includes a
-// suspend, and the wall clock, and uses the larger result. A forward jump of the wall clock can
-// therefore cost a lease, and a backward jump has no effect. Systems other than Linux use Go's
-// monotonic clock in place of CLOCK_BOOTTIME.
+// [Granter] is the leader's clock. It follows the slower of Go's monotonic clock and the raw clock.
+// Both stop while the machine is suspended, which only makes leases longer.
+//
+// [Holder] is the holder's clock. It measures elapsed time on CLOCK_BOOTTIME, which includes a
+// suspend, on the wall clock and on the raw clock, and uses the largest result. A forward jump of the
+// wall clock can therefore cost a lease, and a backward jump has no effect.
+//
+// Systems other than Linux use no raw clock, and Go's monotonic clock in place of CLOCK_BOOTTIME.
 //
 // Neither clock detects the pause of a whole virtual machine, which can stop all its clocks.
 package clock
@@ -19,11 +24,12 @@ import "time"
 type Reading struct {
 	Boot time.Duration // time since a fixed moment before the process started; includes suspends if the system supports that
 	Wall time.Duration // time since the Unix epoch
+	Raw  time.Duration // the raw clock plus the length of all suspends; zero if there is no raw clock
 }
 
-// Since returns the time from earlier to r on whichever of the two clocks has advanced more. It is never negative.
+// Since returns the time from earlier to r on whichever clock has advanced most. It is never negative.
 func (r Reading) Since(earlier Reading) time.Duration {
-	return max(r.Boot-earlier.Boot, r.Wall-earlier.Wall, 0)
+	return max(r.Boot-earlier.Boot, r.Wall-earlier.Wall, r.Raw-earlier.Raw, 0)
 }
 
 // Holder is a holder's clock: it may run fast, but never slow. Implementations are safe for concurrent use.
@@ -35,6 +41,23 @@ func System() Holder { return system{} }
 
 type system struct{}
 
-func (system) Now() Reading {
-	return Reading{Boot: boottime(), Wall: time.Duration(time.Now().UnixNano())}
+var (
+	processStart = time.Now()
+	systemLead   = leadMeter{monotonic: func() time.Duration { return time.Since(processStart) }, raw: rawTime}
+)
+
+func (system) Now() Reading { return readSystem(&systemLead) }
+
+// readSystem reads the machine's clocks. The boot clock is slewed exactly as the monotonic clock is, so without the lead
+// it is a raw clock that counts suspends (rule 31).
+func readSystem(meter *leadMeter) Reading {
+	boot, now := boottime(), time.Now()
+	r := Reading{Boot: boot, Wall: time.Duration(now.UnixNano())}
+	if inBubble(now) {
+		return r
+	}
+	if l := meter.measure(now.Sub(processStart)); l != nil {
+		r.Raw = boot - l.low
+	}
+	return r
 }

@@ -7,5 +7,14 @@ import "time"
 // either of these signs, so it also returns true on a machine whose date was never set.
 func Virtual() bool {
 	now := time.Now()
-	return now == now.Round(0) || now.Year() < 2025 // == compares the monotonic reading, which Round strips
+	return inBubble(now) || now.Year() < 2025
 }
+
+// inBubble reports whether now, a result of time.Now, comes from a bubble. Unlike Virtual it ignores the date, because
+// a machine with a wrong date is the most likely to have its clock slewed.
+func inBubble(now time.Time) bool {
+	return now == now.Round(0) // == compares the monotonic reading, which Round strips
+}
+
+// playgroundYear is when the virtual time of the Go playground begins. The examples on a package's page run there.
+const playgroundYear = 2009

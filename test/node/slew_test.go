@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/transport/memnet"
+)
+
+// slewedClock is a machine's clock with the given rate errors. Virtual time is the true time.
+type slewedClock struct {
+	start          time.Time
+	slew, rawError float64
+}
+
+func (c slewedClock) Now() clock.Reading {
+	elapsed := float64(time.Since(c.start))
+	slewed := time.Duration(elapsed * (1 + c.slew))
+	return clock.Reading{Boot: slewed, Wall: slewed, Raw: time.Duration(elapsed * (1 + c.rawError))}
+}
+
+func (c slewedClock) granter() clock.Granter {
+	return clock.Slower(func() time.Duration { return c.Now().Boot }, func() (time.Duration, bool) { return c.Now().Raw, true })
+}
+
+// G3, rules 31 and 32: a holder that is cut off stops before the next grant while chrony slews its clock or the leader's,
+// and also if the raw clocks are wrong instead.
+func TestSlewedClock_MakesNoSecondHolder(t *testing.T) {
+	const twelfth = 1.0 / 12
+	for i, clocks := range []map[string]slewedClock{ // a leads, and b holds the lease
+		{"b": {slew: -twelfth}},
+		{"a": {slew: twelfth}},
+		{"a": {slew: -twelfth}, "b": {slew: twelfth}},
+		{"a": {rawError: 1}, "b": {rawError: -1}},
+	} {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+				for _, id := range nodetest.ABC {
+					on, own := c.Host(c.Config(id)), clocks[id]
+					own.start = time.Now()
+					on.Holder, on.Granter = own, own.granter()
+					n, err := raftlease.OpenOn(c.Config(id), on)
+					if err != nil {
+						t.Fatal(err)
+					}
+					c.Nodes[id] = n
+				}
+				c.Ready()
+				if c.Leader().ID() != "a" {
+					if _, err := c.Leader().Transfer(t.Context(), "a"); err != nil {
+						t.Fatal(err)
+					}
+				}
+				job := lease.Job{Name: "poller", Logger: slog.New(slog.DiscardHandler)}
+				granted := false
+				err := lease.Run(t.Context(), c.Nodes["b"], job, func(ctx context.Context, _ lease.Grant) error {
+					time.Sleep(20 * time.Second)
+					if ctx.Err() != nil {
+						return context.Cause(ctx)
+					}
+					for _, id := range []string{"a", "c"} {
+						c.Network.SetLink(id, "b", memnet.Link{Cut: true})
+						c.Network.SetLink("b", id, memnet.Link{Cut: true})
+					}
+					_, err := c.Nodes["c"].AcquireWait(t.Context(), job.Name, "next", time.Minute)
+					granted = err == nil
+					select {
+					case <-ctx.Done():
+					default:
+						t.Error("the job still runs beside the next holder")
+					}
+					return err
+				})
+				if !granted {
+					t.Errorf("the lease did not last until the cut, or did not move after it: %v", err)
+				}
+			})
+		})
+	}
+}
