@@ -57,7 +57,14 @@ func (p *Program) armKillTimer(g lease.Grant, job supervisedProgram) {
 
 // killTimerDelay returns the delay after which the kill timer should fire. It leaves the last quarter of the margin for
 // the front process to kill the program, because the front process may be slow.
-func (p *Program) killTimerDelay(g lease.Grant) time.Duration { return g.Remaining() + p.Margin*3/4 }
+//
+// chrony can slow the kernel's timers by a twelfth, and a frozen process cannot correct its timer. A long delay is
+// therefore shortened so that an eighth of the margin is left even then (rule 33). The margin is at least a tenth of the
+// TTL, so a timer at the normal rate still spares a process that resumes before its grant ends.
+func (p *Program) killTimerDelay(g lease.Grant) time.Duration {
+	left := g.Remaining()
+	return min(left+p.Margin*3/4, (left+p.Margin*7/8)/12*11)
+}
 
 // stop sends SIGTERM, and SIGKILL after the grace period. If the grant ends, it sends SIGKILL before the
 // deadline even if the grace period has not passed.

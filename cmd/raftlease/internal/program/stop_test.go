@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 	_ "github.com/raftlease/raftlease/test/bubble"
@@ -93,6 +94,28 @@ func TestProgram_StopsBeforeTheDeadline(t *testing.T) {
 						}
 					})
 				})
+			}
+		}
+	}
+}
+
+// stoppedClock is a holder's clock on which no time passes.
+type stoppedClock struct{}
+
+func (stoppedClock) Now() clock.Reading { return clock.Reading{} }
+
+// G4, rule 33: whenever the keeper freezes, its kill timer fires before the lease expires, even if chrony slows it. At
+// the normal rate, it does not fire while the grant is valid.
+func TestProgram_KillTimerAllowsForSlew(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, 15 * time.Second, 24 * time.Hour} {
+		for _, grace := range []time.Duration{0, 2 * time.Second, ttl} {
+			p := &Program{Margin: MarginFor(ttl, grace)}
+			for left := ttl; left > p.Margin; left -= ttl / 20 {
+				g := lease.AnchorOn(stoppedClock{}).Grant("job", "a", 1, left, 0).WithMargin(p.Margin)
+				delay := p.killTimerDelay(g)
+				if slowed := delay * 12 / 11; delay <= g.Remaining() || slowed > left-p.Margin/8 {
+					t.Errorf("%v left with a margin of %v: the timer fires after %v, or %v if slowed", left, p.Margin, delay, slowed)
+				}
 			}
 		}
 	}
