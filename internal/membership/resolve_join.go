@@ -18,7 +18,7 @@ func (rs *clusterResolver) resolveFromJoinAddress(ctx context.Context, id raftst
 	}
 	switch resp, ok := responses[addr]; {
 	case !ok:
-		rs.waitStatus.set(fmt.Sprintf("no other node answers at the join address %s", addr))
+		rs.waitStatus.setWaitingFor("no other node answers at the join address "+addr, []string{addr})
 	case resp.Cluster == "" || resp.Joining:
 		rs.waitStatus.set(fmt.Sprintf("node %q at the join address %s is not a cluster member yet", resp.From.Node, addr))
 	case resp.From.Place != "":

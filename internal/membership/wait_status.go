@@ -2,15 +2,14 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // listenAdvice is the remedy for a node that advertises an address which its peers cannot reach.
@@ -27,14 +26,17 @@ type waitStatus struct {
 	adviceThrottle throttle
 	lastAdvice     string    // the most recent advice from the registry
 	unadmitted     condition // set while a leader responds, but has not added this node
+	lastWarning    string    // the latest warning about unreachable addresses
+	warnedAt       time.Time
 
-	mu           sync.Mutex
-	reason       string            // "" while the node waits for nothing
-	authFailures map[string]string // by address, why authentication with the node there failed
+	mu            sync.Mutex
+	reason        string               // "" while the node waits for nothing
+	authFailures  map[string]string    // by address, why authentication with the node there failed
+	probeFailures map[string]condition // by the address of a founder or the join address, why it is unreachable
 }
 
 func newWaitStatus(cfg *Config) *waitStatus {
-	return &waitStatus{cfg: cfg, authFailures: map[string]string{}}
+	return &waitStatus{cfg: cfg, authFailures: map[string]string{}, probeFailures: map[string]condition{}}
 }
 
 func (w *waitStatus) currentReason() string {
@@ -43,15 +45,21 @@ func (w *waitStatus) currentReason() string {
 	return w.reason
 }
 
-// set records why the node waits, with any authentication failures appended. It logs the reason if it has changed.
-func (w *waitStatus) set(reason string) {
+// storeReason records why the node waits, with any authentication failures appended, and returns that text.
+func (w *waitStatus) storeReason(reason string) (stored string, changed bool) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, addr := range slices.Sorted(maps.Keys(w.authFailures)) {
 		reason += fmt.Sprintf("; authentication with the node at %s failed: %s", addr, w.authFailures[addr])
 	}
-	changed := w.reason != reason
+	changed = w.reason != reason
 	w.reason = reason
-	w.mu.Unlock()
+	return reason, changed
+}
+
+// set records why the node waits, and logs the reason if it has changed.
+func (w *waitStatus) set(reason string) {
+	reason, changed := w.storeReason(reason)
 	switch {
 	case !changed:
 	case strings.Contains(reason, goneCommand): // the wait may not end without an operator
@@ -65,17 +73,6 @@ func (w *waitStatus) clear() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reason = ""
-}
-
-// recordAuthResult records whether err, the result of a probe to addr, is an authentication failure.
-func (w *waitStatus) recordAuthResult(addr string, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if denied, ok := errors.AsType[*secure.DeniedError](err); ok {
-		w.authFailures[addr] = denied.Reason
-	} else {
-		delete(w.authFailures, addr)
-	}
 }
 
 // setNoMajority records which voters the node waits for, and how an operator can end the wait.

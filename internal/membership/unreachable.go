@@ -1,0 +1,74 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/transport/secure"
+)
+
+// unreachableWarningPause is the shortest time between two warnings about unreachable addresses. The text of a network
+// error can differ at every attempt.
+const unreachableWarningPause = time.Minute
+
+// recordProbeResult records err, the result of a probe to addr.
+func (w *waitStatus) recordProbeResult(addr string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.authFailures, addr)
+	if denied, ok := errors.AsType[*secure.DeniedError](err); ok {
+		w.authFailures[addr], err = denied.Reason, nil // the node there is reachable
+	}
+	if addr == w.cfg.Join || slices.Contains(w.cfg.Cluster.Founders(), addr) {
+		failure := w.probeFailures[addr]
+		failure.observe(err)
+		w.probeFailures[addr] = failure
+	}
+}
+
+// setWaitingFor is like set, for a node that waits for the founders or the join address in addresses. Nodes seldom
+// start at the same moment, so it warns only of an address that has been unreachable for silenceLimit. The reason then
+// includes the error and the remedy.
+func (w *waitStatus) setWaitingFor(reason string, addresses []string) {
+	failures := w.describeUnreachable(addresses)
+	if failures == "" {
+		w.set(reason)
+		return
+	}
+	reason, _ = w.storeReason(reason + "; " + failures)
+	pause := unreachableWarningPause
+	if reason == w.lastWarning {
+		pause = reminderInterval
+	}
+	if time.Since(w.warnedAt) >= pause {
+		w.lastWarning, w.warnedAt = reason, time.Now()
+		w.cfg.Logger.Warn("waiting for the cluster", "why", reason)
+	}
+}
+
+// describeUnreachable returns the errors of the addresses that have been unreachable for silenceLimit, and the remedy.
+// It returns "" if there are none.
+func (w *waitStatus) describeUnreachable(addresses []string) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var failures []string
+	anyRemote := false
+	for _, addr := range addresses {
+		if failure := w.probeFailures[addr]; failure.duration() >= silenceLimit {
+			failures = append(failures, fmt.Sprintf("%s (%v)", addr, failure.err))
+			anyRemote = anyRemote || !isLoopback(addr)
+		}
+	}
+	if len(failures) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("cannot reach %s: start the node there; if it is running, open its port in the firewall, and %s, such as %s",
+		strings.Join(failures, ", "), listenAdvice, w.cfg.withPort(""))
+	if anyRemote && isLoopback(w.cfg.Listen) {
+		text += fmt.Sprintf("; this node's own address is %s, which no other host can reach", w.cfg.Listen)
+	}
+	return text
+}
