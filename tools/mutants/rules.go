@@ -132,4 +132,13 @@ var mutants = []mutant{
 	{rule: 30, test: "TestAvailability_AfterALongLossOfLargePackets", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/consensus/raftshim/append.go", "failures.Add(1) <= maxReportedFailures", "true"),
 	}},
+	{rule: 31, faults: "slew", patches: []overlay.Patch{
+		patch("internal/base/clock/holder.go", " r.Raw-earlier.Raw,", ""),
+	}},
+	{rule: 32, faults: "slew", patches: []overlay.Patch{
+		patch("internal/base/clock/granter.go", "now-c.gained)", "now)"),
+	}},
+	{rule: 33, test: "TestRun_SlewedTimers", pkg: "lease", patches: []overlay.Patch{
+		patch("internal/base/clock/timer.go", "return left - left/8", "return left"),
+	}},
 }
