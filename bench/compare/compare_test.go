@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"encoding/xml"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/raftlease/raftlease/bench/load"
 	"github.com/raftlease/raftlease/test/servers"
@@ -28,7 +31,7 @@ func TestCompare_RunsEverySystem(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			var out strings.Builder
-			err := compare(t.Context(), []string{"-systems", s.name, "-schedulers=", "-workers=1,2", "-rounds=1", "-duration=1ms", "-out", dir}, &out, &out)
+			err := compare(t.Context(), []string{"-systems", s.name, "-contenders=", "-schedulers=", "-workers=1,2", "-rounds=1", "-duration=1ms", "-out", dir}, &out, &out)
 			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
 				t.Skip(&out)
 			}
@@ -61,7 +64,7 @@ func TestCompare_RunsEveryScheduler(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			var out strings.Builder
-			err := compare(t.Context(), []string{"-systems=", "-schedulers", s.name, "-jobs=3", "-rounds=1", "-out", t.TempDir()}, &out, &out)
+			err := compare(t.Context(), []string{"-systems=", "-contenders=", "-schedulers", s.name, "-jobs=3", "-rounds=1", "-out", t.TempDir()}, &out, &out)
 			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
 				t.Skip(&out)
 			}
@@ -70,6 +73,47 @@ func TestCompare_RunsEveryScheduler(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCompare_RunsEveryContender(t *testing.T) {
+	full := contentionLoads
+	contentionLoads = []contentionLoad{{Callers: 4, Work: time.Millisecond}, {Callers: 4, Permits: 2, Work: time.Millisecond}}
+	t.Cleanup(func() { contentionLoads = full })
+	for _, c := range contenders {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			var out strings.Builder
+			err := compare(t.Context(), []string{"-systems=", "-schedulers=", "-contenders", c.name, "-rounds=1", "-duration=1ms", "-out", t.TempDir()}, &out, &out)
+			if strings.Contains(out.String(), servers.ErrNotInstalled.Error()) && os.Getenv("CI") == "" {
+				t.Skip(&out)
+			}
+			if err != nil || !strings.Contains(out.String(), "| "+c.title+" | ") {
+				t.Errorf("error %v, want a row for the contender:\n%s", err, &out)
+			}
+		})
+	}
+}
+
+func TestContention_MeasuresASemaphore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		permits := make(chan struct{}, 2)
+		connect := func(context.Context, int, int) (withLock, error) {
+			return func(work func()) error {
+				permits <- struct{}{}
+				work()
+				<-permits
+				return nil
+			}, nil
+		}
+		l := contentionLoad{Callers: 6, Permits: 2, Work: 20 * time.Millisecond}
+		if got, err := l.measure(t.Context(), connect, time.Second); err != nil || got != (contentionResult{PerSecond: 100, LongestWait: 40}) {
+			t.Errorf("%+v, %v; want 100 grants per second and a wait of 40 ms", got, err)
+		}
+		l.Permits = 0
+		if _, err := l.measure(t.Context(), connect, time.Second); err == nil {
+			t.Error("no error for a lock with two holders")
+		}
+	})
 }
 
 func TestBurst_RejectsARepeatedRun(t *testing.T) {

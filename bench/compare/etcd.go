@@ -94,20 +94,9 @@ func startEtcd(ctx context.Context, dir string) (in instance, leader *embed.Etcd
 	if err != nil {
 		return in, nil, err
 	}
-	var founders []string
-	for i, addr := range addrs[:members] {
-		founders = append(founders, fmt.Sprintf("m%d=http://%s", i, addr))
-	}
 	all := make([]*embed.Etcd, members)
 	for i := range all {
-		peers, clients := []url.URL{{Scheme: "http", Host: addrs[i]}}, []url.URL{{Scheme: "http", Host: addrs[members+i]}}
-		c := embed.NewConfig()
-		c.Name, c.InitialCluster = fmt.Sprint("m", i), strings.Join(founders, ",")
-		c.Dir = filepath.Join(dir, c.Name)
-		c.ListenPeerUrls, c.AdvertisePeerUrls = peers, peers
-		c.ListenClientUrls, c.AdvertiseClientUrls = clients, clients
-		c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
-		all[i], err = embed.StartEtcd(c)
+		all[i], err = startEtcdMember(dir, addrs, i)
 		if err != nil {
 			return in, nil, err
 		}
@@ -119,10 +108,27 @@ func startEtcd(ctx context.Context, dir string) (in instance, leader *embed.Etcd
 			return in, nil, context.Cause(ctx)
 		}
 	}
-	leads := func(e *embed.Etcd) bool { return e.Server.Leader() == e.Server.MemberID() }
-	l, err := waitForLeader(ctx, all, leads)
-	return instance{version: "etcd " + moduleVersion("go.etcd.io/etcd/server/v3"), leads: func() bool { return leads(all[l]) }}, all[l], err
+	l, err := waitForLeader(ctx, all, etcdLeads)
+	return instance{version: "etcd " + moduleVersion("go.etcd.io/etcd/server/v3"), leads: func() bool { return etcdLeads(all[l]) }}, all[l], err
 }
+
+// startEtcdMember starts member i. addrs has the addresses for peers, and then those for clients.
+func startEtcdMember(dir string, addrs []string, i int) (*embed.Etcd, error) {
+	var founders []string
+	for i, addr := range addrs[:members] {
+		founders = append(founders, fmt.Sprintf("m%d=http://%s", i, addr))
+	}
+	peers, clients := []url.URL{{Scheme: "http", Host: addrs[i]}}, []url.URL{{Scheme: "http", Host: addrs[members+i]}}
+	c := embed.NewConfig()
+	c.Name, c.InitialCluster = fmt.Sprint("m", i), strings.Join(founders, ",")
+	c.Dir = filepath.Join(dir, c.Name)
+	c.ListenPeerUrls, c.AdvertisePeerUrls = peers, peers
+	c.ListenClientUrls, c.AdvertiseClientUrls = clients, clients
+	c.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
+	return embed.StartEtcd(c)
+}
+
+func etcdLeads(e *embed.Etcd) bool { return e.Server.Leader() == e.Server.MemberID() }
 
 // keepAlive renews an etcd lease, and returns its remaining seconds.
 type keepAlive func(ctx context.Context, id int64) (int64, error)

@@ -1,5 +1,5 @@
-// Command compare runs the workload of package load on raftlease and on other systems, and then runs scheduled jobs
-// on raftlease and on River. It writes tables, a chart and JSON.
+// Command compare runs the workload of package load on raftlease and on other systems, measures a contended lock,
+// and runs scheduled jobs on raftlease and on River. It writes tables, a chart and JSON.
 // README.md describes how each system is set up, and the limits of the comparison.
 package main
 
@@ -24,7 +24,9 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	var err error
-	if encoded := os.Getenv(turnVariable); encoded != "" {
+	if encoded := os.Getenv(memberVariable); encoded != "" {
+		err = runMember(ctx, encoded)
+	} else if encoded := os.Getenv(turnVariable); encoded != "" {
 		err = runTurn(ctx, encoded, os.Stdout)
 	} else {
 		err = compare(ctx, os.Args[1:], os.Stdout, os.Stderr)
@@ -40,6 +42,7 @@ func main() {
 type compareOptions struct {
 	systems    []system
 	workers    []int
+	contenders []contender
 	schedulers []scheduler
 	jobs       []int
 	firstRun   bool
@@ -54,6 +57,7 @@ func parseOptions(args []string) (compareOptions, error) {
 	flags := flag.NewFlagSet("compare", flag.ExitOnError)
 	names := flags.String("systems", systemNames(), "the systems whose locks are measured; empty for none")
 	workers := flags.String("workers", "1,16,256", "the numbers of workers")
+	contenderList := flags.String("contenders", contenderNames(), "the systems whose contended lock is measured; empty for none")
 	schedulerList := flags.String("schedulers", schedulerNames, "the systems whose scheduled jobs are measured; empty for none")
 	jobs := flags.String("jobs", "1000,5000", "the numbers of scheduled jobs")
 	flags.BoolVar(&p.firstRun, "first-run", false, "measure the first run of new scheduled jobs, whose records have no history")
@@ -73,12 +77,16 @@ func parseOptions(args []string) (compareOptions, error) {
 		s, err := findSystem(name)
 		p.systems, problems = append(p.systems, s), append(problems, err)
 	}
+	for name := range strings.FieldsFuncSeq(*contenderList, isComma) {
+		c, err := findContender(name)
+		p.contenders, problems = append(p.contenders, c), append(problems, err)
+	}
 	for name := range strings.FieldsFuncSeq(*schedulerList, isComma) {
 		s, err := findScheduler(name)
 		p.schedulers, problems = append(p.schedulers, s), append(problems, err)
 	}
-	if len(p.systems)+len(p.schedulers) == 0 {
-		problems = append(problems, errors.New("-systems and -schedulers are both empty: want something to measure"))
+	if len(p.systems)+len(p.contenders)+len(p.schedulers) == 0 {
+		problems = append(problems, errors.New("-systems, -contenders and -schedulers are all empty: want something to measure"))
 	}
 	parseCounts := func(flag, list string) (counts []int) {
 		for text := range strings.SplitSeq(list, ",") {
@@ -108,11 +116,11 @@ func compare(ctx context.Context, args []string, out, progress io.Writer) error 
 	if err != nil {
 		return err
 	}
-	errs := slices.Concat(compareLocks(ctx, p, &r, progress), compareJobs(ctx, p, &r, progress))
+	errs := slices.Concat(compareLocks(ctx, p, &r, progress), compareContention(ctx, p, &r, progress), compareJobs(ctx, p, &r, progress))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if len(r.Systems)+len(r.Schedulers) > 0 {
+	if len(r.Systems)+len(r.Contenders)+len(r.Schedulers) > 0 {
 		fmt.Fprint(out, r.table())
 		errs = append(errs, r.write(p.out))
 	}
@@ -139,6 +147,34 @@ func compareLocks(ctx context.Context, p compareOptions, r *report, progress io.
 		}
 	}
 	r.Systems = slices.DeleteFunc(r.Systems, func(s systemResults) bool { return len(s.Rounds) < p.rounds })
+	return errs
+}
+
+// compareContention measures p.contenders, and adds to r those that do not fail. It measures for three times
+// p.duration, because 300 callers can take a second for one turn each.
+func compareContention(ctx context.Context, p compareOptions, r *report, progress io.Writer) []error {
+	errs, rounds := make([]error, len(p.contenders)), make([][][]contentionResult, len(p.contenders))
+	for round := range p.rounds {
+		for n := range p.contenders {
+			i := (n + round) % len(p.contenders)
+			if errs[i] != nil {
+				continue
+			}
+			name := p.contenders[i].name
+			o, err := turn{System: name, Loads: contentionLoads, Duration: 3 * p.duration}.spawn(ctx, progress)
+			if err != nil {
+				errs[i] = fmt.Errorf("the contended lock of %s is left out: %w", name, err)
+				continue
+			}
+			rounds[i] = append(rounds[i], o.Contention)
+			fmt.Fprintf(progress, "round %d of %d  %-14s%v\n", round+1, p.rounds, name, o)
+		}
+	}
+	for i, c := range p.contenders {
+		if errs[i] == nil {
+			r.Contenders = append(r.Contenders, contenderResults{c.title, c.name, rounds[i]})
+		}
+	}
 	return errs
 }
 

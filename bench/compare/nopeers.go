@@ -4,3 +4,5 @@ package main
 
 // etcd and NATS take minutes to compile and analyze, so the routine checks leave them out.
 var etcdSystems, natsSystems []system
+
+var etcdContenders []contender

@@ -46,12 +46,8 @@ func openNodes(ctx context.Context, dir string, logStore raftlease.LogStore) (no
 		return nil, 0, err
 	}
 	nodes = make([]*raftlease.Node, members)
-	for i, addr := range addrs {
-		id := fmt.Sprint("m", i)
-		nodes[i], err = raftlease.Open(raftlease.Config{
-			ID: id, Dir: filepath.Join(dir, id), Listen: addr, Cluster: raftlease.Founders(addrs...),
-			LogStore: logStore, Logger: slog.New(slog.DiscardHandler),
-		})
+	for i := range addrs {
+		nodes[i], err = openNode(dir, addrs, i, logStore)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -63,6 +59,15 @@ func openNodes(ctx context.Context, dir string, logStore raftlease.LogStore) (no
 	}
 	leader, err = waitForLeader(ctx, nodes, leadsAllVoters)
 	return nodes, leader, err
+}
+
+// openNode opens the founder with the address addrs[i].
+func openNode(dir string, addrs []string, i int, logStore raftlease.LogStore) (*raftlease.Node, error) {
+	id := fmt.Sprint("m", i)
+	return raftlease.Open(raftlease.Config{
+		ID: id, Dir: filepath.Join(dir, id), Listen: addrs[i], Cluster: raftlease.Founders(addrs...),
+		LogStore: logStore, Logger: slog.New(slog.DiscardHandler),
+	})
 }
 
 // leadsAllVoters reports whether n is the leader and every member is a voter. Measuring earlier would be unfair,

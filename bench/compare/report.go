@@ -23,9 +23,18 @@ type report struct {
 	Workers  []int             `json:"workers"`
 	Systems  []systemResults   `json:"systems"`
 
+	Contenders []contenderResults `json:"contenders"`
+
 	Jobs       []int              `json:"jobs"`
 	FirstRun   bool               `json:"firstRun"` // the jobs had no history
 	Schedulers []schedulerResults `json:"schedulers"`
+}
+
+// contenderResults holds the results of one contended lock.
+type contenderResults struct {
+	title  string
+	Name   string               `json:"name"`
+	Rounds [][]contentionResult `json:"rounds"` // for each round, the result of each load
 }
 
 // schedulerResults holds the results of one scheduler.

@@ -15,10 +15,33 @@ func (r report) table() string {
 	if len(r.Systems) > 0 {
 		parts = append(parts, r.lockTables())
 	}
+	if len(r.Contenders) > 0 {
+		parts = append(parts, r.contentionTable())
+	}
 	if len(r.Schedulers) > 0 {
 		parts = append(parts, r.jobTable())
 	}
 	return strings.Join(parts, "\n")
+}
+
+// contentionTable returns a table with a row for each contender and a column for each load.
+func (r report) contentionTable() string {
+	text := "| |"
+	for _, l := range contentionLoads {
+		text += fmt.Sprintf(" %v |", l)
+	}
+	text += "\n|---|" + strings.Repeat("---|", len(contentionLoads)) + "\n"
+	for _, c := range r.Contenders {
+		text += "| " + c.title + " |"
+		for i := range c.Rounds[0] {
+			text += fmt.Sprintf(" %s · %s |",
+				formatThousands(median(c.Rounds, func(round []contentionResult) float64 { return round[i].PerSecond })),
+				formatThousands(median(c.Rounds, func(round []contentionResult) float64 { return float64(round[i].LongestWait) })))
+		}
+		text += strings.Repeat(" |", len(contentionLoads)-len(c.Rounds[0])) + "\n"
+	}
+	return fmt.Sprintf("Callers on %d replicas contend for one name.\nMedians of %s. %s\n\nLocks per second · the longest wait in ms:\n\n%s",
+		members, plural(r.Rounds, "round"), r.describeMachine(), text)
 }
 
 // jobTable returns a table with a row for each scheduler and a column for each number of jobs.

@@ -22,22 +22,30 @@ type turn struct {
 	System   string
 	Workers  []int
 	Duration time.Duration
-	Jobs     int    // if not 0, System names a scheduler, which runs this many jobs
-	FirstRun bool   // those jobs have no history
-	Profile  string // if set, the file for a CPU profile of their burst
+	Loads    []contentionLoad // if not empty, System names a contender
+	Jobs     int              // if not 0, System names a scheduler, which runs this many jobs
+	FirstRun bool             // those jobs have no history
+	Profile  string           // if set, the file for a CPU profile of their burst
 	Dir      string
 }
 
 // turnResult holds the measurements of a turn.
 type turnResult struct {
-	Version string
-	Results []load.Result // for each number of workers
-	Burst   burstResult   // only for a scheduler
+	Version    string
+	Results    []load.Result      // for each number of workers
+	Burst      burstResult        // only for a scheduler
+	Contention []contentionResult // only for a contender, for each load
 	// LeaderChanged means that the leader changed during the turn, so some calls went to a node in another role.
 	LeaderChanged bool
 }
 
 func (o turnResult) String() (text string) {
+	for _, r := range o.Contention {
+		text += fmt.Sprintf("%9s", formatThousands(r.PerSecond))
+	}
+	if text != "" {
+		return text + " locks/s"
+	}
 	for _, r := range o.Results {
 		text += fmt.Sprintf("%9s", formatThousands(r.PerSecond))
 	}
@@ -59,7 +67,7 @@ func (t turn) spawn(ctx context.Context, stderr io.Writer) (o turnResult, err er
 	if err != nil {
 		return o, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*(stepTimeout+time.Duration(len(t.Workers))*t.Duration))
+	ctx, cancel := context.WithTimeout(ctx, 2*(stepTimeout+time.Duration(len(t.Workers)+len(t.Loads))*t.Duration))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, self)
 	cmd.Env, cmd.Stderr = append(os.Environ(), turnVariable+"="+string(encoded)), stderr
@@ -80,6 +88,8 @@ func runTurn(ctx context.Context, encoded string, out io.Writer) error {
 	measure := t.measureLocks
 	if t.Jobs > 0 {
 		measure = t.measureJobs
+	} else if len(t.Loads) > 0 {
+		measure = t.measureContention
 	}
 	o, err := measure(ctx)
 	if err != nil {

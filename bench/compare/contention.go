@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftlease/raftlease/bench/load"
+)
+
+// contentionLoad is a number of callers that take the same lock or semaphore again as soon as they have released it.
+type contentionLoad struct {
+	Callers int
+	Permits int           // 0 for a lock
+	Work    time.Duration // under each grant
+}
+
+// contentionLoads are the columns of the table. Systems without a semaphore stop before the last.
+var contentionLoads = []contentionLoad{{Callers: 3}, {Callers: 30}, {Callers: 300}, {Callers: 300, Permits: 5, Work: 20 * time.Millisecond}}
+
+func (l contentionLoad) String() string {
+	if l.Permits == 0 {
+		return plural(l.Callers, "caller")
+	}
+	return fmt.Sprintf("%s, %s of %d ms", plural(l.Callers, "caller"), plural(l.Permits, "permit"), l.Work.Milliseconds())
+}
+
+// contender is a system whose contended lock is measured.
+type contender struct {
+	name, title string
+	hasPermits  bool
+	// run starts the system with its files in dir, calls measure, and stops the processes that it has started.
+	run func(ctx context.Context, dir string, measure func(newCaller) error) error
+}
+
+// newCaller connects a caller on the given replica. Its connection lasts until ctx ends.
+type newCaller func(ctx context.Context, replica, permits int) (withLock, error)
+
+// withLock waits for the lock or a permit, calls work, and releases it.
+type withLock func(work func()) error
+
+var contenders = slices.Concat([]contender{
+	{name: "embedded", title: "raftlease, embedded", hasPermits: true, run: contendOnNodes},
+	{name: "client", title: "raftlease, clients", hasPermits: true, run: contendOnClients},
+}, etcdContenders, []contender{
+	{name: "postgres", title: "raftlease on PostgreSQL, one node", hasPermits: true, run: contendOnPostgres},
+	{name: "advisory", title: "PostgreSQL advisory lock, one node", run: contendOnAdvisoryLock},
+})
+
+func contenderNames() string {
+	var names []string
+	for _, c := range contenders {
+		names = append(names, c.name)
+	}
+	return strings.Join(names, ",")
+}
+
+func findContender(name string) (contender, error) {
+	for _, c := range contenders {
+		if c.name == name {
+			return c, nil
+		}
+	}
+	return contender{}, fmt.Errorf("unknown contender %q, want one of %s", name, contenderNames())
+}
+
+// contentionResult is the measurement of one load.
+type contentionResult struct {
+	PerSecond   float64           `json:"perSecond"`
+	LongestWait load.Milliseconds `json:"longestWait"`
+}
+
+func (t turn) measureContention(ctx context.Context) (o turnResult, err error) {
+	c, err := findContender(t.System)
+	if err != nil {
+		return o, err
+	}
+	err = c.run(ctx, t.Dir, func(connect newCaller) error {
+		for _, l := range t.Loads {
+			if l.Permits > 0 && !c.hasPermits {
+				break
+			}
+			r, err := l.measure(ctx, connect, t.Duration)
+			if err != nil {
+				return fmt.Errorf("measure %s with %v: %w", c.name, l, err)
+			}
+			o.Contention = append(o.Contention, r)
+		}
+		return nil
+	})
+	return o, err
+}
+
+// measure counts the grants during d, after a warm-up of a quarter as long. Every caller completes its last wait, so
+// that one who was starved shows in the longest wait.
+func (l contentionLoad) measure(ctx context.Context, connect newCaller, d time.Duration) (contentionResult, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	callers := make([]withLock, l.Callers)
+	for i := range callers {
+		var err error
+		callers[i], err = connect(ctx, i%members, l.Permits)
+		if err != nil {
+			return contentionResult{}, err
+		}
+	}
+	start := time.Now().Add(d / 4)
+	end, longest := start.Add(d), make([]time.Duration, l.Callers)
+	var grants, holders atomic.Int64
+	var all sync.WaitGroup
+	for i, locked := range callers {
+		all.Go(func() {
+			for more := true; more; more = time.Now().Before(end) && ctx.Err() == nil {
+				asked := time.Now()
+				err := locked(func() {
+					now := time.Now()
+					longest[i] = max(longest[i], now.Sub(asked))
+					if now.After(start) && now.Before(end) {
+						grants.Add(1)
+					}
+					if holders.Add(1) > int64(max(l.Permits, 1)) {
+						cancel(errors.New("too many holders"))
+					}
+					time.Sleep(l.Work)
+					holders.Add(-1)
+				})
+				if err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	return contentionResult{float64(grants.Load()) / d.Seconds(), load.InMilliseconds(slices.Max(longest))}, context.Cause(ctx)
+}

@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// callersOn returns callers that use lease.Run with its defaults, on their replica's store.
+func callersOn[S lease.Store](stores []S) newCaller {
+	return func(ctx context.Context, replica, permits int) (withLock, error) {
+		return func(work func()) error {
+			return lease.Run(ctx, stores[replica], lease.Job{Name: "contended", Slots: permits}, func(context.Context, lease.Grant) error {
+				work()
+				return nil
+			})
+		}, nil
+	}
+}
+
+func contendOnNodes(ctx context.Context, dir string, measure func(newCaller) error) error {
+	nodes, _, err := openNodes(ctx, dir, raftlease.LogStore{})
+	if err != nil {
+		return err
+	}
+	return measure(callersOn(nodes))
+}
+
+func contendOnClients(ctx context.Context, dir string, measure func(newCaller) error) (err error) {
+	leader, stop, err := spawnMembers(ctx, "raftlease", dir)
+	defer stop()
+	clients := make([]*client.Client, members)
+	for i := 0; i < members && err == nil; i++ {
+		clients[i], err = client.Dial(leader)
+	}
+	if err != nil {
+		return err
+	}
+	return measure(callersOn(clients))
+}
+
+// startNodeMember is the memberStarter of raftlease.
+func startNodeMember(m member) (string, func() bool, error) {
+	n, err := openNode(m.Dir, m.Addrs[:members], m.Index, raftlease.LogStore{})
+	return m.Addrs[m.Index], func() bool { return leadsAllVoters(n) }, err
+}
+
+func contendOnPostgres(ctx context.Context, _ string, measure func(newCaller) error) (err error) {
+	server, err := startPostgresServer()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Close()) }()
+	stores := make([]*sqlstore.Store, members)
+	for i := range stores {
+		stores[i], err = sqlstore.Connect(ctx, server.Driver, server.DSN)
+		if err != nil {
+			return err
+		}
+		defer stores[i].Close()
+	}
+	return measure(callersOn(stores))
+}
