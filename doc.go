@@ -1,7 +1,8 @@
 // Package raftlease lets the replicas of a Go service agree on which of them runs a job. Each
 // replica embeds a [Node]. The nodes form a Raft cluster, whose replicated state holds leases.
 //
-// Call [Open] in every replica, and pass the node to package [github.com/raftlease/raftlease/jobs]:
+// Call [Open] in every replica, and pass the node to [lease.Run], which holds a lease while a function runs, or to
+// package [github.com/raftlease/raftlease/jobs]:
 //
 //	node, err := raftlease.Open(raftlease.Config{
 //		Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
@@ -25,7 +26,7 @@
 //
 //   - kube forms the cluster from the pods of a Kubernetes workload.
 //   - client, sqlstore and memstore take the place of a node: in a process outside the cluster, with a
-//     SQL table instead of a cluster, and in tests. A variable of type jobs.Store can hold any of them.
+//     SQL table instead of a cluster, and in tests. A variable of type lease.CommonStore can hold any of them.
 //   - fence rejects the late writes of a former holder.
 //   - lease has the grant and the errors that all stores share. Call its functions for a lock around one
 //     piece of work, a semaphore, or several leases at once.
@@ -62,5 +63,10 @@ package raftlease
 
 import "github.com/raftlease/raftlease/lease"
 
-// LeaseStore is an alias for [lease.Store].
+// LeaseStore has the three calls of a lease: Acquire, Renew and Release. It is an alias for [lease.Store], which
+// states their contract. A [Node] implements it, and so do the stores of the packages client, sqlstore and memstore.
+//
+// Declare a parameter as LeaseStore if the function only holds leases, with these calls or with [lease.Run]. Declare
+// the variable that holds your service's store as [lease.CommonStore], which adds Close and what package jobs needs.
+// With both types, the service switches between Raft and SQL by changing the call that opens the store.
 type LeaseStore = lease.Store

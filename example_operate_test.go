@@ -93,10 +93,13 @@ func ExampleNode_Handover() {
 		handedOver <- err
 	}()
 	for g.Wanted() == "" { // lease.Run does this for a job, and ends its context
-		g, err = node.Renew(ctx, g, time.Minute)
-		if err != nil {
+		renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
+		renewed, err := node.Renew(renewCtx, g, time.Minute)
+		stop()
+		if err != nil { // a failed call returns no grant
 			log.Fatal(err)
 		}
+		g = renewed
 	}
 	fmt.Println("wanted by", g.Wanted())
 	if err := node.Release(ctx, g); err != nil {

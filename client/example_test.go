@@ -95,7 +95,13 @@ func ExampleClient() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	g, err = c.Renew(ctx, g, time.Minute)
+	renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
+	renewed, err := c.Renew(renewCtx, g, time.Minute)
+	stop()
+	if err != nil { // a failed call returns no grant
+		log.Fatal(err)
+	}
+	g = renewed
 	fmt.Println("renewed:", err)
 	fmt.Println("stored:", c.Put(ctx, g, []byte("row 7")))
 	r, err := c.Get(ctx, "import")

@@ -125,7 +125,14 @@ func ExampleStore_AcquireWait() {
 		}
 		next <- g
 	}()
-	first, err := store.Renew(ctx, first, time.Minute)
+	renewCtx, stop := context.WithTimeout(ctx, first.Remaining()) // a renewal must not outlast the grant
+	renewed, err := store.Renew(renewCtx, first, time.Minute)
+	stop()
+	if err != nil { // a failed call returns no grant
+		fmt.Println(err)
+		return
+	}
+	first = renewed
 	fmt.Println(first.Owner, "renews:", err)
 	fmt.Println("released:", store.Release(ctx, first))
 	g := <-next

@@ -50,10 +50,13 @@ func ExampleConfig_Open() {
 		if err != nil {
 			return err
 		}
-		g, err = store.Renew(ctx, g, time.Minute)
-		if err != nil {
+		renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
+		renewed, err := store.Renew(renewCtx, g, time.Minute)
+		stop()
+		if err != nil { // a failed call returns no grant
 			return err
 		}
+		g = renewed
 		r, err := store.Get(ctx, "import")
 		if err != nil {
 			return err
