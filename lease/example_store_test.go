@@ -29,12 +29,21 @@ func ExampleStore() {
 		return
 	}
 
-	g, err = store.Renew(ctx, g, 30*time.Second)
+	renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
+	renewed, err := store.Renew(renewCtx, g, 30*time.Second)
+	stop()
+	if err != nil { // a failed call returns no grant
+		fmt.Println("renew:", err)
+		return
+	}
+	g = renewed
 	fmt.Println("renewed:", g.Token, err)
 
 	fmt.Println("released:", store.Release(ctx, g))
 
-	_, err = store.Renew(ctx, g, 30*time.Second)
+	renewCtx, stop = context.WithTimeout(ctx, g.Remaining())
+	defer stop()
+	_, err = store.Renew(renewCtx, g, 30*time.Second)
 	fmt.Println(errors.Is(err, lease.ErrLost), err)
 	// Output:
 	// replica 1 holds "nightly report" with token 1

@@ -21,14 +21,20 @@ import (
 type SingletonStore interface {
 	// TryAcquire takes the lease for duration, or extends it if owner holds it. It returns false
 	// while another owner holds an unexpired lease. Measure duration from the start of the call.
+	// A call that extends a lease returns false by the end of that lease, as Renew does.
 	TryAcquire(ctx context.Context, name, owner string, duration time.Duration) (bool, error)
 
 	// Renew extends owner's lease to duration from now; it never shortens a lease. It returns
 	// false if the lease has expired, was released or has another owner. The caller must then
 	// stop the job.
+	//
+	// While the store does not respond, Renew waits until the lease ends, and then returns false
+	// without an error. It knows that time from the earlier calls on this value, so keep one value
+	// for the life of the process. Without such a call it waits for duration.
 	Renew(ctx context.Context, name, owner string, duration time.Duration) (bool, error)
 
-	// Release frees the lease if owner holds it, and does nothing otherwise.
+	// Release frees the lease if owner holds it, and does nothing otherwise. If ctx has no
+	// deadline, it gives up after 10 s, and the lease expires by itself.
 	Release(ctx context.Context, name, owner string) error
 
 	// Guarantee returns the guarantee of the underlying store, or 0 if there is none.
@@ -71,6 +77,7 @@ type singleton struct {
 	// may still execute that release. If the owner extended the grant first, it would lose the
 	// lease without noticing, so every later call completes the release before anything else.
 	pendingReleases sync.Map
+	known           knownGrants
 }
 
 type singletonKey struct{ name, owner string }
@@ -81,34 +88,66 @@ func (s *singleton) TryAcquire(ctx context.Context, name, owner string, duration
 	if err := checkSingleton(name, owner, duration); err != nil {
 		return false, err
 	}
-	if err := s.finishRelease(ctx, name, owner); err != nil {
-		return false, err
+	key, callCtx := singletonKey{name, owner}, ctx
+	var extended, g Grant
+	if known, _ := s.known.get(key); known.Remaining() > 0 {
+		var stop func()
+		callCtx, stop = s.known.untilExpiry(ctx, key)
+		defer stop()
+		extended = known
 	}
-	return stillHeld(s.store.Acquire(ctx, name, owner, roundUpTTL(duration)))
+	err := s.finishRelease(callCtx, name, owner)
+	if err == nil {
+		g, err = s.store.Acquire(callCtx, name, owner, roundUpTTL(duration))
+	}
+	return s.known.settle(ctx, key, extended, g, err)
 }
 
 func (s *singleton) Renew(ctx context.Context, name, owner string, duration time.Duration) (bool, error) {
 	if err := checkSingleton(name, owner, duration); err != nil {
 		return false, err
 	}
-	g, held, err := s.findGrant(ctx, name, owner)
-	if !held {
-		return false, err
+	key := singletonKey{name, owner}
+	extended, isKnown := s.known.get(key)
+	var callCtx context.Context
+	var stop func()
+	switch {
+	case extended.Remaining() > 0:
+		callCtx, stop = s.known.untilExpiry(ctx, key)
+	case isKnown:
+		callCtx, stop = context.WithTimeout(ctx, lateRenewalTimeout)
+	default:
+		callCtx, stop = context.WithTimeout(ctx, max(duration, lateRenewalTimeout))
 	}
-	return stillHeld(s.store.Renew(ctx, g, roundUpTTL(duration)))
+	defer stop()
+	g, held, err := s.findGrant(callCtx, name, owner)
+	if held {
+		g, err = s.store.Renew(callCtx, g, roundUpTTL(duration))
+	} else if err == nil {
+		err = ErrLost
+	}
+	return s.known.settle(ctx, key, extended, g, err)
 }
 
 func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	if err := checkSingleton(name, owner, ttlUnit); err != nil {
 		return err
 	}
+	if _, ok := ctx.Deadline(); !ok { // the last replica of a cluster has no majority, and must still exit
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxCallTimeout)
+		defer cancel()
+	}
+	key := singletonKey{name, owner}
+	known, _ := s.known.get(key)
+	s.known.forget(key, known)
 	g, held, err := s.findGrant(ctx, name, owner)
 	if !held {
 		return err
 	}
 	err = s.store.Release(ctx, g)
 	if errors.Is(err, ErrUnknownOutcome) {
-		s.pendingReleases.Store(singletonKey{name, owner}, g)
+		s.pendingReleases.Store(key, g)
 	}
 	return err
 }
@@ -136,15 +175,6 @@ func (s *singleton) finishRelease(ctx context.Context, name, owner string) error
 	}
 	s.pendingReleases.CompareAndDelete(key, g)
 	return nil
-}
-
-// stillHeld reports whether an acquire or a renewal with this result leaves the caller holding the lease. A refusal is
-// not an error, and a grant that expired before the response arrived counts as not held.
-func stillHeld(g Grant, err error) (bool, error) {
-	if errors.Is(err, ErrHeld) || errors.Is(err, ErrLost) {
-		return false, nil
-	}
-	return err == nil && g.Check() == nil, err
 }
 
 // roundUpTTL rounds d up to whole milliseconds, so that the store accepts a computed duration.
