@@ -49,6 +49,29 @@ func (n *notifyingStore) assertSubscriptions(t testing.TB, want ...string) {
 // rarelyPollingJob polls so rarely that only a notification can start it promptly.
 var rarelyPollingJob = lease.Job{Name: "x", TTL: time.Minute, Poll: time.Hour}
 
+// runAsStandby runs one tenure of rarelyPollingJob through RunLoop, which makes no early polls.
+func runAsStandby(s lease.Store, f func(context.Context, lease.Grant) error) error {
+	ctx, cancel := context.WithCancel(bg)
+	defer cancel()
+	return lease.RunLoop(ctx, s, rarelyPollingJob, func(ctx context.Context, g lease.Grant) error {
+		defer cancel()
+		return f(ctx, g)
+	})
+}
+
+// A store may delay the notification of its own release, so that the polls of other processes find the lease free.
+func TestRun_AwaitsTheNotificationOfALocalRelease(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		n := newNotifyingStore(s)
+		holdFor(t, s.Store, "x", time.Millisecond)
+		time.AfterFunc(2*time.Second, func() { n.notifications <- struct{}{} })
+		took := callTogether(t, 2, func(int) error { return lease.Run(bg, n, rarelyPollingJob, workFor(time.Second)) })
+		if took != 3*time.Second {
+			t.Errorf("took %v, want the second caller to start at the notification", took)
+		}
+	})
+}
+
 // The notification of the release starts the job long before the next poll. An earlier, spurious notification only
 // causes one refused acquire.
 func TestRun_IsNotified(t *testing.T) {
@@ -64,7 +87,7 @@ func TestRun_IsNotified(t *testing.T) {
 			}
 			n.notifications <- struct{}{}
 		})
-		err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
+		err := runAsStandby(n, func(context.Context, lease.Grant) error {
 			if d := time.Since(freed); d != 0 {
 				t.Errorf("began %v after the notification", d)
 			}
@@ -93,7 +116,7 @@ func TestRun_NotificationIsLost(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			err := lease.Run(bg, n, rarelyPollingJob, func(context.Context, lease.Grant) error {
+			err := runAsStandby(n, func(context.Context, lease.Grant) error {
 				if d := time.Since(start); d < rarelyPollingJob.Poll || d > rarelyPollingJob.Poll*5/4+1 {
 					t.Errorf("began after %v, want the poll interval %v", d, rarelyPollingJob.Poll)
 				}

@@ -79,6 +79,7 @@ type slotRun struct {
 // run implements Once.
 func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.Context, Grant) error) tenureEnd {
 	var err error
+	job.standby = true
 	o.runner, err = newRunner(store, job, f)
 	if err != nil {
 		return tenureEnd{err: err}

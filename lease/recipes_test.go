@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Typical functions of a service, one of them in docs/guides/recipes.md, each with a test as a service
+// Typical functions of a service, each with a test as a service
 // would have it: several replicas, on a store in memory and in virtual time.
 
 func nightly(ctx context.Context, store lease.Store, report func(context.Context, time.Time) error) error {

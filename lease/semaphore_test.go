@@ -140,3 +140,33 @@ func TestRun_LostResponseTakesOnePermit(t *testing.T) {
 		assertFree(t, s, "x/slot/2")
 	})
 }
+
+// An acquire that executes late gives the waiting owner a permit. It then takes no second one on offer (G6).
+func TestRun_LateAcquireTakesOnePermit(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		holdFor(t, s.Store, "x/slot/1", 2*time.Second)
+		s.onAcquire = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			s.clearFaults()
+			other, _ := s.Store.Acquire(bg, "x/slot/2", "other", ttl)
+			time.AfterFunc(time.Second, func() {
+				_ = s.Store.Release(bg, other)
+				_, _ = call(bg)
+			})
+			return lease.Grant{}, lease.ErrUnknownOutcome
+		}
+		err := lease.Run(bg, firstPermitWatcher{s}, lease.Job{Name: "x", Slots: 2, TTL: ttl}, func(context.Context, lease.Grant) error {
+			assertFree(t, s, "x/slot/1")
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// firstPermitWatcher misses the events of all permits but the first.
+type firstPermitWatcher struct{ *faultyStore }
+
+func (s firstPermitWatcher) Watch(ctx context.Context, prefix string, after uint64, f func(lease.Event) error) error {
+	return s.Store.Watch(ctx, prefix+"1", after, f)
+}

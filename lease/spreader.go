@@ -68,7 +68,7 @@ type shardRun struct {
 
 func newSpreader(store Store, job Job, shards Shards, f func(context.Context, string, Grant) error) *spreader {
 	defaultPoll := job.Poll == 0
-	job.Owner = shards.Owner
+	job.Owner, job.standby = shards.Owner, true
 	job = job.withDefaults().withDefaultMaxFailures()
 	job.runsUntilCanceled, job.RecordFailuresOnly = true, true // record no outcome for a shard that merely moves
 	baseTTL := min(job.TTL, DefaultTTL)

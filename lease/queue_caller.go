@@ -1,0 +1,212 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+)
+
+// minStallTime, plus two round trips, is how long a queue waits for a request before its next caller asks too.
+const minStallTime = 100 * time.Millisecond
+
+type callerState int
+
+const (
+	callerIdle    callerState = iota // waits for its turn
+	callerPolling                    // asks the store for the whole queue
+	callerOffered                    // acquires a permit that was seen to be free
+	callerAlone                      // has had a request fail or stall, and retries by itself until it is refused
+	callerGranted
+)
+
+// queuedCaller is an acquisition's side of a waitQueue. Only that acquisition calls its methods.
+type queuedCaller struct {
+	key   queueKey
+	store Store // as the job sees it, which may be an adapter
+	job   *Job
+	wake  chan struct{}
+
+	queue  *waitQueue // nil until the caller has to wait
+	state  callerState
+	permit string // the permit on offer
+}
+
+func newQueuedCaller(s Store, j *Job) *queuedCaller {
+	c := &queuedCaller{store: s, job: j, wake: make(chan struct{}, 1)}
+	c.key = queueKey{store: s, names: j.Name, slots: j.Slots, ttl: j.TTL, poll: j.Poll, standby: j.standby && j.MaxWait == 0}
+	if group, ok := s.(*leaseGroup); ok {
+		c.key.store, c.key.names = group.Store, strings.Join(slices.Sorted(slices.Values(group.names)), "\n")+"\n"
+	}
+	if v := reflect.ValueOf(c.key.store); !v.Comparable() || !v.Equal(v) { // a NaN makes a value unequal to itself
+		c.key.store = c
+	}
+	return c
+}
+
+// ask makes one request with acquire, and reports the result to the queue. After a refusal, c is idle in its queue.
+// If the store leaves ctx too little time to respond, the error is the queue's last refusal.
+func (c *queuedCaller) ask(ctx context.Context, acquire func(permit string) (Grant, error)) (Grant, error) {
+	sent, responded := time.Now(), false
+	queuesMu.Lock()
+	permit := c.permit
+	c.permit = ""
+	if q := c.queue; q != nil {
+		defer time.AfterFunc(minStallTime+2*q.roundTrip, func() {
+			queuesMu.Lock()
+			defer queuesMu.Unlock()
+			if !responded {
+				q.passOver(c)
+			}
+		}).Stop()
+	}
+	queuesMu.Unlock()
+
+	g, err := acquire(permit)
+	_, refused := errors.AsType[*HeldError](err)
+	interrupted := err != nil && !refused && hasEnded(ctx)
+
+	queuesMu.Lock()
+	defer queuesMu.Unlock()
+	responded = true
+	if refused && c.queue == nil {
+		c.join()
+	}
+	q, refusal := c.queue, err
+	switch {
+	case q == nil:
+		return g, err
+	case err == nil:
+		c.state, refusal = callerGranted, &HeldError{Name: g.Name, Owner: g.Owner, Token: g.Token, Remaining: g.TTL}
+	case refused:
+		c.state = callerIdle
+	case interrupted && c.state != callerAlone:
+		return g, q.refusal
+	default:
+		q.passOver(c)
+		return g, err
+	}
+	held := q.recordHolder(refusal, err == nil)
+	if permit == "" { // the response about one permit does not tell when the others expire
+		q.roundTrip = time.Since(sent)
+		q.polls.restart(c.job.pollDelay(held.Remaining))
+	}
+	q.wakeHead()
+	return g, err
+}
+
+// hasEnded reports whether ctx has ended. A store can notice a deadline just before the context does.
+func hasEnded(ctx context.Context) bool {
+	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+		wait.Sleep(ctx, minStallTime)
+	}
+	return ctx.Err() != nil
+}
+
+// awaitTurn returns nil when c must ask the store. If ctx ends first, it returns the queue's latest refusal.
+func (c *queuedCaller) awaitTurn(ctx context.Context) error {
+	q, timer := c.queue, time.NewTimer(time.Hour)
+	defer timer.Stop()
+	lastChance := c.lastChance(ctx)
+	for notified := false; ; {
+		var hint <-chan struct{}
+		timer.Stop()
+		ended := ctx.Err() != nil
+		queuesMu.Lock()
+		if notified {
+			q.pollWithin(0)
+		}
+		topic, mustSubscribe := releaseTopic(c.store, c.job.Name, q.blockingName), false
+		if !ended && c.state == callerIdle && q.head() == c {
+			hint, mustSubscribe = q.subscription.hint, q.subscription.topic != topic
+			if !mustSubscribe {
+				timer.Reset(c.startPollIfDue(lastChance))
+			}
+		}
+		hasTurn, refusal := c.state != callerIdle, q.refusal
+		queuesMu.Unlock()
+
+		notified = false
+		switch {
+		case ended:
+			return refusal
+		case hasTurn:
+			return nil
+		case mustSubscribe:
+			c.subscribe(topic)
+			continue
+		}
+		select {
+		case <-hint:
+			notified = true
+		case <-timer.C:
+		case <-c.wake:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// lastChance returns when c polls once more before Job.MaxWait ends, or the zero time if that has passed.
+func (c *queuedCaller) lastChance(ctx context.Context) time.Time {
+	deadline, _ := ctx.Deadline()
+	if at := deadline.Add(-c.job.MaxWait / 10); c.job.MaxWait > 0 && at.After(time.Now()) {
+		return at
+	}
+	return time.Time{}
+}
+
+// startPollIfDue returns the time until the next poll, and makes c poll if that is now. The caller holds queuesMu.
+func (c *queuedCaller) startPollIfDue(lastChance time.Time) time.Duration {
+	q := c.queue
+	var budget *pollBudget
+	if !q.key.standby && !q.expectsNotification() {
+		budget = &q.set.earlyPolls
+	}
+	delay := q.polls.untilNext(budget)
+	if !lastChance.IsZero() {
+		delay = min(delay, time.Until(lastChance))
+	}
+	if delay <= 0 {
+		c.state, q.polls.requested = callerPolling, time.Time{}
+	}
+	return delay
+}
+
+// subscribe replaces the queue's subscription.
+func (c *queuedCaller) subscribe(topic string) {
+	s := subscribeToReleases(c.store, topic, c.queue.sharePermits)
+	queuesMu.Lock()
+	s, c.queue.subscription = c.queue.subscription, s
+	c.queue.wakeHead()
+	queuesMu.Unlock()
+	s.end()
+}
+
+// backOff waits for d after a failed request, or until a release is signaled. It returns false if ctx has ended.
+func (c *queuedCaller) backOff(ctx context.Context, d time.Duration) bool {
+	var hint <-chan struct{}
+	queuesMu.Lock()
+	if c.queue != nil && len(c.queue.callers) == 1 { // otherwise the signal is for the head
+		hint = c.queue.subscription.hint
+	}
+	queuesMu.Unlock()
+	return wait.SleepOrWake(ctx, d, hint)
+}
+
+// leave takes c out of its queue, if it is in one, and passes on a turn that it has not completed.
+func (c *queuedCaller) leave() {
+	if c.queue == nil {
+		return
+	}
+	queuesMu.Lock()
+	if c.state == callerPolling || c.state == callerOffered {
+		c.queue.pollWithin(0)
+	}
+	unused := c.queue.remove(c)
+	queuesMu.Unlock()
+	unused.end()
+}
