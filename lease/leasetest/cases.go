@@ -15,7 +15,7 @@ func allCases() []testCase {
 	for _, group := range [][]testCase{
 		acquireCases, expiryCases, renewCases, releaseCases, retryCases, deadlineCases,
 		contextCases, invalidCases, nameCases, concurrentCases, reopenAndCloseCases,
-		waitCases, multiCases, inspectCases, dataCases, watchCases, spreadCases,
+		waitCases, multiCases, inspectCases, dataCases, watchCases, spreadCases, atomicCases,
 	} {
 		all = append(all, group...)
 	}

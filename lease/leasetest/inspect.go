@@ -3,6 +3,7 @@ package leasetest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ var inspectCases = []testCase{
 	{"get of a free name is not found", needInspector, getFreeLeaseIsNotFound},
 	{"list returns a prefix in byte order", needInspector, listReturnsPrefixInOrder},
 	{"list compares the prefix byte by byte", needInspector, listTreatsPrefixLiterally},
+	{"list returns more than a page of 100", needInspector, listReturnsAllPages},
 }
 
 func (e *env) inspector(i int) lease.Inspector { return e.store(i).(lease.Inspector) }
@@ -138,4 +140,28 @@ func listTreatsPrefixLiterally(e *env) {
 	}
 	e.waitForList(0, e.leaseName("a"), []string{e.leaseName("a1"), e.leaseName("ax1")})
 	e.waitForList(0, e.leaseName("[a"), []string{e.leaseName("[a]1")})
+}
+
+func listReturnsAllPages(e *env) {
+	const callers, each = 8, 16
+	grants := make([]timedGrant, callers*each)
+	e.parallel(callers, func(caller int) {
+		for i := caller; i < len(grants); i += callers {
+			grants[i] = e.acquire(e.store(caller), e.leaseName(fmt.Sprint(i)), "a", 3*e.longTTL)
+		}
+	})
+	// A slow store may have let the first grants expire, so only the others must be listed. The verdict comes from a
+	// list that was requested after Patience, because a local copy may lag.
+	began := time.Now()
+	e.pollFor(3*e.suite.Patience, "list", func() bool {
+		overdue := time.Since(began) >= e.suite.Patience
+		names := e.list(e.inspector(0), e.prefix)
+		missing := slices.IndexFunc(grants, func(g timedGrant) bool {
+			return time.Since(g.sentAt) < g.TTL && !slices.Contains(names, g.Name)
+		})
+		if missing >= 0 && overdue {
+			e.Fatalf("List returns %d of %d leases, and omits %q; it must read all pages", len(names), len(grants), grants[missing].Name)
+		}
+		return missing < 0
+	})
 }

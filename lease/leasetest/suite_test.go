@@ -20,7 +20,7 @@ type mutant struct {
 }
 
 var mutants = slices.Concat(acquireMutants, renewMutants, releaseMutants, contextMutants, invalidMutants, nameMutants,
-	waitMutants, multiMutants, readMutants, dataMutants, watchMutants)
+	waitMutants, multiMutants, readMutants, dataMutants, watchMutants, atomicMutants, databaseMutants)
 
 // suiteWithHooks returns a Suite for a store with hooks. Reopen returns the same store.
 func suiteWithHooks(hooksOf func(s *memstore.Store) hooks) Suite {
@@ -73,7 +73,7 @@ func TestSuite_RejectsABrokenStore(t *testing.T) {
 }
 
 func TestSuite_RejectsAStoreWithoutDurability(t *testing.T) {
-	for _, name := range []string{"G2 tokens rise across re-opening", "G5 data is kept across re-opening"} {
+	for _, name := range []string{"G2 tokens rise across re-opening", "G5 a grant is kept across re-opening", "G5 data is kept across re-opening"} {
 		suite := suiteWithHooks(noHooks)
 		suite.Reopen = func(t testing.TB, _ lease.Store) lease.Store { return newMemoryStore(t) }
 		if r := runCase(t, suite, caseNamed(t, name)); !r.failed {
