@@ -8,8 +8,13 @@ import (
 
 // SQLite is the dialect of SQLite 3.35 and later, for processes on one machine that share a file on
 // a local disk. A file on a network file system is not supported. It is tested with
-// modernc.org/sqlite, and uses the same statements with github.com/mattn/go-sqlite3. WAL mode is
-// recommended, because readers then do not wait for writers.
+// modernc.org/sqlite, and uses the same statements with github.com/mattn/go-sqlite3.
+//
+// Set WAL mode and a busy timeout in the DSN, or concurrent calls can starve each other. The store
+// sets neither, because the journal mode stays with the file and affects all its users:
+//
+//	leases.db?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)    modernc.org/sqlite
+//	leases.db?_busy_timeout=5000&_journal_mode=WAL                    github.com/mattn/go-sqlite3
 //
 // SQLite has no server, so expiry uses the machine's clock, which all of its processes share.
 // Setting that clock forward ends leases early.

@@ -17,6 +17,7 @@ import (
 type Store struct {
 	db         *sql.DB
 	ownPool    *ownPool // nil unless Connect opened db
+	inMemory   bool     // the database exists only as long as the one connection of ownPool
 	dialect    Dialect
 	statements statements
 	table      *table
