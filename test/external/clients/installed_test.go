@@ -60,7 +60,9 @@ func TestPython_Installed(t *testing.T) {
 	}
 	t.Run("oldest and newest Python", func(t *testing.T) {
 		t.Setenv("PYTHONPATH", wheel)
-		all := map[string]func(t *testing.T){}
+		all := map[string]func(t *testing.T){
+			"provider loop": func(t *testing.T) { checkProviderLoop(t, c, python, filepath.Join(tests, "provider_loop.py")) },
+		}
 		for _, version := range supportedPythons {
 			python := requirePythonVersion(t, version)
 			for _, module := range []string{"test_aio.py", "test_cancellation.py", "test_once.py"} {
@@ -101,7 +103,9 @@ func TestTypeScript_Installed(t *testing.T) {
 	runProgram(t, project, "npm", "install", "--ignore-scripts", documentedPackage(t, clone, `raftlease-\S+\.tgz`))
 	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
 	t.Run("recipes", func(t *testing.T) {
-		all := map[string]func(t *testing.T){}
+		all := map[string]func(t *testing.T){
+			"provider loop": func(t *testing.T) { checkProviderLoop(t, c, "node", filepath.Join(project, "provider-loop.mjs")) },
+		}
 		for name, r := range nodeRecipes(t, project) {
 			all[name] = func(t *testing.T) { r.check(t, c) }
 		}
