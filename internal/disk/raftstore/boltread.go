@@ -23,6 +23,7 @@ func readBoltStore(f *os.File, entry func(*raft.Log) error) (conf Records, err e
 	if err != nil {
 		return nil, err
 	}
+	prefetchFile(f)
 	conf = Records{}
 	_, err = readBuckets(f, info.Size(), bucketReaders{
 		confBucket: func(key, value []byte) error {

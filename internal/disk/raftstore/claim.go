@@ -12,10 +12,9 @@ const (
 	claimKey = "lock" // key of the record that stores the Volume.Lock name of the process using the disk
 
 	// All versions must agree on claimDuration and claimTakeoverDelay.
-	claimDuration           = 9 * time.Second  // how long a claim lasts, counted from the start of a successful write
-	claimTakeoverDelay      = 10 * time.Second // how long a new process waits: claimDuration plus a margin for clock drift
-	claimRenewAfter         = 2 * time.Second  // after this much idle time, the store writes only to renew the claim
-	claimRenewTimeoutFactor = 15               // the timeout of a renewal, as a multiple of the write timeout
+	claimDuration      = 9 * time.Second  // how long a claim lasts, counted from the start of a successful write
+	claimTakeoverDelay = 10 * time.Second // how long a new process waits: claimDuration plus a margin for clock drift
+	claimRenewAfter    = 2 * time.Second  // after this much idle time, the store writes only to renew the claim
 )
 
 // claim is a process's lease on its disk (G3, rule 19).
@@ -68,6 +67,12 @@ func (c *claim) valid() bool {
 	return c.held && c.clock.Now().Since(c.lastWriteBegan) < claimDuration
 }
 
+func (c *claim) isHeld() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held
+}
+
 func (c *claim) setHeld(held bool) (was bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,13 +121,17 @@ func (s *Store) HoldsClaim() bool { return s.watchdog.failure() == nil && s.clai
 func (s *Store) writeClaim() error { return s.vol.Write(Records{claimKey: []byte(s.vol.Lock())}) }
 
 // renewClaim extends the claim while nothing else is written. No caller waits for this write, so it has a longer
-// timeout than other writes. Otherwise a short stall of storage that all nodes share would stop them all.
+// timeout than other writes. Otherwise a short stall of storage that all nodes share would stop them all. After a late
+// write, the renewal also tests whether the disk has recovered.
 func (s *Store) renewClaim() {
 	const what = "renew the claim on the data directory"
-	if !s.claim.needsRenewal() {
+	if !s.claim.needsRenewal() && s.Condition().Problem == "" {
 		return
 	}
-	_ = s.watchdog.runWithLongTimeout(claimRenewTimeoutFactor, what, func() error {
+	_ = s.watchdog.run(claimWrite, what, func() error {
+		if !s.claim.isHeld() { // the record may still be that of the previous process
+			return nil
+		}
 		if err := s.writeClaim(); err != nil {
 			return s.watchdog.fail(fmt.Errorf("%s: %w", what, err)) // fail here, before the next write can start
 		}

@@ -135,3 +135,20 @@ func TestLog_Keys(t *testing.T) {
 		}
 	}
 }
+
+// A compaction is split into writes of a bounded size. A deletion that includes the last entry is atomic, because a crash
+// must not leave a gap before the remaining entries.
+func TestLog_CompactsInSteps(t *testing.T) {
+	for _, c := range []struct{ from, to, wantStepEnd, wantFirst, wantLast uint64 }{{1, 9, 4, 10, 10}, {1, 10, 10, 0, 0}, {2, 10, 10, 1, 1}} {
+		s := mustOpen(t, &memoryDisk{}, Options{})
+		for _, e := range entries(1, 10) {
+			e.Data = make([]byte, compactionStepSize/4)
+			must(t, s.Logs.StoreLog(e))
+		}
+		if got := s.log.deletionStepEnd(c.from, c.to); got != c.wantStepEnd {
+			t.Errorf("%+v: the first step ends at %d", c, got)
+		}
+		must(t, s.Logs.DeleteRange(c.from, c.to))
+		checkLogRange(t, s.Logs, c.wantFirst, c.wantLast)
+	}
+}

@@ -36,6 +36,9 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 	if err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
+	if err := s.log.prefetchForSnapshot(sink.snapshot); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
 	return s.watchdog.write("replace the state", func() error {
 		entries, alignLog := s.log.alignWithSnapshot(sink.snapshot) // deletes all older entries
 		for key, value := range entries {

@@ -92,6 +92,9 @@ func (s *snapshotSink) Close() error {
 	if err := s.checkReadable(); err != nil {
 		return s.abort(err)
 	}
+	if err := s.store.log.prefetchForSnapshot(s.snapshot); err != nil {
+		return s.abort(err)
+	}
 	s.closed = true
 	var old []snapshot
 	s.err = s.store.watchdog.write("commit snapshot", func() error {

@@ -29,6 +29,9 @@ const (
 type Options struct {
 	Node         string        // the node's configured ID, which may change; "" keeps the stored one
 	WriteTimeout time.Duration // maximum duration of one write; defaults to 4 s
+	// TolerateStalls makes the store wait for a write for up to 15 times WriteTimeout. Store.Condition reports the
+	// stall from WriteTimeout on.
+	TolerateStalls bool
 	// ExtraTimeout returns how much longer a write may take because of this process's scheduling delay.
 	ExtraTimeout func() time.Duration
 	Logger       hclog.Logger // defaults to no logging
@@ -86,7 +89,7 @@ func Open(disk Disk, o Options) (*Store, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System()
 	}
-	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o.WriteTimeout, o.ExtraTimeout), closed: make(chan struct{})}
+	s := &Store{disk: disk, claim: claim{clock: o.Clock}, watchdog: newWriteWatchdog(o), closed: make(chan struct{})}
 	done := make(chan error, 1)
 	go func() { done <- s.open(o) }()
 	limit := openTimeoutFactor * o.WriteTimeout
@@ -132,6 +135,7 @@ func (s *Store) open(o Options) error {
 	if err := s.load(records, o); err != nil {
 		return errors.Join(err, vol.Close())
 	}
+	s.log.prefetcher, _ = vol.(prefetcher)
 	return nil
 }
 
@@ -220,7 +224,10 @@ func (s *Store) HasState() (bool, error) {
 
 // AbortSnapshots aborts the snapshots that are being written or sent to another member, and rejects later ones. raft
 // does not shut down until they have ended, which could otherwise take minutes.
-func (s *Store) AbortSnapshots() { s.snaps.aborted.Store(true) }
+func (s *Store) AbortSnapshots() {
+	s.snaps.aborted.Store(true)
+	s.log.stopping.Store(true)
+}
 
 // Close unlocks the disk after the writes in flight have ended. If they hang, the disk stays locked until it responds
 // or the process exits. Close is idempotent.
@@ -228,6 +235,7 @@ func (s *Store) Close() error {
 	if !s.closing.CompareAndSwap(false, true) {
 		return nil
 	}
+	s.FailOnStall()
 	close(s.closed)
 	monitorsDone, done := make(chan error), make(chan error, 1)
 	go func() {

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/raftlease/raftlease/internal/base/metric"
 	"github.com/raftlease/raftlease/internal/base/wait"
 )
@@ -17,10 +19,18 @@ const (
 	maxSlowWrites      = 2                      // number of consecutive slow writes that trigger Options.OnSlow
 )
 
+// writeKind says whether a caller waits for a write.
+type writeKind int
+
+const (
+	awaitedWrite writeKind = iota
+	claimWrite             // only renews the claim, so it may take longTimeoutFactor timeouts while no other write is queued
+)
+
 // writeWatchdog gives every write a deadline, and passes writes to the disk one at a time in arrival order. raft keeps
 // leading while its disk hangs (upstream issues 503, 614, 666), but steps down when a write returns an error. After the
 // first write that fails or times out, no further write is attempted: the disk's content is then unknown, so the node
-// must stop.
+// must stop. stall.go extends the deadline for Options.TolerateStalls.
 type writeWatchdog struct {
 	timeout           time.Duration
 	extraTimeout      func() time.Duration // see Options.ExtraTimeout
@@ -33,21 +43,30 @@ type writeWatchdog struct {
 	writeDurations    *metric.Histogram    // duration of each write, in seconds
 	snapshotBytesRead atomic.Int64         // shows Open that the disk is making progress
 
+	logger          hclog.Logger
+	toleratesStalls bool
+	failsOnStall    atomic.Bool               // see Store.FailOnStall
+	condition       atomic.Pointer[Condition] // never nil
+
 	mu                    sync.Mutex
 	err                   error
 	consecutiveSlowWrites int // number of consecutive slow writes
 }
 
-func newWriteWatchdog(timeout time.Duration, extra func() time.Duration) *writeWatchdog {
+func newWriteWatchdog(o Options) *writeWatchdog {
+	timeout, extra := o.WriteTimeout, o.ExtraTimeout
 	if extra == nil {
 		extra = func() time.Duration { return 0 }
 	}
 	tick := time.NewTicker(timeout)
 	tick.Stop()
-	return &writeWatchdog{
+	w := &writeWatchdog{
 		timeout: timeout, extraTimeout: extra, writeSemaphore: make(chan struct{}, 1), writeResult: make(chan error, 1), tick: tick,
 		failed: make(chan struct{}), slowDiskSignal: make(chan struct{}, 1), writeDurations: metric.NewDurationHistogram(),
+		logger: o.Logger, toleratesStalls: o.TolerateStalls,
 	}
+	w.condition.Store(&Condition{changed: make(chan struct{})})
+	return w
 }
 
 // write runs f, and fails the store if f returns an error. The measured duration includes the time in the queue,
@@ -78,12 +97,11 @@ func (w *writeWatchdog) write(operation string, f func() error) error {
 // f runs on its own goroutine, because a hung system call cannot be interrupted. That goroutine then holds the
 // semaphore until the call returns or the process exits.
 func (w *writeWatchdog) runWithTimeout(operation string, f func() error) error {
-	return w.runWithLongTimeout(1, operation, f)
+	return w.run(awaitedWrite, operation, f)
 }
 
-// runWithLongTimeout is like runWithTimeout, but multiplies the timeout by timeouts as long as no other write is
-// queued.
-func (w *writeWatchdog) runWithLongTimeout(timeouts int, operation string, f func() error) error {
+// run is runWithTimeout for any kind of write.
+func (w *writeWatchdog) run(kind writeKind, operation string, f func() error) error {
 	w.pendingWrites.Add(1)
 	defer w.pendingWrites.Add(-1)
 	select {
@@ -97,24 +115,38 @@ func (w *writeWatchdog) runWithLongTimeout(timeouts int, operation string, f fun
 	}
 	w.tick.Reset(w.timeout / ticksPerTimeout)
 	go func() { w.writeResult <- f() }()
-	err := waitTicks(w.writeResult, w.tick.C)
-	for ; err == errTimeout && timeouts > 1 && w.pendingWrites.Load() == 1; timeouts-- {
-		err = waitTicks(w.writeResult, w.tick.C)
-	}
-	for waited := time.Duration(0); err == errTimeout && waited < 2*w.extraTimeout(); waited += w.timeout {
-		err = waitTicks(w.writeResult, w.tick.C)
-	}
+	waited, err := w.awaitWrite(operation, kind)
 	w.tick.Stop()
 	if err != errTimeout {
 		<-w.writeSemaphore
 		return err
 	}
-	err = w.fail(fmt.Errorf("%s: timed out after %v", operation, w.timeout))
+	err = w.fail(fmt.Errorf("%s: timed out after %v", operation, waited))
 	go func() {
 		<-w.writeResult
 		<-w.writeSemaphore
 	}()
 	return err
+}
+
+// awaitWrite returns the result of the write in flight, or errTimeout and the timeout that has passed.
+func (w *writeWatchdog) awaitWrite(operation string, kind writeKind) (timeout time.Duration, err error) {
+	err = waitTicks(w.writeResult, w.tick.C)
+	if kind == claimWrite && !w.toleratesStalls {
+		for n := 1; err == errTimeout && n < longTimeoutFactor && w.pendingWrites.Load() == 1; n++ {
+			err = waitTicks(w.writeResult, w.tick.C)
+		}
+	}
+	for waited := time.Duration(0); err == errTimeout && waited < 2*w.extraTimeout(); waited += w.timeout {
+		err = waitTicks(w.writeResult, w.tick.C)
+	}
+	if err == errTimeout && w.toleratesStalls {
+		return w.awaitLateWrite(operation, kind)
+	}
+	if err == nil && kind == claimWrite {
+		w.endStall()
+	}
+	return w.timeout, err
 }
 
 // stopWritesAndRun waits for the write in flight, however long it hangs. It then rejects all later writes, and runs f.
