@@ -123,7 +123,7 @@ func restoreBackup(dir string, r io.Reader, wait time.Duration) (SnapshotInfo, e
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	disk, err := raftstore.Open(target, raftstore.Options{Node: b.Node})
+	disk, err := raftstore.Open(target, raftstore.Options{Node: b.Node, TolerateStalls: true})
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
@@ -169,7 +169,7 @@ func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) 
 	if raftstore.Directory(dir).Missing() {
 		return SnapshotInfo{}, raftstore.Mark(ErrDirectory, fmt.Errorf("%s is not a raftlease data directory", dir))
 	}
-	disk, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{})
+	disk, err := raftstore.Open(raftstore.Directory(dir), raftstore.Options{TolerateStalls: true})
 	if err != nil {
 		return SnapshotInfo{}, err
 	}

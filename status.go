@@ -38,6 +38,9 @@ func (n *Node) Status() Status {
 			s.State, s.Members = monitor.StateWaiting, n.memberStatuses("")
 		}
 	}
+	if disk := n.store.Condition(); disk.Stalled {
+		s.Waiting = disk.Problem
+	}
 	s.Limits = n.resourceUsage()
 	n.guard.AddToStatus(&s)
 	s.Warnings = append(n.members.Warnings(), quotaWarnings(s)...)
@@ -135,10 +138,18 @@ func (n *Node) memberStatuses(leader string) []Member {
 	for _, m := range n.members.Members() {
 		all = append(all, Member{
 			ID: m.Node, Address: m.Address, Server: m.ID, Voter: m.Voter, Leader: m.ID == leader, Machine: m.Machine, Zone: m.Zone,
-			Silent: n.members.SilentFor(m.ID).Truncate(time.Millisecond), Problem: n.members.Problem(m.ID),
+			Silent: n.members.SilentFor(m.ID).Truncate(time.Millisecond), Problem: n.memberProblem(m.ID),
 		})
 	}
 	return all
+}
+
+// memberProblem returns why a member cannot serve its jobs, or "" if no problem is known.
+func (n *Node) memberProblem(serverID string) string {
+	if problem := n.store.Condition().Problem; problem != "" && serverID == n.members.ServerID() {
+		return problem
+	}
+	return n.members.Problem(serverID)
 }
 
 // Handler returns an HTTP handler for the status page at "/", and for the probes "/started"
@@ -149,18 +160,20 @@ func (n *Node) memberStatuses(leader string) []Member {
 // trailing slash. Open pages do not block http.Server.Shutdown.
 func (n *Node) Handler() http.Handler { return web.Handler(n.monitor) }
 
-// Health returns nil while this node can serve lease calls: it knows a leader and has caught up with
-// the log. Otherwise it returns the reason. It does not block.
+// Health returns nil while this node can serve lease calls: its disk responds, and it knows a leader and has caught
+// up with the log. Otherwise it returns the reason. It does not block.
 //
 // Use it for monitoring, and for the load balancer of a service that needs leases for every request.
 // Do not restart or replace a replica because of it; see [Node.Started].
 func (n *Node) Health() error {
-	s, problem := n.Status(), n.members.Problem(n.members.ServerID())
+	s, disk, problem := n.Status(), n.store.Condition(), n.members.Problem(n.members.ServerID())
 	switch lag := s.CommitIndex - min(s.AppliedIndex, s.CommitIndex); {
 	case n.Err() != nil:
 		return fmt.Errorf("node %q has stopped: %w", s.ID, n.Err())
 	case n.jobs.drainCtx.Err() != nil:
 		return fmt.Errorf("node %q is closing", s.ID)
+	case disk.Problem != "":
+		return fmt.Errorf("node %q is waiting, because %s", s.ID, disk.Problem)
 	case s.Waiting != "" && s.Cluster == "":
 		return fmt.Errorf("node %q has not joined a cluster yet: %s", s.ID, s.Waiting)
 	case s.Waiting != "" && s.Leader == "":

@@ -75,3 +75,21 @@ func TestHealth_StrictIgnoresOnlyAMissingSecret(t *testing.T) {
 		}
 	}
 }
+
+// Only a node itself knows that its disk is stalled.
+func TestHealth_NamesAStalledDisk(t *testing.T) {
+	view := func(id, leader string, c client.Member) client.Status {
+		c.ID, c.Server, c.Address, c.Voter = "c", "3", "c", true
+		return client.Status{ID: id, Address: id, Leader: leader, Members: []client.Member{
+			{ID: "a", Server: "1", Address: "a", Voter: true}, {ID: "b", Server: "2", Address: "b", Voter: true}, c,
+		}}
+	}
+	survey := memberSurvey{statusByAddr: map[string]client.Status{
+		"a": view("a", "a", client.Member{Silent: time.Second}),
+		"c": view("c", "", client.Member{Problem: "its disk is stalled"}),
+	}}
+	const want = "2 of 3 voters are up: cannot tolerate a failure; c cannot serve its jobs (its disk is stalled)"
+	if got := summarizeHealth(survey.bestStatus()); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

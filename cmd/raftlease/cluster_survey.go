@@ -74,7 +74,7 @@ func (s *memberSurvey) query(ctx context.Context, backend *client.Client, addrs 
 }
 
 // bestStatus returns the leader's status or, without a leader, the status of the most up-to-date member. The result
-// includes the warnings of all members.
+// includes the warnings of all members, and the problem that each reports about itself.
 func (s memberSurvey) bestStatus() client.Status {
 	rank := func(st client.Status) int {
 		switch st.Leader {
@@ -95,6 +95,14 @@ func (s memberSurvey) bestStatus() client.Status {
 	best.Members = slices.SortedFunc(slices.Values(best.Members), func(a, b client.Member) int {
 		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Server, b.Server))
 	})
+	for i, m := range best.Members {
+		st, _ := s.statusOf(best.Cluster, m)
+		for _, own := range st.Members {
+			if st.ID == m.ID && own.Server == m.Server && own.Problem != "" { // to its peers, a node with a stalled disk is only silent
+				best.Members[i].Problem, best.Members[i].Silent = own.Problem, 0
+			}
+		}
+	}
 	best.Warnings = slices.Clone(best.Warnings)
 	for _, st := range all {
 		for _, w := range st.Warnings {

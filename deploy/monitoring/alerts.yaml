@@ -123,7 +123,7 @@ groups:
     annotations:
       summary: "{{ $labels.instance }}: p99 disk write latency is above 0.25 s"
       description: >-
-        Above 0.5 s a leader tries to transfer leadership, and above DiskTimeout (4 s by default) the node stops. Move the data
+        Above 0.5 s a leader tries to transfer leadership, and by default the node stops serving above 4 s. Move the data
         directory to a dedicated disk.
   - alert: RaftleaseLateRenewals
     expr: >-

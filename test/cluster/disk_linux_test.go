@@ -115,8 +115,9 @@ func injectSyncFault(t *testing.T, p *nodeProcess, fault string) (undo func(), e
 }
 
 // checkLeaderDiskFault injects a disk fault into the leader, node a, under load. Another node must take over, and
-// holders there must keep their leases. No acknowledged grant may be lost, even on node a after its restart (G5).
-func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*nodeProcess) (undo func())) {
+// holders there must keep their leases. No acknowledged grant may be lost, even on node a (G5). If stops is true, that
+// node must stop, and is restarted. Otherwise it must recover by itself.
+func checkLeaderDiskFault(t *testing.T, c *processCluster, stops bool, fault func(*nodeProcess) (undo func())) {
 	t.Helper()
 	bad := c.running["a"]
 	others := c.client("b", "c")
@@ -146,9 +147,11 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*nodeProce
 	before := renewals.count()
 	c.eventually("renewals", func() bool { return renewals.count() > before+3 })
 	undo()
-	c.eventually("the node with the bad disk has stopped", bad.Exited)
-	delete(c.running, "a")
-	c.startAll("a")
+	if stops {
+		c.eventually("the node with the bad disk has stopped", bad.Exited)
+		delete(c.running, "a")
+		c.startAll("a")
+	}
 	if _, err := others.Transfer(testContext(t), "a"); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +171,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, fault func(*nodeProce
 	t.Logf("the next grant took %v; %d renewals, the longest took %v", first.Round(time.Millisecond), renewals.renewalCount, renewals.longestRenewal.Round(time.Millisecond))
 }
 
-// Case 28: the disk of the leader hangs.
+// Case 28: the disk of the leader hangs, and then works again.
 func TestProcesses_DiskHangs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -180,7 +183,7 @@ func TestProcesses_DiskHangs(t *testing.T) {
 		specs["a"] = nodeSpec{Dir: filepath.Join(v.dir, "a")}
 	}
 	c := startCluster(t, specs, "a", "b", "c")
-	checkLeaderDiskFault(t, c, func(p *nodeProcess) func() {
+	checkLeaderDiskFault(t, c, false, func(p *nodeProcess) func() {
 		if v != nil {
 			if err := v.setFrozen(true); err != nil {
 				t.Fatal(err)
@@ -206,7 +209,7 @@ func TestProcesses_SyncFails(t *testing.T) {
 	}
 	t.Parallel()
 	c := startCluster(t, nil, "a", "b", "c")
-	checkLeaderDiskFault(t, c, func(p *nodeProcess) func() {
+	checkLeaderDiskFault(t, c, true, func(p *nodeProcess) func() {
 		undo, err := injectSyncFault(t, p, "error=EIO")
 		if err != nil {
 			t.Skipf("processes cannot be traced here; the simulation has disks that fail: %v", err)

@@ -17,7 +17,7 @@ import (
 type View struct {
 	Term      uint64
 	Leads     bool
-	Stopping  bool     // the node is shutting down, and must not be elected
+	Stopping  bool     // the node is shutting down or its disk is stalled, so it must not be elected
 	Voters    []string // IDs of the voters in the latest configuration
 	Members   []string // IDs of the voters and the standbys
 	Log       Position

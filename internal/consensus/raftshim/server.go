@@ -108,6 +108,9 @@ func (s *Server) LeadsIn(term uint64) bool { return s.t.leadsIn(term) }
 func (s *Server) Role() raft.RaftState {
 	t := s.t
 	state := t.raft.State()
+	if state == raft.Leader && t.hasAbdicated(t.raft.CurrentTerm()) {
+		return raft.Follower
+	}
 	if state == raft.Leader || state == raft.Shutdown {
 		return state
 	}
@@ -153,7 +156,7 @@ func (s *Server) TransferLeadership(ctx context.Context, term uint64, voters []s
 }
 
 func (t *raftTransport) leadsIn(term uint64) bool {
-	return t.raft.State() == raft.Leader && t.raft.CurrentTerm() == term
+	return t.raft.State() == raft.Leader && t.raft.CurrentTerm() == term && !t.hasAbdicated(term)
 }
 
 // servers returns the latest configuration, which may not be committed.

@@ -36,6 +36,7 @@ type raftTransport struct {
 	goroutines    sync.WaitGroup
 
 	proposals       proposalGate
+	abdicatedTerm   atomic.Uint64          // the latest term that Server.Abdicate has ended
 	transferring    atomic.Bool            // a leadership transfer is in progress
 	pendingAddition atomic.Pointer[string] // ID of the server whose addition is not committed yet, or nil
 	appendDurations sync.Map               // by server ID, the duration of the latest append with entries
@@ -105,6 +106,13 @@ func (t *raftTransport) receiveLoop() {
 		}
 		select {
 		case rpc := <-t.Transport.Consumer():
+			if t.diskStalled() {
+				if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+					recordLeader(req.ID, req.Term) // otherwise this server would suspect its leader after the stall
+				}
+				t.rejectWhileStalled(rpc)
+				continue
+			}
 			switch req := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
 				recordLeader(req.ID, req.Term)

@@ -1,11 +1,14 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/internal/base/async"
 )
 
 const (
@@ -47,4 +50,34 @@ func (r *Replica) Snapshot(trailing uint64) {
 	if err := r.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		r.log.Warn("cannot take snapshot", "err", err)
 	}
+}
+
+// setStalled records whether the disk is stalled. A stalled server does not lead, and sends no operation to the leader.
+// Its clients move to another member, and the operations of its own process wait.
+//
+// Forwarding needs no disk, but the server's state is frozen. Its jobs would keep their leases without seeing a change,
+// such as a shard that they should take, and the other replicas would wait for them.
+func (r *Replica) setStalled(stalled bool) {
+	if stalled && r.shim.Abdicate() {
+		r.CountForcedTransfer()
+		if g := r.activeGranter.Load(); g != nil {
+			g.End()
+		}
+	}
+	r.mu.Lock()
+	if stalled == r.leader.stalled {
+		r.mu.Unlock()
+		return
+	}
+	r.leader.stalled = stalled
+	r.signalChange()
+	r.cancelOperationsAndUnlock(context.Canceled, func(o *operation) *async.Task {
+		switch {
+		case !stalled:
+			return nil
+		case o.caller == Remote:
+			return o.task
+		}
+		return o.attempt
+	})
 }

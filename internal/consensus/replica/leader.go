@@ -20,23 +20,29 @@ type leaderState struct {
 	ctx         context.Context // ends when id changes
 	cancel      context.CancelFunc
 
+	stalled         bool        // this server's disk is stalled, so it uses no leader
 	leaderless      bool        // no leader has been known for leaderlessTimeout
 	leaderlessTimer *time.Timer // calls markLeaderless
 }
 
 // currentOrLast returns the ID of the current leader or, if none is known, of the last known leader. The last one is
 // worth trying, because a server with a slow disk can lose contact with a leader that still leads.
-func (l leaderState) currentOrLast() string { return cmp.Or(l.id, l.lastKnownID) }
+func (l leaderState) currentOrLast() string {
+	if l.stalled {
+		return ""
+	}
+	return cmp.Or(l.id, l.lastKnownID)
+}
 
 // leaderlessTimeout is how long no leader must be known before this server counts as leaderless. It is longer than an
 // election takes.
 const leaderlessTimeout = 3 * time.Second
 
-// Leaderless reports whether this server has known no leader for longer than an election takes.
+// Leaderless reports whether this server has known no leader for longer than an election takes, or has a stalled disk.
 func (r *Replica) Leaderless() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.leader.leaderless
+	return r.leader.leaderless || r.leader.stalled
 }
 
 // markLeaderless cancels the operations of clients if there is still no leader, so that they can try another member.
@@ -62,13 +68,19 @@ func (r *Replica) trackLeader() {
 	r.raft.RegisterObserver(observer)
 	defer r.raft.DeregisterObserver(observer)
 	for {
+		disk := r.cfg.Store.Condition()
+		r.setStalled(disk.Stalled)
 		_, id := r.raft.LeaderWithID()
+		if disk.Stalled || string(id) == r.cfg.Self && r.shim.Role() != raft.Leader {
+			id = ""
+		}
 		if r.setLeader(string(id)) && id != "" {
 			s := r.cfg.Server(string(id))
 			r.log.Info("leader changed", "leader", s.Node, "addr", s.Address, "term", r.raft.CurrentTerm())
 		}
 		select {
 		case <-observations:
+		case <-disk.Changed():
 		case <-r.ctx.Done():
 			return
 		}

@@ -32,7 +32,7 @@ const (
 	// Local is this process.
 	Local Caller = false
 	// Remote is a client. It can try another member, so its operation ends when no leader has been known for
-	// leaderlessTimeout.
+	// leaderlessTimeout, or when the disk stalls.
 	Remote Caller = true
 )
 
@@ -76,7 +76,11 @@ func (r *Replica) Start(t *async.Task, req granter.Request, caller Caller, done 
 	if caller == Remote && r.leader.leaderless {
 		o.leaderlessTimer = time.AfterFunc(leaderlessTimeout, func() { t.Cancel(context.DeadlineExceeded) })
 	}
+	stalled := r.leader.stalled
 	r.mu.Unlock()
+	if caller == Remote && stalled {
+		t.Cancel(context.Canceled)
+	}
 	if r.cfg.Operating.Err() != nil { // if the context ends after this check, cancelOperationsOnClose cancels o
 		t.Cancel(context.Cause(r.cfg.Operating))
 	}

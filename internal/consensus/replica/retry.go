@@ -78,7 +78,13 @@ func tryWhileLeader(ctx, leadership context.Context, id string, try func(context
 
 // unavailableReason returns the likely reason why operations get no response.
 func (r *Replica) unavailableReason() string {
-	switch id := r.Leader(); id {
+	r.mu.Lock()
+	leader := r.leader
+	r.mu.Unlock()
+	if leader.stalled {
+		return "this node's disk is stalled"
+	}
+	switch leader.id {
 	case "":
 		return "no leader is known"
 	case r.cfg.Self:

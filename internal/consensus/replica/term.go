@@ -37,7 +37,7 @@ func (r *Replica) runGranters() {
 			r.stopGranter(g)
 			return
 		}
-		leads := r.raft.State() == raft.Leader
+		leads := r.shim.Role() == raft.Leader
 		if g != nil && !g.TermOver() && leads && r.raft.CurrentTerm() == g.Term() {
 			continue
 		}

@@ -62,12 +62,16 @@ func (s clusterService) Follow(ctx context.Context, req *pb.FollowRequest) (*pb.
 func (s clusterService) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.RemoveMemberResponse, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
+	ctx, stop := s.backend.untilDiskStalls(ctx)
+	defer stop()
 	return &pb.RemoveMemberResponse{}, toRPCError(s.backend.Node.RemoveMember(ctx, req.Id))
 }
 
 func (s clusterService) Transfer(ctx context.Context, req *pb.TransferRequest) (*pb.TransferResponse, error) {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
+	ctx, stop := s.backend.untilDiskStalls(ctx)
+	defer stop()
 	leader, err := s.backend.Node.Transfer(ctx, req.To)
 	return &pb.TransferResponse{LeaderId: leader}, toRPCError(err)
 }
@@ -90,6 +94,8 @@ func (s clusterService) Handover(ctx context.Context, req *pb.HandoverRequest) (
 
 // Snapshot streams a backup. It has no timeout, because the client sets the pace.
 func (s clusterService) Snapshot(ctx context.Context, _ *pb.SnapshotRequest, to *connect.ServerStream[pb.SnapshotResponse]) error {
+	ctx, stop := s.backend.untilDiskStalls(ctx)
+	defer stop()
 	return toRPCError(s.backend.Node.SaveSnapshot(ctx, snapshotWriter{to}))
 }
 

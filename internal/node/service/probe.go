@@ -74,10 +74,15 @@ func (p *Peers) Hello(ctx context.Context, address string, probe membership.Prob
 }
 
 // peerService implements PeerService, which responds to discovery probes.
-type peerService struct{ members *membership.Membership }
+type peerService struct{ backend *Backend }
 
+// Hello fails while the disk is stalled. The leader then counts this node as silent, so it gives it no vote, and moves
+// the vote that it has to a standby.
 func (g peerService) Hello(ctx context.Context, req *pb.HelloRequest) (*pb.HelloResponse, error) {
-	return respondToProbe(ctx, g.members, req), nil
+	if stalled, _ := g.backend.DiskStalled(); stalled {
+		return nil, connect.NewError(connect.CodeUnavailable, errDiskStalled)
+	}
+	return respondToProbe(ctx, g.backend.Members, req), nil
 }
 
 // respondToProbe returns the response to a discovery probe that another node sent with Peers.Hello.

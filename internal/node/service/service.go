@@ -36,6 +36,8 @@ type Backend struct {
 	Members *membership.Membership
 	Closing <-chan struct{} // closed when the node begins to stop
 
+	// DiskStalled reports whether the node waits for its disk. changed is closed when that may have changed.
+	DiskStalled func() (stalled bool, changed <-chan struct{})
 	// State returns the node's own copy of the replicated state.
 	State func(context.Context) (*state.Snapshot, error)
 	// History is like raftlease.Node.History, but returns only the grants of leases for which show returns true.
@@ -48,7 +50,7 @@ func Config(b Backend) rpc.ServerConfig {
 	members := &membersDigest{members: func() []cluster.Member { return b.Node.Status().Members }, closing: b.Closing}
 	return rpc.ServerConfig{
 		Lease: leaseService{n}, Start: leaseService{n}.start, Cluster: clusterService{n, members},
-		Peer: peerService{b.Members}, ClusterID: b.Members.Origin,
+		Peer: peerService{&b}, ClusterID: b.Members.Origin,
 	}
 }
 
