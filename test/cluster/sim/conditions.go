@@ -45,6 +45,8 @@ func (b *busyPeriod) extend(delay time.Duration) {
 
 func (b *busyPeriod) active() bool { return time.Now().UnixNano() < b.until.Load() }
 
+func (b *busyPeriod) remaining() time.Duration { return time.Until(time.Unix(0, b.until.Load())) }
+
 // maxRaftBackoff is the longest time for which a leader of hashicorp/raft waits after failed appends or snapshots.
 const maxRaftBackoff = 10240 * time.Millisecond
 

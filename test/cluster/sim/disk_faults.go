@@ -1,11 +1,17 @@
 package sim
 
 import (
+	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftlease/raftlease"
 )
 
-// diskHangTime is how long a write to a hung disk takes. It exceeds the node's timeout for a disk write.
+// diskHangTime is how long a write to a hung disk takes. The node withdraws meanwhile, or stops if it has a
+// DiskTimeout.
 const diskHangTime = 15 * time.Second
 
 // logWritesOnly returns a disk fault that applies only to log writes.
@@ -78,6 +84,37 @@ func makeDisksUnequal(w *world, _ *machine) func() {
 func hangLogWrites(_ *world, m *machine) func() {
 	m.disk.setFault(logWritesOnly(func() (time.Duration, error) { return diskHangTime, nil }))
 	return m.repairDisk
+}
+
+func stallDisk(w *world, m *machine) func() { return w.stallDisks(m) }
+
+func stallAllDisks(w *world, _ *machine) func() { return w.stallDisks(w.allMachines()...) }
+
+// stallDisks holds back all writes on the machines until one random moment. The stall ends by itself.
+func (w *world) stallDisks(machines ...*machine) (repair func()) {
+	length := w.randomDuration(time.Second, diskHangTime)
+	w.tracef("the stall lasts %v", length)
+	for _, m := range machines {
+		m.disk.stall.extend(length)
+		m.disk.slowPeriod.extend(length)
+	}
+	return noop
+}
+
+// diskTimeout returns the DiskTimeout of m. The fifth node has one, so that runs also have nodes that stop during a write.
+func (m *machine) diskTimeout() time.Duration {
+	if m.id == "e" {
+		return 4 * time.Second
+	}
+	return 0
+}
+
+// checkStopCause reports a violation if a late write has stopped the running node of m, although no write in the
+// simulation takes a minute.
+func (w *world) checkStopCause(m *machine, err error) {
+	if m.diskTimeout() == 0 && errors.Is(err, raftlease.ErrDisk) && strings.Contains(err.Error(), "timed out") {
+		w.reportViolation(fmt.Errorf("a late write has stopped node %s: %w", m.id, err))
+	}
 }
 
 func failLogWrites(_ *world, m *machine) func() {
