@@ -13,7 +13,7 @@ const (
 
 	// All versions must agree on claimDuration and claimTakeoverDelay.
 	claimDuration      = 9 * time.Second  // how long a claim lasts, counted from the start of a successful write
-	claimTakeoverDelay = 10 * time.Second // how long a new process waits: claimDuration plus a margin for clock drift
+	claimTakeoverDelay = 10 * time.Second // how long a new process waits: claimDuration plus a margin for a clock that is slewed by a tenth
 	claimRenewAfter    = 2 * time.Second  // after this much idle time, the store writes only to renew the claim
 )
 
