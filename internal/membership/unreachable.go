@@ -49,20 +49,21 @@ func (w *waitStatus) setWaitingFor(reason string, addresses []string) {
 	}
 }
 
-// describeUnreachable returns the errors of the addresses that have been unreachable for silenceLimit, and the remedy.
-// It returns "" if there are none.
+// describeUnreachable returns the errors of the unreachable addresses, and the remedy. It returns "" until one of them
+// has been unreachable for silenceLimit.
 func (w *waitStatus) describeUnreachable(addresses []string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var failures []string
-	anyRemote := false
+	var anyLasting, anyRemote bool
 	for _, addr := range addresses {
-		if failure := w.probeFailures[addr]; failure.duration() >= silenceLimit {
+		if failure := w.probeFailures[addr]; failure.err != nil {
 			failures = append(failures, fmt.Sprintf("%s (%v)", addr, failure.err))
+			anyLasting = anyLasting || failure.duration() >= silenceLimit
 			anyRemote = anyRemote || !isLoopback(addr)
 		}
 	}
-	if len(failures) == 0 {
+	if !anyLasting {
 		return ""
 	}
 	text := fmt.Sprintf("cannot reach %s: start the node there; if it is running, open its port in the firewall, and %s, such as %s",
