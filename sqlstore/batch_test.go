@@ -109,12 +109,12 @@ func TestBatch_WithoutAResponse(t *testing.T) {
 	})
 }
 
-// A slow commit or connect causes no further statement.
+// A slow commit or connect is awaited, and causes at most one further statement.
 func TestBatch_Slow(t *testing.T) {
-	for _, duration := range []time.Duration{2200 * time.Millisecond, 4 * time.Second} {
+	for duration, batches := range map[time.Duration]int64{1900 * time.Millisecond: 1, 2200 * time.Millisecond: 2, 4500 * time.Millisecond: 2} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &batchDB{onBatch: respondAfter(duration, noRows)}
-			if took := releaseMany(t, db.newStore(t), 1); took != duration || db.batches.Load() != 1 || db.singles.Load() != 0 {
+			if took := releaseMany(t, db.newStore(t), 1); took != duration || db.batches.Load() != batches || db.singles.Load() != 0 {
 				t.Errorf("batches of %v: %d batches and %d single statements in %v", duration, db.batches.Load(), db.singles.Load(), took)
 			}
 		})
@@ -188,16 +188,32 @@ func TestBatch_HolderQueuesForItsRow(t *testing.T) {
 	})
 }
 
-func TestBatch_HangingConnectNamesConnectTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := (&fakeDB{onConnect: func() error {
-			<-t.Context().Done()
-			return errors.New("dial: i/o timeout")
-		}}).newStore(t, Postgres, Config{})
-		if _, err := s.Get(batching, "job"); err == nil || !strings.Contains(err.Error(), "connect_timeout") {
-			t.Errorf("error %v, want one that names connect_timeout", err)
-		}
-	})
+func TestBatch_WaitForAConnectionNamesItsCause(t *testing.T) {
+	for what, c := range map[string]struct {
+		size, occupied          int
+		namesPool, namesTimeout bool
+	}{
+		"a connect hangs":                {size: maxConnections, namesTimeout: true},
+		"the pool is full":               {size: 4, occupied: 4, namesPool: true},
+		"the driver may have a pool too": {namesPool: true, namesTimeout: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			db := new(fakeDB)
+			s := db.newStore(t, Postgres, Config{})
+			s.db.SetMaxOpenConns(c.size)
+			defer occupyConnections(t, s.db, c.occupied)()
+			db.onConnect = func() error {
+				<-t.Context().Done()
+				return errors.New("dial: i/o timeout")
+			}
+			ctx, cancel := context.WithTimeout(batching, DefaultTimeout/2)
+			defer cancel()
+			_, err := s.Get(ctx, "job")
+			if text := fmt.Sprint(err); strings.Contains(text, "sql.DB pool") != c.namesPool || strings.Contains(text, "connect_timeout") != c.namesTimeout {
+				t.Errorf("%s: error %v, want %+v", what, err, c)
+			}
+		})
+	}
 }
 
 func TestBatch_StalledServerGetsBoundedConnections(t *testing.T) {

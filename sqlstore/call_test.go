@@ -63,6 +63,7 @@ func TestStore_ClassifiesDatabaseErrors(t *testing.T) {
 		{SQLServer, sqlServerErr{229, 14}, unavailable}, // permission denied
 		{SQLServer, sqlServerErr{596, 21}, unknown},     // the session was ended
 		{SQLServer, sqlServerErr{50000, 16}, unknown},   // RAISERROR in a trigger
+		{SQLServer, sqlServerErr{0, 0}, unknown},        // made up by the driver
 		{SQLServer, sqlServerErr{3609, 16}, unknown},    // a trigger ended the transaction
 		{SQLServer, text, unknown},
 		{SQLServer, driver.ErrBadConn, again},

@@ -84,3 +84,14 @@ func (s *Store) withPoolAdvice(ctx context.Context, err error) error {
 	}
 	return fmt.Errorf("wait for a connection from the sql.DB pool, which has %d in use: %w; %s", s.db.Stats().InUse, err, remedy)
 }
+
+// explainConnectionWait returns the error of a call whose ctx has ended while its batch still waits for a connection.
+func (s *Store) explainConnectionWait(ctx context.Context) error {
+	switch pool := s.db.Stats(); {
+	case pool.MaxOpenConnections == 0: // a pool below database/sql may be full, which looks like a slow connect from here
+		return fmt.Errorf("%w; %s", s.withPoolAdvice(ctx, ctx.Err()), connectAdvice)
+	case pool.InUse >= pool.MaxOpenConnections:
+		return s.withPoolAdvice(ctx, ctx.Err())
+	}
+	return fmt.Errorf("wait for a connection: %w; %s", ctx.Err(), connectAdvice)
+}

@@ -1,0 +1,140 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// degradingDB is a database in which every lease is free and every write succeeds. From faultAt on, it takes the given times.
+type degradingDB struct {
+	fakeDB
+	faultAt      time.Time
+	connect      time.Duration
+	onOld, onNew time.Duration // of a statement, on a connection from before and after faultAt
+}
+
+func (db *degradingDB) Connect(ctx context.Context) (driver.Conn, error) {
+	slow := db.onOld
+	if time.Now().After(db.faultAt) {
+		slow = db.onNew
+		wait.Sleep(ctx, db.connect)
+	}
+	return fakeConn{&fakeDB{reply: func(ctx context.Context, text string, args []driver.NamedValue) response {
+		took := 2 * time.Millisecond
+		if time.Now().After(db.faultAt) {
+			took += slow
+		}
+		return respondAfter(took, acceptStatement(text, args))(ctx)
+	}}}, ctx.Err()
+}
+
+func acceptStatement(text string, args []driver.NamedValue) (r response) {
+	row := []driver.Value{int64(7)}
+	if !strings.Contains(text, "unnest") {
+		return oneRowOf(row...)
+	}
+	if strings.HasPrefix(text, "SELECT w_name") {
+		row = append(freeRow(6).rows[0], int64(6), []byte("x"))
+	}
+	for name := range strings.SplitSeq(args[0].Value.(string), ",") {
+		r.rows = append(r.rows, append([]driver.Value{strings.Trim(name, `{}"`)}, row...))
+	}
+	return r
+}
+
+// newStore returns the view that cron jobs have of a Store, whose pool has all its idle connections open.
+func (db *degradingDB) newStore(t *testing.T, size, idle int) jobstore.Store {
+	pool := sql.OpenDB(db)
+	t.Cleanup(func() { pool.Close() })
+	pool.SetMaxOpenConns(size)
+	pool.SetMaxIdleConns(idle)
+	occupyConnections(t, pool, idle)()
+	s, err := Open(pool, Postgres)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	s.table.verified.Store(true)
+	return jobstore.Batching(s)
+}
+
+func occupyConnections(t *testing.T, pool *sql.DB, n int) (release func()) {
+	var connections []*sql.Conn
+	for range n {
+		c, err := pool.Conn(bg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		connections = append(connections, c)
+	}
+	return func() {
+		for _, c := range connections {
+			c.Close()
+		}
+	}
+}
+
+// A checkpoint acquires the companion lease. A connect takes 2 s if the first host of the DSN is silent.
+func TestBatch_SilentFailoverFailsNoCheckpoint(t *testing.T) {
+	for _, connect := range []time.Duration{600 * time.Millisecond, 2100 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &degradingDB{faultAt: time.Now(), connect: connect, onOld: time.Hour}
+			store := db.newStore(t, maxConnections, 1)
+			time.Sleep(time.Second)
+			err := jobstore.WithLease(bg, store, "job/.job", lease.DefaultTTL, func(ctx context.Context, g lease.Grant) error {
+				return store.Put(ctx, g, []byte("x"))
+			})
+			if err != nil {
+				t.Errorf("a connect takes %v: %v", connect, err)
+			}
+		})
+	}
+}
+
+// A silent failover needs single renewals, which use up the dead connections. Slow commits need shared ones.
+func TestBatch_RunsKeepTheirLeases(t *testing.T) {
+	for _, c := range []struct {
+		runs, size, idle int
+		onOld, onNew     time.Duration
+	}{
+		{30, 100, 10, time.Hour, 0},
+		{30, 100, 25, time.Hour, 0},
+		{100, maxConnections, quietConnections, 4 * time.Second, 4 * time.Second},
+		{100, 25, 25, 4 * time.Second, 4 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &degradingDB{faultAt: time.Now().Add(time.Second), onOld: c.onOld, onNew: c.onNew}
+			store := db.newStore(t, c.size, c.idle)
+			var kept atomic.Int64
+			var runs sync.WaitGroup
+			for i := range c.runs {
+				runs.Go(func() {
+					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Logger: slog.New(slog.DiscardHandler)}
+					_ = lease.Run(bg, store, job, func(ctx context.Context, _ lease.Grant) error {
+						if wait.Sleep(ctx, 2*lease.DefaultTTL) {
+							kept.Add(1)
+						}
+						return nil
+					})
+				})
+			}
+			runs.Wait()
+			if int(kept.Load()) != c.runs {
+				t.Errorf("%+v: only %d runs kept their leases", c, kept.Load())
+			}
+		})
+	}
+}
