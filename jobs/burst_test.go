@@ -2,6 +2,7 @@ package jobs_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -13,25 +14,27 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+const concurrentCalls = 8 // of a runner on a polled store
+
 // burst runs jobs that are due together on two replicas, and applies a fault to one when half of them have been called. It returns the
-// number of jobs that were never called, and called twice.
-func (s *service) burst(jobCount int, options jobs.Options, fault func(*replica)) (lost, repeated int) {
+// number of jobs that were never called, and called twice. Each run ends with work.
+func (s *service) burst(jobCount int, options jobs.Options, work jobFunc, fault func(*replica)) (lost, repeated int) {
 	var mu sync.Mutex
 	called := map[string]bool{}
 	s.wrap = func(store jobs.Store) jobs.Store { return slowStore{store, 20 * time.Millisecond} }
 	half := make(chan struct{})
 	s.startReplicas(2, func(r *jobs.Runner, _ string) {
 		for i := range jobCount {
-			r.Cron(fmt.Sprint("tenant/", i), "1 0 * * *", func(_ context.Context, run *jobs.Run) error {
+			r.Cron(fmt.Sprint("tenant/", i), "1 0 * * *", func(ctx context.Context, run *jobs.Run) error {
 				mu.Lock()
-				defer mu.Unlock()
 				if called[run.Name] {
 					repeated++
 				} else if len(called) == jobCount/2 {
 					close(half)
 				}
 				called[run.Name] = true
-				return nil
+				mu.Unlock()
+				return work(ctx, run)
 			}, options)
 		}
 	})
@@ -46,7 +49,6 @@ func TestBurst_AFaultCostsFewRuns(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	const concurrentCalls = 8
 	cutOff := func(r *replica) { r.disconnectFor(18 * time.Second) }
 	outage := func(r *replica) {
 		for _, r := range r.service.replicas {
@@ -66,9 +68,53 @@ func TestBurst_AFaultCostsFewRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(t *testing.T, s *service) {
 				s.withoutWatch = true
-				if lost, repeated := s.burst(200, jobs.Options{Attempts: c.attempts}, c.fault); lost > c.lost || repeated > c.repeated {
+				if lost, repeated := s.burst(200, jobs.Options{Attempts: c.attempts}, doNothing, c.fault); lost > c.lost || repeated > c.repeated {
 					t.Errorf("%d lost and %d repeated, want at most %d and %d", lost, repeated, c.lost, c.repeated)
 				}
+			})
+		})
+	}
+}
+
+func TestBurst_ACrashRepeatsFewRunsThatSaveACheckpoint(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.withoutWatch = true
+		save := func(ctx context.Context, run *jobs.Run) error { return run.Checkpoint(ctx, []byte("cursor")) }
+		if lost, repeated := s.burst(150, jobs.Options{Attempts: 3}, save, (*replica).kill); lost > 0 || repeated > 2*concurrentCalls {
+			t.Errorf("%d lost and %d repeated, want 0 and at most %d", lost, repeated, 2*concurrentCalls)
+		}
+	})
+}
+
+// Jobs ask for more calls than a slow store can serve. Another job still runs at each of its times.
+func TestBusyJobsStarveNoOther(t *testing.T) {
+	for name, add := range map[string]func(r *jobs.Runner, name string){
+		"loops that return": func(r *jobs.Runner, name string) { r.Loop(name, doNothing) },
+		"loops that give way": func(r *jobs.Runner, name string) {
+			fail := func(context.Context, *jobs.Run) error { return errors.New("down") }
+			r.Loop(name, fail, jobs.Options{Attempts: 1, Backoff: time.Second, MaxBackoff: time.Second})
+		},
+		"runs that save checkpoints": func(r *jobs.Runner, name string) {
+			r.Cron(name, "* * * * *", func(ctx context.Context, run *jobs.Run) (err error) {
+				for err == nil {
+					err = run.Checkpoint(ctx, []byte(time.Now().String()))
+				}
+				return err
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, func(t *testing.T, s *service) {
+				s.withoutWatch = true
+				s.wrap = func(store jobs.Store) jobs.Store { return slowStore{store, time.Second} }
+				s.startReplicas(1, func(r *jobs.Runner, _ string) {
+					r.Cron("report", "* * * * *", s.recordScheduledTime)
+					for i := range 3 * concurrentCalls {
+						add(r, fmt.Sprint("busy/", i))
+					}
+				})
+				sleepUntil(4*time.Minute - time.Second)
+				s.wantEvents("00:01", "00:02", "00:03")
 			})
 		})
 	}

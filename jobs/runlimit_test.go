@@ -3,6 +3,7 @@ package jobs_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -66,4 +67,28 @@ func TestMaxRuns_ABacklogPassesNoOtherJob(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Tenants ask for 1.5 times the capacity. Nine of their runs in ten take a second, and a round of the queue takes 90 s on average.
+func TestMaxRuns_UnevenRunsPassNoOtherJob(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	withService(t, func(t *testing.T, s *service) {
+		s.config.MaxRuns, s.config.TTL = 2, 10*time.Minute
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
+			for i := range 20 {
+				random := rand.New(rand.NewPCG(uint64(i), 3))
+				r.Cron(fmt.Sprint("tenant/", i), "* * * * *", func(ctx context.Context, run *jobs.Run) error {
+					if random.IntN(10) == 9 {
+						return workFor(81*time.Second)(ctx, run)
+					}
+					return workFor(time.Second)(ctx, run)
+				}, jobs.Options{EveryTime: true, CatchUp: time.Hour})
+			}
+			r.Cron("report", "*/20 * * * *", doNothing, jobs.Options{CatchUp: 6 * time.Minute})
+		})
+		sleepUntil(199 * time.Minute)
+		s.wantStatus("report", "idle {9 0 0 0 0}")
+	})
 }

@@ -12,7 +12,7 @@ func TestScheduler_AdmitsByClassAndThenByArrival(t *testing.T) {
 		s := newScheduler(1)
 		leave := s.admit(t.Context(), ordinaryCall)
 		var order []int
-		for i, class := range []callClass{ordinaryCall, outcomeCall, registerCall, ordinaryCall, startCall, outcomeCall, pollCall} {
+		for i, class := range []callClass{ordinaryCall, outcomeCall, followUpCall, ordinaryCall, startCall, outcomeCall, pollCall} {
 			go s.call(t.Context(), class, func(context.Context) error {
 				order = append(order, i)
 				return nil
