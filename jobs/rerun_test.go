@@ -178,3 +178,27 @@ func TestTimeout_ShowsAHungRunAndKeepsItsError(t *testing.T) {
 		s.wantEvents("true true")
 	})
 }
+
+func TestBackfill_OfAJobThatAlwaysOverrunsNeedsAPause(t *testing.T) {
+	for _, options := range []jobs.Options{{}, owesEveryTime} {
+		withService(t, func(t *testing.T, s *service) {
+			past := time.Now().Add(-time.Hour)
+			s.startReplicas(1, func(r *jobs.Runner, _ string) {
+				r.Cron("sync", "* * * * *", func(ctx context.Context, run *jobs.Run) error {
+					if run.Manual {
+						return s.recordScheduledTime(ctx, run)
+					}
+					return workFor(71*time.Second)(ctx, run)
+				}, options)
+			})
+			sleepUntil(90 * time.Second)
+			_, err := jobs.RerunRange(t.Context(), s.store, "sync", past, past.Add(time.Minute))
+			s.must(err)
+			time.Sleep(10 * time.Minute)
+			s.wantEvents()
+			s.must(jobs.Pause(t.Context(), s.store, "sync", time.Hour))
+			time.Sleep(2 * time.Minute)
+			s.wantEvents("23:00", "23:01")
+		})
+	}
+}
