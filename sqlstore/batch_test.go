@@ -198,7 +198,7 @@ func TestBatch_WaitForAConnectionNamesItsCause(t *testing.T) {
 		"the driver may have a pool too": {namesPool: true, namesTimeout: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			db := new(fakeDB)
+			db := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return noRows }}
 			s := db.newStore(t, Postgres, Config{})
 			s.db.SetMaxOpenConns(c.size)
 			defer occupyConnections(t, s.db, c.occupied)()
