@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	sleep "github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -48,7 +48,7 @@ func (s *Store) importContents(ctx context.Context, from Contents, wait time.Dur
 		return err
 	}
 	// The data is written last, so that an interrupted wait leaves nothing behind.
-	if !sleep.Sleep(ctx, lease.Longer(max(wait, before.timeUntil(from.NextToken)))+2*MaxClockStep) {
+	if !clock.Monotonic().Sleep(ctx, lease.Longer(max(wait, before.timeUntil(from.NextToken)))+2*MaxClockStep) {
 		return context.Cause(ctx)
 	}
 	after, err := s.readTable(ctx)
