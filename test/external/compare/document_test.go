@@ -49,3 +49,24 @@ func TestDocument_TableMatchesScenarios(t *testing.T) {
 		t.Errorf("rows without a scenario: %q", lines)
 	}
 }
+
+// The README states the outcome that TestTradeOff requires of each of its scenarios.
+func TestDocument_ReadmeMatchesScenarios(t *testing.T) {
+	readme, err := os.ReadFile("../../../README.md")
+	must(t, err)
+	describe := func(x script) string {
+		switch {
+		case x.wantOverlap:
+			return "**two holders**; fencing rejects one"
+		case x.wantStale == staleRejected:
+			return "one holder; fencing rejects a late write"
+		}
+		return "one holder"
+	}
+	for _, sc := range scenarios {
+		row := formatRow([]string{sc.name, describe(sc.sql), describe(sc.raft)})
+		if sc.runOnSQLite != nil && !strings.Contains(string(readme), row) {
+			t.Errorf("README.md lacks the row: %s", row)
+		}
+	}
+}
