@@ -92,3 +92,18 @@ func TestPoll_ThousandsOfWaitersDoNotMultiplyRequests(t *testing.T) {
 		})
 	}
 }
+
+// A process that exits after MaxWait cannot release what an interrupted acquire was granted.
+func TestPoll_StartsNoEarlyPollThatMaxWaitWouldInterrupt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		holdFor(t, s.Store, "x", time.Hour)
+		store := &distantStore{CommonStore: s.Store, delay: 300 * time.Millisecond} // completes a call after its context ends
+		for range 20 {
+			began := time.Now()
+			_ = lease.Run(bg, store, lease.Job{Name: "x", MaxWait: 2 * time.Second}, failIfCalled(t))
+			if took := time.Since(began); took != 2*time.Second {
+				t.Fatalf("returned after %v, so a request was in flight", took)
+			}
+		}
+	})
+}

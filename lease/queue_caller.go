@@ -111,7 +111,8 @@ func hasEnded(ctx context.Context) bool {
 func (c *queuedCaller) awaitTurn(ctx context.Context) error {
 	q, timer := c.queue, time.NewTimer(time.Hour)
 	defer timer.Stop()
-	lastChance := c.lastChance(ctx)
+	idleSince := time.Now()
+	deadline, _ := ctx.Deadline()
 	for notified := false; ; {
 		var hint <-chan struct{}
 		timer.Stop()
@@ -124,7 +125,7 @@ func (c *queuedCaller) awaitTurn(ctx context.Context) error {
 		if !ended && c.state == callerIdle && q.head() == c {
 			hint, mustSubscribe = q.subscription.hint, q.subscription.topic != topic
 			if !mustSubscribe {
-				timer.Reset(c.startPollIfDue(lastChance))
+				timer.Reset(c.startPollIfDue(idleSince, deadline))
 			}
 		}
 		hasTurn, refusal := c.state != callerIdle, q.refusal
@@ -150,24 +151,19 @@ func (c *queuedCaller) awaitTurn(ctx context.Context) error {
 	}
 }
 
-// lastChance returns when c polls once more before Job.MaxWait ends, or the zero time if that has passed.
-func (c *queuedCaller) lastChance(ctx context.Context) time.Time {
-	deadline, _ := ctx.Deadline()
-	if at := deadline.Add(-c.job.MaxWait / 10); c.job.MaxWait > 0 && at.After(time.Now()) {
-		return at
-	}
-	return time.Time{}
-}
-
-// startPollIfDue returns the time until the next poll, and makes c poll if that is now. The caller holds queuesMu.
-func (c *queuedCaller) startPollIfDue(lastChance time.Time) time.Duration {
+// startPollIfDue returns the time until the next poll, and makes c poll if that is now. deadline is the end of the wait,
+// if it has one. The caller holds queuesMu.
+func (c *queuedCaller) startPollIfDue(idleSince, deadline time.Time) time.Duration {
 	q := c.queue
+	// An acquire that is cut off may leave a grant behind, so no optional poll starts after this time.
+	latestStart := deadline.Add(-3 * q.roundTrip)
 	var budget *pollBudget
-	if !q.key.standby && !q.expectsNotification() {
+	if !q.key.standby && !q.expectsNotification() && (deadline.IsZero() || time.Now().Before(latestStart)) {
 		budget = &q.set.earlyPolls
 	}
 	delay := q.polls.untilNext(budget)
-	if !lastChance.IsZero() {
+	lastChance := latestStart.Add(-c.job.MaxWait / 10)
+	if budget != nil && c.job.MaxWait > 0 && lastChance.After(idleSince) {
 		delay = min(delay, time.Until(lastChance))
 	}
 	if delay <= 0 {
