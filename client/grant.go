@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/raftlease/raftlease/internal/base/renewal"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -31,7 +32,9 @@ func (c *Client) Acquire(ctx context.Context, name, owner string, ttl time.Durat
 // or changes. A wait that ends in the queue therefore returns [lease.ErrUnknownOutcome], unless it is
 // certain that nothing was granted.
 func (c *Client) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	return c.acquire(ctx, callSpec{isAcquire: true, blocking: true}, name, owner, ttl)
+	return renewal.AfterWait(ctx, ttl, c.Renew, func() (lease.Grant, error) {
+		return c.acquire(ctx, callSpec{isAcquire: true, blocking: true}, name, owner, ttl)
+	})
 }
 
 func (c *Client) acquire(ctx context.Context, spec callSpec, name, owner string, ttl time.Duration) (lease.Grant, error) {

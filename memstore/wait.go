@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/renewal"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -25,6 +26,10 @@ type waiter struct {
 // AcquireWait blocks until the lease is granted or ctx ends. See [lease.Waiter]. If it returns an
 // error, the lease was not granted, even when ctx ends just as the lease becomes free.
 func (s *Store) AcquireWait(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	return renewal.AfterWait(ctx, ttl, s.Renew, func() (lease.Grant, error) { return s.waitInQueue(ctx, name, owner, ttl) })
+}
+
+func (s *Store) waitInQueue(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 	if err := lease.CheckAcquire(name, owner, ttl, s.limits); err != nil {
 		return lease.Grant{}, err
 	}

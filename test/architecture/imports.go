@@ -151,7 +151,7 @@ var ImportRules = []ImportRule{
 		"transport/rpc", "transport/secure", generatedPackage, "cluster", "lease", connect, protobuf,
 	}},
 	{Path: "sqlstore", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/rowdata", "internal/base/wait", "cluster", "lease", "internal/base/clock"}},
-	{Path: "memstore", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease", "internal/base/clock"}},
+	{Path: "memstore", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease", "internal/base/renewal", "internal/base/clock"}},
 	{Path: "fence", Recursive: true, Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/wait", "internal/base/fsync", "lease"}},
 	{Path: "bench/load", Forbidden: heavyOrConsensusDeps, Allowed: []string{"lease"}},
 	{Path: "cluster", Forbidden: heavyOrConsensusDeps, Allowed: []string{"internal/base/input"}},

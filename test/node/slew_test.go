@@ -10,6 +10,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
 	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
@@ -84,4 +85,32 @@ func TestSlewedClock_MakesNoSecondHolder(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The slew during a long wait does not use up the grant of a waiter on the store's own machine.
+func TestSlewedClock_LongWaitLeavesAUsableGrant(t *testing.T) {
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		on, own := c.Host(c.Config("a")), slewedClock{start: time.Now(), slew: 1.0 / 12}
+		on.Holder, on.Granter = own, own.granter()
+		n, err := raftlease.OpenOn(c.Config("a"), on)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Nodes["a"] = n
+		memory, err := memstore.Open(memstore.Config{Holder: own})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer memory.Close()
+		const ttl = 3 * time.Second
+		for _, s := range []lease.Waiter{n, memory} {
+			if _, err := s.AcquireWait(t.Context(), "job", "holder", 20*ttl); err != nil {
+				t.Fatal(err)
+			}
+			g, err := s.AcquireWait(t.Context(), "job", "waiter", ttl)
+			if err != nil || g.Remaining() < ttl*9/10 {
+				t.Errorf("%T: %v left of %v; error: %v", s, g.Remaining(), ttl, err)
+			}
+		}
+	})
 }
