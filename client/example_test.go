@@ -95,9 +95,9 @@ func ExampleClient() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
+	renewCtx, endRenewal := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
 	renewed, err := c.Renew(renewCtx, g, time.Minute)
-	stop()
+	endRenewal()
 	if err != nil { // a failed call returns no grant
 		log.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/bench/load"
+	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/servers"
 )
 
