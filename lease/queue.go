@@ -69,8 +69,8 @@ func (c *queuedCaller) joinIfOthersWait() error {
 		return nil
 	}
 	c.queue, q.callers = q, append(q.callers, c)
-	// The lease may have become free since the last poll, and c would have found it so.
-	if q.expectsNotification() {
+	// The lease may have become free since the last poll, and c would have found it so. Even a watch can lag, as on a follower.
+	if q.awaitsOwnRelease() {
 		q.pollWithin(notificationGrace)
 	} else {
 		q.pollWithin(0)
@@ -178,8 +178,13 @@ func (q *waitQueue) passOver(c *queuedCaller) {
 	}
 }
 
-// expectsNotification reports whether the store will signal the next release. A Notifier may know only the releases
-// of its own process. It can delay such a signal to give other processes a turn, which an early poll would take away.
-func (q *waitQueue) expectsNotification() bool {
-	return q.subscription.watches || q.subscription.hint != nil && q.polls.ownHolder && q.key.slots <= 1
+// awaitsOwnRelease reports whether a former caller of q holds the lease, and a Notifier will signal its release. That
+// store can delay the signal to give other processes a turn, which an early poll would take away.
+func (q *waitQueue) awaitsOwnRelease() bool {
+	return q.subscription.hint != nil && !q.subscription.watches && q.polls.ownHolder && q.key.slots <= 1
+}
+
+// pollsEarly reports whether q needs early polls to notice a release soon.
+func (q *waitQueue) pollsEarly() bool {
+	return !q.key.standby && !q.subscription.watches && !q.awaitsOwnRelease()
 }

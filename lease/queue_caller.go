@@ -158,7 +158,7 @@ func (c *queuedCaller) startPollIfDue(idleSince, deadline time.Time) time.Durati
 	// An acquire that is cut off may leave a grant behind, so no optional poll starts after this time.
 	latestStart := deadline.Add(-3 * q.roundTrip)
 	var budget *pollBudget
-	if !q.key.standby && !q.expectsNotification() && (deadline.IsZero() || time.Now().Before(latestStart)) {
+	if q.pollsEarly() && (deadline.IsZero() || time.Now().Before(latestStart)) {
 		budget = &q.set.earlyPolls
 	}
 	delay := q.polls.untilNext(budget)

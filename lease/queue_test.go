@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 )
@@ -176,6 +177,33 @@ func TestQueue_ANewCallerFindsAFreeLock(t *testing.T) {
 		time.Sleep(time.Hour + 1)
 		if took := callTogether(t, 1, func(int) error { return lease.Run(bg, polledStore{s}, job, workFor(0)) }); took > 10*time.Millisecond {
 			t.Errorf("took %v", took)
+		}
+	})
+}
+
+// laggingStore delivers events late, as a follower does.
+type laggingStore struct{ *memstore.Store }
+
+func (s laggingStore) Watch(ctx context.Context, prefix string, after uint64, f func(lease.Event) error) error {
+	return s.Store.Watch(ctx, prefix, after, func(e lease.Event) error {
+		wait.Sleep(ctx, 50*time.Millisecond)
+		return f(e)
+	})
+}
+
+func TestQueue_WorkersInALoopDoNotWaitForTheWatch(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		var grants atomic.Int64
+		callTogether(t, 5, func(int) error {
+			for lease.Run(ctx, laggingStore{s.Store}, lease.Job{Name: "x", Slots: 1}, workFor(10*time.Millisecond)) == nil {
+				grants.Add(1)
+			}
+			return nil
+		})
+		if grants.Load() < 99 {
+			t.Errorf("%d grants of 10 ms in a second", grants.Load())
 		}
 	})
 }
