@@ -1,0 +1,87 @@
+package programs
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/cluster/relay"
+	"github.com/raftlease/raftlease/test/servers"
+)
+
+// database is a server that all tests share. Each deployment has its own table.
+type database struct {
+	name   string
+	socket string // the name of the socket in the server's directory
+	launch func() (*servers.Server, error)
+
+	once   sync.Once
+	server *servers.Server
+	err    error
+}
+
+var (
+	postgres  = &database{name: "postgres", socket: ".s.PGSQL.5432", launch: func() (*servers.Server, error) { return servers.Postgres("fsync=off") }}
+	mariaDB   = &database{name: "mariadb", socket: "socket", launch: servers.MariaDB}
+	mySQL     = &database{name: "mysql", socket: "socket", launch: servers.MySQL}
+	databases = []*database{postgres, mariaDB, mySQL}
+)
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	for _, db := range databases {
+		if db.server == nil || db.err != nil {
+			continue
+		}
+		if err := db.server.Close(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+// start returns the server, which the first call starts.
+func (db *database) start() (*servers.Server, error) {
+	db.once.Do(func() { db.server, db.err = db.launch() })
+	return db.server, db.err
+}
+
+// deploy connects each replica to the server through a relay of its own.
+func (db *database) deploy(t *testing.T, run program) {
+	server, table := servers.Require(t, db.start), newTableName()
+	dial := func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(server.Dir, db.socket))
+	}
+	var links [replicas]relay.Direction
+	d := deployment{setCut: func(replica int, cut bool) { links[replica].Cut(cut) }}
+	for i := range replicas {
+		dir, err := os.MkdirTemp(server.Dir, "") // t.TempDir is too long for the path of a socket
+		must(t, err)
+		listener, err := net.Listen("unix", filepath.Join(dir, db.socket))
+		must(t, err)
+		t.Cleanup(relay.Start(listener, dial, &links[i], &links[i]).Close)
+		d.stores[i] = connect(t, server.Driver, strings.Replace(server.DSN, server.Dir, dir, 1), table)
+	}
+	run(t, d)
+}
+
+func newTableName() string { return "leases_" + strings.ToLower(rand.Text()) }
+
+func connect(t testing.TB, driver, dsn, table string) *sqlstore.Store {
+	t.Helper()
+	s, err := sqlstore.Config{Table: table}.Connect(t.Context(), driver, dsn)
+	must(t, err)
+	t.Cleanup(func() { s.Close() })
+	return s
+}
