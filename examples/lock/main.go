@@ -30,7 +30,7 @@ func main() {
 	kind := flag.String("store", "raft", "raft or sqlite")
 	addrs := flag.String("addrs", "127.0.0.1:7411,127.0.0.1:7412,127.0.0.1:7413", "one address for each replica's Raft node")
 	flag.Parse()
-	slog.SetLogLoggerLevel(slog.LevelWarn) // hides the nodes' elections
+	slog.SetLogLoggerLevel(slog.LevelError) // hides the nodes' elections
 	dir, err := os.MkdirTemp("", "lock-")
 	if err != nil {
 		log.Fatal(err)
