@@ -56,13 +56,13 @@ func testFencing(t *testing.T, store raftlease.LeaseStore) {
 	gate := fence.NewGate(fence.NewMemory())
 	var written []uint64
 	write := func(ctx context.Context, token uint64) error {
-		return writeFenced(ctx, gate, lease.Grant{Name: "report", Token: token}, func(context.Context) error {
+		return writeFenced(ctx, gate, lease.Grant{Name: "poller", Token: token}, func(context.Context) error {
 			written = append(written, token)
 			return nil
 		})
 	}
-	check(t, report(t.Context(), store, write))
-	check(t, report(t.Context(), store, write))
+	check(t, poll(t.Context(), store, write))
+	check(t, poll(t.Context(), store, write))
 	if err := write(t.Context(), written[0]); !errors.Is(err, fence.ErrStale) || len(written) != 2 {
 		t.Errorf("the first holder's late write: got error %v and writes %v, want ErrStale", err, written)
 	}
@@ -156,7 +156,7 @@ func TestNestedLock_KeepsTwoJobsApart(t *testing.T) {
 		defer store.Close()
 		var started, finished atomic.Int32
 		locked := func(ctx context.Context, _ *jobs.Run) error {
-			return report(ctx, store, func(context.Context, uint64) error {
+			return poll(ctx, store, func(context.Context, uint64) error {
 				if started.Add(1) != finished.Load()+1 {
 					t.Error("two jobs work at once")
 				}
