@@ -25,14 +25,13 @@ func Decode(data []byte) (*Record, error) {
 	}
 	r := new(stored)
 	data = bytes.TrimRight(data, " ") // the parser would scan the padding twice
-	recent, rest := cutRecent(data)
+	results, rest := cutResults(data)
 	strict := json.NewDecoder(bytes.NewReader(rest))
 	strict.DisallowUnknownFields()
 	err := strict.Decode(r)
 	r.complete = err == nil && strict.InputOffset() == int64(len(rest))
-	if recent != nil {
-		r.complete = r.complete && slices.Equal(r.Recent, []Result{{}}) // or else the list was not the record's own
-		r.Recent = recent
+	if r.complete && results != nil {
+		r.complete = results.restore(&r.Record)
 	}
 	if !r.complete {
 		*r = stored{}
