@@ -3,7 +3,6 @@ package burst
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -22,7 +21,7 @@ const workingTree = "working-tree"
 var (
 	releases  = flag.String("burst.releases", "", "comma-separated commits to compare with; empty skips TestBurst")
 	candidate = flag.String("burst.candidate", workingTree, "the commit to judge")
-	maxTrials = flag.Int("burst.parallel", 12, "number of trials at a time; they mostly wait")
+	maxTrials = flag.Int("burst.parallel", 16, "number of trials at a time; they mostly wait")
 )
 
 const (
@@ -44,23 +43,20 @@ func TestBurst(t *testing.T) {
 		t.Skip("slow: runs only with -burst.releases; see make regressions")
 	}
 	c := &comparison{
-		t: t, server: rig.Postgres(t, fmt.Sprint("max_connections=", 100+50**maxTrials)),
+		t: t, server: rig.Postgres(t, "fsync=off", fmt.Sprint("max_connections=", 100+50**maxTrials)),
 		running: make(chan struct{}, max(*maxTrials, 1)),
 	}
 	for commit := range strings.SplitSeq(*candidate+","+*releases, ",") {
 		c.builds = append(c.builds, buildCommit(t, commit))
 	}
-	var scenarios []*scenario
+	scenarios := newScenarios()
 	var all sync.WaitGroup
-	for _, store := range []string{"raft", "postgres"} {
-		for _, fault := range slices.Sorted(maps.Keys(faults)) {
-			s := &scenario{store: store, fault: fault, samples: make([]sample, len(c.builds))}
-			scenarios = append(scenarios, s)
-			all.Go(func() { c.runScenario(s) })
-		}
+	for _, s := range scenarios {
+		s.samples = make([]sample, len(c.builds))
+		all.Go(func() { c.runScenario(s) })
 	}
 	all.Wait()
-	t.Logf("mean (maximum) of %d times per trial:", jobCount)
+	t.Log("mean (maximum) per trial:")
 	for _, s := range scenarios {
 		c.judge(s)
 	}
@@ -83,12 +79,6 @@ func buildCommit(t *testing.T, commit string) build {
 	return b
 }
 
-// scenario is one fault on one store.
-type scenario struct {
-	store, fault string
-	samples      []sample // for each build
-}
-
 // comparison runs trials concurrently, and staggers their phases that need the CPU.
 type comparison struct {
 	t           *testing.T
@@ -108,8 +98,9 @@ func (c *comparison) runScenario(s *scenario) {
 		builds = append(builds, i)
 	}
 	c.runRounds(s, firstRounds, builds)
-	builds = slices.DeleteFunc(builds, func(i int) bool { return i > 0 && !s.samples[0].looksWorse(s.samples[i]) })
-	if len(builds) > 1 {
+	builds = slices.DeleteFunc(builds, func(i int) bool { return i > 0 && len(s.findWorse(i, margin.isExceeded)) == 0 })
+	hasFailed := slices.ContainsFunc(s.samples[0], func(d damage) bool { return s.checkPromises(d) != nil })
+	if len(builds) > 1 && !hasFailed {
 		c.runRounds(s, extraRounds, builds)
 	}
 }
@@ -124,8 +115,12 @@ func (c *comparison) runRounds(s *scenario, rounds int, builds []int) {
 			c.running <- struct{}{}
 			trials.Go(func() {
 				defer func() { <-c.running }()
-				c.t.Run(path.Join(s.store, s.fault, b.name), func(t *testing.T) {
-					d := c.startTrial(t, s.store, b).measure(s.fault)
+				c.t.Run(path.Join(s.store, s.name, b.name), func(t *testing.T) {
+					isCandidate := i == 0
+					d := c.startTrial(t, s, b).measure(s, isCandidate)
+					if err := s.checkPromises(d); err != nil && isCandidate {
+						t.Error(err)
+					}
 					c.mu.Lock()
 					defer c.mu.Unlock()
 					s.samples[i] = append(s.samples[i], d)
@@ -136,16 +131,16 @@ func (c *comparison) runRounds(s *scenario, rounds int, builds []int) {
 }
 
 // startTrial returns a trial whose jobs are registered and not yet due.
-func (c *comparison) startTrial(t *testing.T, store string, b build) (tr *trial) {
+func (c *comparison) startTrial(t *testing.T, s *scenario, b build) (tr *trial) {
 	c.registering.Lock()
 	defer c.registering.Unlock()
 	for lead := minLead; lead <= maxLead; lead *= 2 {
-		if store == "raft" {
+		if s.store == "raft" {
 			tr = newRaftTrial(t)
 		} else {
 			tr = newTableTrial(t, c.server)
 		}
-		if tr.register(b.binary, c.reserveSecond(lead)) {
+		if tr.register(b.binary, s.program, c.reserveSecond(lead)) {
 			return tr
 		}
 		tr.killReplicas()
@@ -162,20 +157,18 @@ func (c *comparison) reserveSecond(lead time.Duration) time.Time {
 	return c.lastDue
 }
 
-// judge logs the samples of s, and fails the test for each count in which the candidate is clearly worse.
+// judge logs the samples of s, and fails the test for each kind of damage in which the candidate is clearly worse.
 func (c *comparison) judge(s *scenario) {
 	for i, b := range c.builds {
 		if len(s.samples[i]) == 0 { // -run has excluded the trials, or all have failed
 			return
 		}
-		c.t.Logf("%-8s %-6s %-12s %v", s.store, s.fault, b.name, s.samples[i])
-		if len(s.samples[i]) <= firstRounds { // the candidate did not look worse
+		c.t.Logf("%-8s %-11s %-12s %v", s.store, s.name, b.name, s.samples[i])
+		if len(s.samples[i]) <= firstRounds { // the candidate did not look worse, or has failed anyway
 			continue
 		}
-		for kind, name := range countNames {
-			if got, released := s.samples[0].counts(kind), s.samples[i].counts(kind); isClearlyWorse(got, released) {
-				c.t.Errorf("WORSE: %s has %s %v times, and %s %v", *candidate, name, got, b.name, released)
-			}
+		for _, kind := range s.findWorse(i, margin.isClearlyExceeded) {
+			c.t.Errorf("WORSE: %s: %s has %v, and %s has %v", damageNames[kind], *candidate, s.samples[0].counts(kind), b.name, s.samples[i].counts(kind))
 		}
 	}
 }

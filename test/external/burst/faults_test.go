@@ -17,10 +17,12 @@ const (
 	faultDuration   = lease.DefaultTTL + 3*time.Second // the leases of a replica that is cut off expire
 	tableCommitTime = 2200 * time.Millisecond          // as with a synchronous standby that lags
 	raftCommitTime  = 300 * time.Millisecond           // short enough for the leader to stay
+	reconnectTime   = 600 * time.Millisecond           // after a failover
 )
 
 // faults has a function for each fault, which returns when the fault has ended. busy is a replica that is starting runs.
 var faults = map[string]func(tr *trial, busy int){
+	"none": func(*trial, int) {},
 	"stop": func(tr *trial, busy int) {
 		tr.Stop(busy)
 		tr.startReplica(busy)
@@ -31,6 +33,10 @@ var faults = map[string]func(tr *trial, busy int){
 	},
 	"outage": func(tr *trial, _ int) { tr.disturbProxies((*proxy).refuse) },
 	"silent": func(tr *trial, _ int) { tr.disturbProxies((*proxy).silence) },
+	"failover": func(tr *trial, _ int) {
+		time.Sleep(time.Until(tr.program.Due) + loneCheckpointAt - 300*time.Millisecond)
+		tr.proxies[0].failOver()
+	},
 	"slow": func(tr *trial, _ int) {
 		if tr.db == nil {
 			tr.disturbProxies((*proxy).delay)
@@ -103,6 +109,16 @@ func (p *proxy) silence() (end func()) {
 	rig.Must(p.t, p.listener.Close())
 	p.listen()
 	return silent.Close
+}
+
+// failOver blocks the open connections for good. A new connection takes reconnectTime.
+func (p *proxy) failOver() {
+	dial := p.dial
+	p.dial = func(ctx context.Context) (net.Conn, error) {
+		time.Sleep(reconnectTime)
+		return dial(ctx)
+	}
+	p.silence()
 }
 
 // delay makes a round trip take raftCommitTime.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,10 +33,14 @@ type trial struct {
 	observer lease.CommonStore // bypasses the proxies
 	db       *sql.DB           // nil on Raft
 
-	due      time.Time
-	ledger   rig.Ledger
-	calls    atomic.Int64
-	faultDue chan int // receives the replica that completes a third of the calls
+	program program
+	callers chan int // receives the replica of each job's first call
+
+	mu         sync.Mutex
+	calls      map[string]int // by job
+	totalDelay time.Duration  // of the first calls
+	lastDelay  time.Duration
+	damage     damage
 }
 
 // newRaftTrial prepares three replicas that embed nodes.
@@ -73,8 +77,9 @@ func newTableTrial(t *testing.T, server *servers.Server) *trial {
 }
 
 // register starts the replicas, and reports whether they have registered all jobs in time.
-func (tr *trial) register(binary string, due time.Time) bool {
-	tr.Binary, tr.due, tr.faultDue = binary, due, make(chan int, 1)
+func (tr *trial) register(binary string, p program, due time.Time) bool {
+	p.Due = due
+	tr.Binary, tr.program, tr.callers, tr.calls = binary, p, make(chan int, p.Jobs), map[string]int{}
 	for i := range tr.replicas {
 		tr.startReplica(i)
 	}
@@ -85,59 +90,92 @@ func (tr *trial) register(binary string, due time.Time) bool {
 }
 
 func (tr *trial) startReplica(i int) {
-	tr.Start(i, tr.due, process.DecodeJSON(func(call rig.Work) {
-		tr.ledger.Add(call)
-		if tr.calls.Add(1) == jobCount/3 {
-			tr.faultDue <- i
-		}
-	}))
+	tr.Start(i, tr.program, process.DecodeJSON(func(e event) { tr.recordEvent(i, e) }))
 }
 
-// awaitJobs returns all jobs as soon as ok is true for each, or else after the deadline.
+func (tr *trial) recordEvent(replica int, e event) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if e.Job == "" {
+		tr.damage[checkpointDelay] = max(tr.damage[checkpointDelay], int(e.Delay.Milliseconds()))
+		if e.Failed {
+			tr.damage[failedCheckpoints]++
+		}
+		return
+	}
+	tr.calls[e.Job]++
+	if tr.calls[e.Job] == 1 {
+		tr.totalDelay, tr.lastDelay = tr.totalDelay+e.Delay, e.Delay
+		tr.callers <- replica
+	}
+}
+
+func (tr *trial) countCalls(job string) int {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.calls[job]
+}
+
+// awaitJobs returns all cron jobs as soon as ok is true for each, or else after the deadline.
 func (tr *trial) awaitJobs(interval time.Duration, deadline time.Time, ok func(jobs.Status) bool) (all []jobs.Status) {
 	var err error
 	poll.Every(interval, 2*settleLimit)(tr.T, "a list of all jobs", func() bool {
-		all, err = jobs.List(tr.T.Context(), tr.observer, "")
+		all, err = jobs.List(tr.T.Context(), tr.observer, cronPrefix)
 		waiting := slices.ContainsFunc(all, func(job jobs.Status) bool { return !ok(job) })
-		return err == nil && len(all) == jobCount && (!waiting || time.Now().After(deadline))
+		return err == nil && len(all) == tr.program.Jobs && (!waiting || time.Now().After(deadline))
 	}, func() { tr.T.Logf("got %d jobs, %v", len(all), err) })
 	return all
 }
 
-// measure applies a fault in the middle of the burst, and returns its damage.
-func (tr *trial) measure(fault string) (d damage) {
-	select {
-	case busy := <-tr.faultDue:
-		faults[fault](tr, busy)
-	case <-time.After(time.Until(tr.due) + settleLimit):
-		tr.T.Fatalf("only %d of %d jobs were called, without any fault", tr.calls.Load(), jobCount)
+// measure applies the fault of s in the middle of the burst, and returns its damage.
+func (tr *trial) measure(s *scenario, isCandidate bool) damage {
+	for _, p := range tr.proxies {
+		p.traffic.Delay(s.roundTrip / 2)
 	}
-	callsAfterFault := tr.calls.Load()
+	faults[s.fault](tr, tr.awaitCalls(s.faultAt))
 	all := tr.awaitJobs(2*time.Second, time.Now().Add(settleLimit), func(job jobs.Status) bool {
-		return job.LastSuccess != nil || job.State == "failed" || job.State == "skipped"
+		// A run that counts as crashed restarts when its replica reports that it was not called. Not every release does that.
+		mustRestart := isCandidate && s.fault != "kill" && tr.countCalls(job.Name) == 0
+		return job.LastSuccess != nil || job.State == "failed" && !mustRestart || job.State == "skipped"
 	})
 	tr.AwaitReady() // fails if the fault has ended a replica
 	tr.killReplicas()
 
+	d := tr.damage
+	d[startDelay] = int(tr.totalDelay.Milliseconds()) / len(tr.calls)
 	for _, job := range all {
-		if len(tr.ledger.Items(job.Name)) == 0 {
+		calls := tr.calls[job.Name]
+		if calls == 0 {
 			d[lost]++
 		} else if job.LastSuccess == nil {
 			d[falselyFailed]++
 		}
-	}
-	for _, call := range tr.ledger.Repeated() {
-		d[repeated]++
-		if strings.HasPrefix(call.Job, oncePrefix) {
-			tr.T.Errorf("%s has one attempt, but was called again", call.Job)
+		if calls > 1 {
+			d[repeated]++
+			if strings.HasPrefix(job.Name, oncePrefix) {
+				tr.T.Errorf("%s has one attempt, but was called again", job.Name)
+			}
 		}
 	}
-	tr.T.Logf("%d lost, %d repeated and %d falsely failed after %.0f s; %d calls until the fault ended",
-		d[lost], d[repeated], d[falselyFailed], time.Since(tr.due).Seconds(), callsAfterFault)
+	tr.T.Logf("last start after %.1f s, end after %.0f s: %v (%s)",
+		tr.lastDelay.Seconds(), time.Since(tr.program.Due).Seconds(), d, strings.Join(damageNames[:], ", "))
 	return d
 }
 
-// killReplicas returns when the ledger has all their calls.
+// awaitCalls returns the replica that has called the nth job.
+func (tr *trial) awaitCalls(n int) (replica int) {
+	timeout := time.After(time.Until(tr.program.Due) + settleLimit)
+	for i := range n {
+		select {
+		case replica = <-tr.callers:
+		case <-timeout:
+			tr.T.Fatalf("only %d of %d jobs were called, without any fault", i, tr.program.Jobs)
+		}
+	}
+	return replica
+}
+
+// killReplicas returns when all their events are recorded.
 func (tr *trial) killReplicas() {
 	for _, r := range tr.Running {
 		r.Kill()
