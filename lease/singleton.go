@@ -88,17 +88,16 @@ func (s *singleton) TryAcquire(ctx context.Context, name, owner string, duration
 	if err := checkSingleton(name, owner, duration); err != nil {
 		return false, err
 	}
-	key, callCtx := singletonKey{name, owner}, ctx
+	key, store := singletonKey{name, owner}, s.store
 	var extended, g Grant
 	if known, _ := s.known.get(key); known.Remaining() > 0 {
-		var stop func()
-		callCtx, stop = s.known.untilExpiry(ctx, key)
+		limit, stop := s.known.untilExpiry(key)
 		defer stop()
-		extended = known
+		store, extended = limitedStore{store, limit}, known
 	}
-	err := s.finishRelease(callCtx, name, owner)
+	err := s.finishRelease(ctx, store, key)
 	if err == nil {
-		g, err = s.store.Acquire(callCtx, name, owner, roundUpTTL(duration))
+		g, err = store.Acquire(ctx, name, owner, roundUpTTL(duration))
 	}
 	return s.known.settle(ctx, key, extended, g, err)
 }
@@ -109,20 +108,20 @@ func (s *singleton) Renew(ctx context.Context, name, owner string, duration time
 	}
 	key := singletonKey{name, owner}
 	extended, isKnown := s.known.get(key)
-	var callCtx context.Context
+	store := limitedStore{ReadableStore: s.store}
 	var stop func()
 	switch {
 	case extended.Remaining() > 0:
-		callCtx, stop = s.known.untilExpiry(ctx, key)
+		store.limit, stop = s.known.untilExpiry(key)
 	case isKnown:
-		callCtx, stop = context.WithTimeout(ctx, lateRenewalTimeout)
+		store.limit, stop = context.WithTimeout(context.Background(), lateRenewalTimeout)
 	default:
-		callCtx, stop = context.WithTimeout(ctx, max(duration, lateRenewalTimeout))
+		store.limit, stop = context.WithTimeout(context.Background(), max(duration, lateRenewalTimeout))
 	}
 	defer stop()
-	g, held, err := s.findGrant(callCtx, name, owner)
+	g, held, err := s.findGrant(ctx, store, key)
 	if held {
-		g, err = s.store.Renew(callCtx, g, roundUpTTL(duration))
+		g, err = store.Renew(ctx, g, roundUpTTL(duration))
 	} else if err == nil {
 		err = ErrLost
 	}
@@ -133,44 +132,43 @@ func (s *singleton) Release(ctx context.Context, name, owner string) error {
 	if err := checkSingleton(name, owner, ttlUnit); err != nil {
 		return err
 	}
+	key, store := singletonKey{name, owner}, s.store
 	if _, ok := ctx.Deadline(); !ok { // the last replica of a cluster has no majority, and must still exit
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, maxCallTimeout)
-		defer cancel()
+		limit, stop := context.WithTimeout(context.Background(), maxCallTimeout)
+		defer stop()
+		store = limitedStore{store, limit}
 	}
-	key := singletonKey{name, owner}
 	known, _ := s.known.get(key)
 	s.known.forget(key, known)
-	g, held, err := s.findGrant(ctx, name, owner)
+	g, held, err := s.findGrant(ctx, store, key)
 	if !held {
 		return err
 	}
-	err = s.store.Release(ctx, g)
+	err = store.Release(ctx, g)
 	if errors.Is(err, ErrUnknownOutcome) {
 		s.pendingReleases.Store(key, g)
 	}
 	return err
 }
 
-// findGrant returns the live grant of name, and reports whether owner holds it.
-func (s *singleton) findGrant(ctx context.Context, name, owner string) (g Grant, held bool, err error) {
-	if err := s.finishRelease(ctx, name, owner); err != nil {
+// findGrant returns the live grant of key.name, and reports whether key.owner holds it.
+func (s *singleton) findGrant(ctx context.Context, store ReadableStore, key singletonKey) (g Grant, held bool, err error) {
+	if err := s.finishRelease(ctx, store, key); err != nil {
 		return Grant{}, false, err
 	}
-	r, err := s.store.Get(ctx, name)
+	r, err := store.Get(ctx, key.name)
 	if errors.Is(err, ErrNotFound) {
 		return Grant{}, false, nil
 	}
-	return Grant{Name: name, Owner: owner, Token: r.Token}, err == nil && r.Owner == owner, err
+	return Grant{Name: key.name, Owner: key.owner, Token: r.Token}, err == nil && r.Owner == key.owner, err
 }
 
-func (s *singleton) finishRelease(ctx context.Context, name, owner string) error {
-	key := singletonKey{name, owner}
+func (s *singleton) finishRelease(ctx context.Context, store ReadableStore, key singletonKey) error {
 	g, ok := s.pendingReleases.Load(key)
 	if !ok {
 		return nil
 	}
-	if err := s.store.Release(ctx, g.(Grant)); err != nil {
+	if err := store.Release(ctx, g.(Grant)); err != nil {
 		return err
 	}
 	s.pendingReleases.CompareAndDelete(key, g)

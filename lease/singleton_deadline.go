@@ -57,8 +57,8 @@ func (k *knownGrants) forget(key singletonKey, g Grant) {
 
 // untilExpiry returns a context that ends when the known grant does, including any concurrent extension. It has no
 // deadline, because only the holder's clock can tell that time. The caller must call stop.
-func (k *knownGrants) untilExpiry(ctx context.Context, key singletonKey) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
+func (k *knownGrants) untilExpiry(key singletonKey) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
 	var timer sync.WaitGroup
 	timer.Go(func() {
 		defer cancel()

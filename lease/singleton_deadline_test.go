@@ -101,3 +101,19 @@ func TestSingleton_ReleaseGivesUp(t *testing.T) {
 		}
 	})
 }
+
+func TestSingleton_StoreIgnoresItsContext(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		began, single := time.Now(), heldSingleton(t, s)
+		s.onRenew = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			return hangCall(t.Context(), call)
+		}
+		s.onRelease = func(context.Context, func(context.Context) error) error { return errOf(hangCall(t.Context(), nil)) }
+		if held, err := single.Renew(bg, "x", "a", ttl); held || err != nil || time.Since(began) > ttl {
+			t.Errorf("Renew: %v, %v after %v, want false by the end of the lease", held, err, time.Since(began))
+		}
+		if err := single.Release(bg, "x", "a"); !errors.Is(err, lease.ErrUnknownOutcome) {
+			t.Errorf("Release: %v, want ErrUnknownOutcome", err)
+		}
+	})
+}
