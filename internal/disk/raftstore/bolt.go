@@ -107,6 +107,7 @@ func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), r
 	if err := errors.Join(b.applyToBoltFile(moved), b.store.Set([]byte(boltKey), b.fileID), fsync.Dir(filepath.Dir(b.path))); err != nil {
 		return err
 	}
+	prefetchFile(b.table.file)
 	return b.volume.Write(commit)
 }
 

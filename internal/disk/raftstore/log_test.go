@@ -139,10 +139,10 @@ func TestLog_Keys(t *testing.T) {
 // A compaction is split into writes of a bounded size. A deletion that includes the last entry is atomic, because a crash
 // must not leave a gap before the remaining entries.
 func TestLog_CompactsInSteps(t *testing.T) {
-	for _, c := range []struct{ from, to, wantStepEnd, wantFirst, wantLast uint64 }{{1, 9, 4, 10, 10}, {1, 10, 10, 0, 0}, {2, 10, 10, 1, 1}} {
+	for _, c := range []struct{ from, to, wantStepEnd, wantFirst, wantLast uint64 }{{1, 199, 64, 200, 200}, {1, 200, 200, 0, 0}, {2, 200, 200, 1, 1}} {
 		s := mustOpen(t, &memoryDisk{}, Options{})
-		for _, e := range entries(1, 10) {
-			e.Data = make([]byte, compactionStepSize/4)
+		for _, e := range entries(1, 200) {
+			e.Data = make([]byte, compactionStepSize/64-entryOverhead)
 			must(t, s.Logs.StoreLog(e))
 		}
 		if got := s.log.deletionStepEnd(c.from, c.to); got != c.wantStepEnd {

@@ -23,7 +23,10 @@ type prefetcher interface {
 	prefetchLog(offset int64) (next int64, done bool)
 }
 
-func (v *volume) prefetchLog(offset int64) (int64, bool) { return prefetchStep(v.file, offset) }
+func (v *volume) prefetchLog(offset int64) (int64, bool) {
+	avoidLargeFolios(v.file)
+	return prefetchStep(v.file, offset)
+}
 
 func (b *boltVolume) prefetchLog(offset int64) (int64, bool) {
 	f, err := os.Open(b.path)
@@ -31,12 +34,12 @@ func (b *boltVolume) prefetchLog(offset int64) (int64, bool) {
 		return offset, true
 	}
 	defer f.Close()
+	avoidLargeFolios(f)
 	return prefetchStep(f, offset)
 }
 
 // prefetchStep reads f into the page cache from offset on, for about prefetchStepTime.
 func prefetchStep(f *os.File, offset int64) (next int64, done bool) {
-	avoidLargeFolios(f)
 	chunk := make([]byte, prefetchChunkSize)
 	for began := time.Now(); !done && time.Since(began) < prefetchStepTime; offset += prefetchChunkSize {
 		_, err := f.ReadAt(chunk, offset)
