@@ -39,7 +39,7 @@ func (n *Node) Status() Status {
 		}
 	}
 	if disk := n.store.Condition(); disk.Stalled {
-		s.Waiting = disk.Problem
+		s.Waiting = fmt.Sprintf("node %q is waiting for its disk: check the volume of its data directory", s.ID)
 	}
 	s.Limits = n.resourceUsage()
 	n.guard.AddToStatus(&s)

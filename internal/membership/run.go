@@ -170,6 +170,9 @@ func (m *Membership) storeMembership(r *replica.Replica) error {
 
 // explainOutage keeps StallReason and the log up to date while a member knows no leader.
 func (m *Membership) explainOutage(ctx context.Context, r *replica.Replica, responses map[string]ProbeResponse) {
+	if m.cfg.Store.Condition().Stalled { // the store has logged the cause, and advice about the network would mislead
+		return
+	}
 	id := m.ids.identity()
 	unadmitted := !id.Member && r.Leader() == "" && m.discovery.leaderResponded(id.Cluster)
 	if m.waitStatus.explainAdmission(unadmitted, m.local.describe().Address) {
