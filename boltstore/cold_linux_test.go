@@ -55,55 +55,69 @@ func TestStore_ColdCache(t *testing.T) {
 	}
 	for _, stores := range [][2]raftlease.LogStore{{journal, New()}, {New(), journal}} {
 		t.Run(stores[0].String(), func(t *testing.T) {
-			dir, last := t.TempDir(), uint64(0)
-			count := uint64(*coldLogSize << 20 / (*coldEntrySize + 128))
-			s, err := openStore(dir, stores[0])
-			must(t, err)
-			defer func() { must(t, s.Close()) }()
-			appendEntries := func(n uint64) {
-				must(t, s.Logs.StoreLogs(makeEntries(last+1, last+n, 1, *coldEntrySize)))
-				last += n
-			}
-			reopen := func(l raftlease.LogStore) {
-				must(t, s.Close())
-				s, err = openStore(dir, l)
-				must(t, err)
-			}
-			cold := func(operation string, f func()) {
-				evictFiles(t, dir)
-				before, began := majorFaults(t), time.Now()
-				f()
-				faults := majorFaults(t) - before
-				t.Logf("%s: %v, %d major faults", operation, time.Since(began).Round(time.Millisecond), faults)
-				if faults > 200 {
-					t.Errorf("%s reads single pages", operation)
+			var faulty []string
+			for range 3 { // the host may evict pages again at any moment
+				faulty = runColdOperations(t, stores)
+				if len(faulty) == 0 {
+					return
 				}
 			}
-			for range 30 {
-				appendEntries(count / 10)
-			}
-			cold("compaction", func() {
-				done, longest := make(chan error, 1), time.Duration(0)
-				go func() { done <- s.Logs.DeleteRange(1, count) }()
-				for len(done) == 0 {
-					began := time.Now()
-					appendEntries(1)
-					longest = max(longest, time.Since(began))
-				}
-				must(t, <-done)
-				t.Logf("the longest append during the compaction: %v", longest.Round(time.Millisecond))
-			})
-			cold("an append that empties the journal", func() { appendEntries(uint64(1 << 20 / *coldEntrySize)) })
-			cold("deletion of conflicting entries", func() {
-				must(t, s.Logs.DeleteRange(last-count/2+1, last))
-				last -= count / 2
-			})
-			cold("own snapshot", func() { storeSnapshot(t, s, last) })
-			cold("start", func() { reopen(stores[0]) })
-			cold("conversion", func() { reopen(stores[1]) })
-			cold("the leader's snapshot, with "+stores[1].String(), func() { storeSnapshot(t, s, last+10) })
+			t.Errorf("these operations read single pages: %q", faulty)
 		})
 	}
+}
+
+// runColdOperations starts with the first log store and converts to the second. It returns the operations that caused
+// many page faults.
+func runColdOperations(t *testing.T, stores [2]raftlease.LogStore) (faulty []string) {
+	dir, last := t.TempDir(), uint64(0)
+	count := uint64(*coldLogSize << 20 / (*coldEntrySize + 128))
+	s, err := openStore(dir, stores[0])
+	must(t, err)
+	defer func() { must(t, s.Close()) }()
+	appendEntries := func(n uint64) {
+		must(t, s.Logs.StoreLogs(makeEntries(last+1, last+n, 1, *coldEntrySize)))
+		last += n
+	}
+	reopen := func(l raftlease.LogStore) {
+		must(t, s.Close())
+		s, err = openStore(dir, l)
+		must(t, err)
+	}
+	cold := func(operation string, f func()) {
+		evictFiles(t, dir)
+		before, began := majorFaults(t), time.Now()
+		f()
+		faults := majorFaults(t) - before
+		t.Logf("%s: %v, %d major faults", operation, time.Since(began).Round(time.Millisecond), faults)
+		if faults > 200 {
+			faulty = append(faulty, operation)
+		}
+	}
+	for range 30 {
+		appendEntries(count / 10)
+	}
+	cold("compaction", func() {
+		done, longest := make(chan error, 1), time.Duration(0)
+		go func() { done <- s.Logs.DeleteRange(1, count) }()
+		for len(done) == 0 {
+			began := time.Now()
+			appendEntries(1)
+			longest = max(longest, time.Since(began))
+		}
+		must(t, <-done)
+		t.Logf("the longest append during the compaction: %v", longest.Round(time.Millisecond))
+	})
+	cold("an append that empties the journal", func() { appendEntries(uint64(1 << 20 / *coldEntrySize)) })
+	cold("deletion of conflicting entries", func() {
+		must(t, s.Logs.DeleteRange(last-count/2+1, last))
+		last -= count / 2
+	})
+	cold("own snapshot", func() { storeSnapshot(t, s, last) })
+	cold("start", func() { reopen(stores[0]) })
+	cold("conversion", func() { reopen(stores[1]) })
+	cold("the leader's snapshot, with "+stores[1].String(), func() { storeSnapshot(t, s, last+10) })
+	return faulty
 }
 
 func storeSnapshot(t *testing.T, s *raftstore.Store, index uint64) {

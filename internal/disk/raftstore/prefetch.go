@@ -61,7 +61,8 @@ func (l *raftLog) prefetchForDeletion(from, to uint64) error {
 	l.mu.RLock()
 	bulk := min(to+1, l.nextIndex()) >= max(from, l.firstIndex)+minBulkDeletions
 	l.mu.RUnlock()
-	if !bulk || l.prefetcher == nil {
+	_, size := l.sizeAfter(max(from, 1) - 1) // a short end of the log is read sooner than the whole file
+	if !bulk || size < compactionStepSize || l.prefetcher == nil {
 		return nil
 	}
 	for offset, done := int64(0), false; !done; {
@@ -88,7 +89,7 @@ func (l *raftLog) prefetchForSnapshot(s snapshot) error {
 	return l.prefetchForDeletion(0, last)
 }
 
-// isBulkDeletion reports whether changes deletes so many records that it follows a prefetch.
+// isBulkDeletion reports whether changes deletes so many records that it may follow a prefetch.
 func isBulkDeletion(changes Records) bool {
 	deletions := 0
 	for _, value := range changes {
