@@ -21,7 +21,7 @@ const workingTree = "working-tree"
 var (
 	releases  = flag.String("burst.releases", "", "comma-separated commits to compare with; empty skips TestBurst")
 	candidate = flag.String("burst.candidate", workingTree, "the commit to judge")
-	maxTrials = flag.Int("burst.parallel", 16, "number of trials at a time; they mostly wait")
+	maxTrials = flag.Int("burst.parallel", 12, "number of trials at a time; they mostly wait")
 )
 
 const (

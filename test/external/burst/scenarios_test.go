@@ -24,12 +24,12 @@ func newScenarios() (all []*scenario) {
 			all = append(all, &scenario{store: store, name: fault, program: program{Jobs: 300}, fault: fault, faultAt: 100})
 		}
 	}
-	crowd := program{Jobs: 48, MaxRuns: 8, Checkpoints: true, Loops: 40}
+	crowd := program{Jobs: 48, MaxRuns: 8, Checkpoints: true, Loops: 80}
 	return append(all, []*scenario{
 		{store: "raft", name: "crowd", program: crowd, roundTrip: near, fault: "none", faultAt: 1},
 		{store: "postgres", name: "crowd", program: crowd, roundTrip: far, fault: "none", faultAt: 1},
-		// The last job starts after about 9 s, or 17 s with half as many concurrent calls.
-		{store: "postgres", name: "catch-up", program: program{Jobs: 500, CatchUp: 14 * time.Second}, roundTrip: far, fault: "none", faultAt: 1},
+		// The last job starts after about 18 s, or 33 s with half as many concurrent calls.
+		{store: "postgres", name: "catch-up", program: program{Jobs: 500, CatchUp: 28 * time.Second}, roundTrip: 2 * far, fault: "none", faultAt: 1},
 		{store: "postgres", name: "checkpoints", program: program{Jobs: 400, Checkpoints: true}, roundTrip: near, fault: "kill", faultAt: 380},
 		// A lone checkpoint meets a dead connection. Many calls would use those up, and mostly get new ones.
 		{store: "postgres", name: "failover", program: program{Jobs: 8, LoneCheckpoint: true}, roundTrip: near / 4, fault: "failover", faultAt: 1},
