@@ -17,17 +17,19 @@ const (
 	maxWait  = 2 * time.Second // less than the default of Job.Poll
 )
 
-// callNowAndThen makes the given number of calls on each replica, with pauses that let some of them collide.
+// callNowAndThen makes the given number of calls on each replica, with pauses that let some of them collide. The pauses
+// grow with the calls, or the lock would never be free on a slow machine.
 func callNowAndThen(t *testing.T, calls int, call func(replica int) error) {
 	var all sync.WaitGroup
 	for replica := range replicas {
 		all.Go(func() {
 			for i := range calls {
+				began := time.Now()
 				if err := call(replica); err != nil {
 					t.Errorf("call %d of replica %d: %v", i, replica, err)
 					return
 				}
-				time.Sleep(rand.N(15 * holdTime))
+				time.Sleep(2*time.Since(began) + rand.N(10*holdTime))
 			}
 		})
 	}

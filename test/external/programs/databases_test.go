@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/cluster/relay"
@@ -57,8 +58,14 @@ func (db *database) start() (*servers.Server, error) {
 	return db.server, db.err
 }
 
-// deploy connects each replica to the server through a relay of its own.
 func (db *database) deploy(t *testing.T, run program) {
+	db.deployWithDriver(t, servers.Require(t, db.start).Driver, run)
+}
+
+func deployLibPQ(t *testing.T, run program) { postgres.deployWithDriver(t, "postgres", run) }
+
+// deployWithDriver connects each replica to the server through a relay of its own.
+func (db *database) deployWithDriver(t *testing.T, driver string, run program) {
 	server, table := servers.Require(t, db.start), newTableName()
 	dial := func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(server.Dir, db.socket))
@@ -71,7 +78,7 @@ func (db *database) deploy(t *testing.T, run program) {
 		listener, err := net.Listen("unix", filepath.Join(dir, db.socket))
 		must(t, err)
 		t.Cleanup(relay.Start(listener, dial, &links[i], &links[i]).Close)
-		d.stores[i] = connect(t, server.Driver, strings.Replace(server.DSN, server.Dir, dir, 1), table)
+		d.stores[i] = connect(t, driver, strings.Replace(server.DSN, server.Dir, dir, 1), table)
 	}
 	run(t, d)
 }

@@ -26,6 +26,10 @@ func TestLoops(t *testing.T) {
 		for name, run := range loops {
 			trials = append(trials, trial{name + "/" + scenario.name, scenario.stores, withService(run, scenario.play)})
 		}
+		// lib/pq ignores its context on a silent connection. Only SingletonStore promises to return all the same.
+		for _, name := range []string{"Tracon", "Tracon with TryAcquire"} {
+			trials = append(trials, trial{name + "/" + scenario.name, []storeKind{{"libpq", deployLibPQ, false}}, withService(loops[name], scenario.play)})
+		}
 	}
 	runTrials(t, trials...)
 }
