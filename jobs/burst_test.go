@@ -105,7 +105,7 @@ func TestBusyJobsStarveNoOther(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(t *testing.T, s *service) {
-				s.withoutWatch = true
+				s.withoutWatch, s.config.TTL = true, 3*time.Second // a loop that gives way returns sooner with a short TTL
 				s.wrap = func(store jobs.Store) jobs.Store { return slowStore{store, time.Second} }
 				s.startReplicas(1, func(r *jobs.Runner, _ string) {
 					r.Cron("report", "* * * * *", s.recordScheduledTime)
