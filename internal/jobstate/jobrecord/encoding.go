@@ -25,14 +25,10 @@ func Decode(data []byte) (*Record, error) {
 	}
 	r := new(stored)
 	data = bytes.TrimRight(data, " ") // the parser would scan the padding twice
-	results, rest := cutResults(data)
-	strict := json.NewDecoder(bytes.NewReader(rest))
+	strict := json.NewDecoder(bytes.NewReader(data))
 	strict.DisallowUnknownFields()
 	err := strict.Decode(r)
-	r.complete = err == nil && strict.InputOffset() == int64(len(rest))
-	if r.complete && results != nil {
-		r.complete = results.restore(&r.Record)
-	}
+	r.complete = err == nil && strict.InputOffset() == int64(len(data))
 	if !r.complete {
 		*r = stored{}
 		err = json.Unmarshal(data, r)
