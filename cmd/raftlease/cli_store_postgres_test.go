@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -37,10 +38,10 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	counted := &countingStore{tableStore: backend}
-	done := make(chan error, 1)
+	done, errStarted := make(chan error, 1), errors.New("the job has started")
 	go func() {
 		job := lease.Job{Name: "job", TTL: time.Hour, Poll: time.Hour}
-		done <- lease.Run(ctx, counted, job, func(context.Context, lease.Grant) error { return nil })
+		done <- lease.RunLoop(ctx, counted, job, func(context.Context, lease.Grant) error { return errStarted }) // makes no early polls
 	}()
 	db, err := sql.Open(s.Driver, s.DSN)
 	if err != nil {
@@ -61,8 +62,8 @@ func TestCommand_ReleaseWakesPostgresWaiter(t *testing.T) {
 	// The waiter retries once after it starts to listen.
 	waitUntil(t, "the waiter has retried", func() bool { return counted.acquires.Load() == 2 })
 	runCLI(t, env, "release", "job", "--owner", "x", "--token", token).want(t, exitOK)
-	if err := <-done; err != nil {
-		t.Fatal(err)
+	if err := <-done; !errors.Is(err, errStarted) {
+		t.Fatalf("%v, want the job to start", err)
 	}
 	waitForListeners(0)
 

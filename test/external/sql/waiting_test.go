@@ -19,6 +19,7 @@ import (
 type countingStore struct {
 	*sqlstore.Store
 	acquireCount atomic.Int64
+	waiterCount  atomic.Int64 // the jobs of startWaiter that have begun to wait
 }
 
 // Acquire implements lease.Store.
@@ -36,11 +37,22 @@ func (w *countingStore) awaitAcquires(t testing.TB, n int64) {
 const veryLongTime = time.Hour
 
 // startWaiter runs an empty job as soon as the lease "job" is free, and sends the result on the returned channel. pause
-// is the poll interval. If pause is veryLongTime, only a notification can start the job.
+// is the poll interval. If pause is veryLongTime, only a notification can start the job, because RunLoop makes no early polls.
 func (w *countingStore) startWaiter(ctx context.Context, pause time.Duration) <-chan error {
 	done := make(chan error, 1)
 	go func() {
-		done <- lease.Run(ctx, w, lease.Job{Name: "job", TTL: time.Minute, Poll: pause}, func(context.Context, lease.Grant) error { return nil })
+		loop, stop := context.WithCancel(ctx)
+		defer stop()
+		job := lease.Job{Name: "job", TTL: time.Minute, Poll: pause, Events: func(e lease.HoldEvent) {
+			if e.Kind == lease.HoldWaiting {
+				w.waiterCount.Add(1)
+			}
+		}}
+		err := lease.RunLoop(loop, w, job, func(context.Context, lease.Grant) error {
+			stop()
+			return nil
+		})
+		done <- errors.Join(err, ctx.Err())
 	}()
 	return done
 }
@@ -184,7 +196,7 @@ func TestWaiting_ListensOnlyWithWaiters(t *testing.T) {
 	g := acquire(t, w, "job", "a", veryLongTime)
 	ctx, cancel := context.WithCancel(bg)
 	first, second := w.startWaiter(ctx, veryLongTime), w.startWaiter(bg, veryLongTime)
-	w.awaitAcquires(t, 6) // each waiter was refused, and tried again when listening started
+	eventually(t, "two waiters and a listener", func() bool { return w.waiterCount.Load() == 2 && d.countListeners(t) > 0 })
 	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d sessions listen for two that wait, want 1", n)
 	}
@@ -220,7 +232,9 @@ func TestWaiting_ManyWaiters(t *testing.T) {
 		}
 		return n
 	}
-	eventually(t, "a first refusal of each", func() bool { return tries() >= processes*each })
+	for _, w := range stores {
+		eventually(t, "all callers to wait", func() bool { return w.waiterCount.Load() >= each })
+	}
 	release(t, stores[0], g)
 	for _, one := range all {
 		if err := awaitResult(t, "after all the releases", one); err != nil {
