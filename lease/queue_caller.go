@@ -172,14 +172,18 @@ func (c *queuedCaller) startPollIfDue(idleSince, deadline time.Time) time.Durati
 	return delay
 }
 
-// subscribe replaces the queue's subscription.
+// subscribe replaces the queue's subscription. It ends the old one first, because a store may limit its watches.
 func (c *queuedCaller) subscribe(topic string) {
-	s := subscribeToReleases(c.store, topic, c.queue.sharePermits)
+	c.swapSubscription(subscription{topic: topic}).end() // the topic keeps another head from subscribing too
+	c.swapSubscription(subscribeToReleases(c.store, topic, c.queue.sharePermits)).end()
+}
+
+func (c *queuedCaller) swapSubscription(s subscription) (old subscription) {
 	queuesMu.Lock()
-	s, c.queue.subscription = c.queue.subscription, s
+	defer queuesMu.Unlock()
+	old, c.queue.subscription = c.queue.subscription, s
 	c.queue.wakeHead()
-	queuesMu.Unlock()
-	s.end()
+	return old
 }
 
 // backOff waits for d after a failed request, or until a release is signaled. It returns false if ctx has ended.
