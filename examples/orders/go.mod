@@ -3,8 +3,8 @@ module github.com/raftlease/raftlease/examples/orders
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261230115054-533292c1e793
-	github.com/raftlease/raftlease/integration/prometheus v0.0.0-20261230115054-533292c1e793
+	github.com/raftlease/raftlease v0.0.0-20261230122619-8c0b6c13e54d
+	github.com/raftlease/raftlease/integration/prometheus v0.0.0-20261230122619-8c0b6c13e54d
 	golang.org/x/sync v0.24.0
 )
 

@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261230115054-533292c1e793
+	github.com/raftlease/raftlease v0.0.0-20261230122619-8c0b6c13e54d
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )

@@ -6,7 +6,7 @@ require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
 	github.com/jonboulle/clockwork v0.5.0
-	github.com/raftlease/raftlease v0.0.0-20261230115054-533292c1e793
+	github.com/raftlease/raftlease v0.0.0-20261230122619-8c0b6c13e54d
 	github.com/robfig/cron/v3 v3.0.1
 )
 

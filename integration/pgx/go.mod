@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/raftlease/raftlease v0.0.0-20261230115054-533292c1e793
+	github.com/raftlease/raftlease v0.0.0-20261230122619-8c0b6c13e54d
 )
 
 require (
