@@ -179,6 +179,8 @@ func TestStall_NodeStopsAtItsLimit(t *testing.T) {
 }
 
 func TestStall_CloseDoesNotWaitForTheDisk(t *testing.T) {
+	// The watchdog notices Close at its next tick. Then the server and the store each have their usual timeout.
+	const limit = 100*time.Millisecond + time.Second + withdrawalTime
 	for _, id := range []string{"a", "b"} {
 		inStallCluster(t, nodetest.ABC, nil, func(t *testing.T, c stallCluster) {
 			c.stall(id)
@@ -186,7 +188,7 @@ func TestStall_CloseDoesNotWaitForTheDisk(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			began := time.Now()
 			nodetest.AssertError(t, c.Nodes[id].Close(), raftlease.ErrDisk)
-			if took := time.Since(began); took > 5*time.Second {
+			if took := time.Since(began); took > limit {
 				t.Errorf("node %s closed after %v", id, took)
 			}
 		})
