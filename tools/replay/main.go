@@ -128,7 +128,7 @@ func build(dir string) (string, error) {
 
 // virtualHolders makes clients use only virtual time. Simulated nodes have injected clocks, but
 // clients read the machine's boot clock, which would make a run depend on the machine's load.
-var virtualHolders = []overlay.Patch{{File: "internal/base/clock/holder.go", Old: "Boot: boottime(), ", New: ""}}
+var virtualHolders = []overlay.Patch{{File: "internal/base/clock/holder.go", Old: "boottime(), time.Now()", New: "time.Duration(0), time.Now()"}}
 
 // resolvePatches returns patches with their file names joined to dir.
 func resolvePatches(dir string, patches []overlay.Patch) (resolved []overlay.Patch) {
