@@ -99,7 +99,7 @@ func TestStall_JobsWaitNoLongerThanAfterAStop(t *testing.T) {
 			diskTimeout, length time.Duration
 			times, wantFailed   int
 		}{
-			"stops":             {4 * time.Second, 6 * time.Second, 1, 1},
+			"stops":             {4 * time.Second, 8 * time.Second, 1, 1}, // the first write comes up to a period late
 			"stalls repeatedly": {0, 6 * time.Second, 4, 0},
 			"stalls for long":   {0, 30 * time.Second, 1, 0},
 			"never returns":     {0, 70 * time.Second, 1, 1},
