@@ -175,7 +175,7 @@ var exitMeanings = map[int]string{
 
 func cliReference(t *testing.T, page *markdownPage) {
 	page.paragraph("# Command line")
-	page.paragraph("Each command's `--help` adds details and examples. A flag takes precedence over the environment variable below its name.\n" +
+	page.paragraph("Each command's `--help` lists its flags, with details and examples. A flag takes precedence over the environment variable below its name.\n" +
 		"[Accepted input](input.md) lists the spellings of values.")
 
 	page.paragraph("## Exit codes")
@@ -200,16 +200,15 @@ func cliReference(t *testing.T, page *markdownPage) {
 	writeFlagTable(page, root.PersistentFlags())
 	page.paragraph("The secret has no flag, because other users can see a process's arguments. Set `" + secretVariable + "` or use `--secret-file`.")
 	page.paragraph("## Commands")
-	commands := listCommands(root)
 	page.table("command", "effect")
-	for _, cmd := range commands {
+	for _, cmd := range listCommands(root) {
 		usage := strings.TrimPrefix(cmd.Parent().CommandPath()+" "+cmd.Use, "raftlease ")
 		if cmd.HasSubCommands() {
 			usage += " " + strings.Join(strings.Fields(commandNames(cmd)), "|")
 		}
 		page.row(codeSpan(usage), escapeMarkdown(cmd.Short)+".")
 	}
-	for _, name := range commandsWithOwnSection {
+	for _, name := range []string{"node", "run"} {
 		cmd, _, err := root.Find([]string{name})
 		if err != nil {
 			t.Fatal(err)
@@ -217,29 +216,7 @@ func cliReference(t *testing.T, page *markdownPage) {
 		page.paragraph("## Flags of " + name)
 		writeFlagTable(page, cmd.LocalFlags())
 	}
-	page.paragraph("## Flags of other commands")
-	var rows [][2]string
-	commandsByRow := map[[2]string][]string{}
-	for _, cmd := range commands {
-		name := strings.TrimPrefix(cmd.CommandPath(), "raftlease ")
-		if slices.Contains(commandsWithOwnSection, name) {
-			continue
-		}
-		for _, row := range flagRows(cmd.LocalFlags()) {
-			if commandsByRow[row] == nil {
-				rows = append(rows, row)
-			}
-			commandsByRow[row] = append(commandsByRow[row], codeSpan(name))
-		}
-	}
-	page.table("commands", "flag", "description")
-	for _, row := range rows {
-		page.row(strings.Join(commandsByRow[row], ", "), row[0], row[1])
-	}
 }
-
-// commandsWithOwnSection have so many flags that each gets a table.
-var commandsWithOwnSection = []string{"node", "run"}
 
 // listCommands returns the commands below parent that do something, without the groups that hold them.
 func listCommands(parent *cobra.Command) (commands []*cobra.Command) {
