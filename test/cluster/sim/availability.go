@@ -19,6 +19,15 @@ type availabilityCheck struct {
 	pendingCalls atomic.Int32
 	cancel       context.CancelFunc
 	counted      bool // Coverage.Tested includes this check
+	restarted    bool // allowReelection has restarted the time limit
+}
+
+// allowReelection restarts the time limit if a node that loses large packets has won an election during the check, which
+// docs/design/failover.md lists as a condition of G9. It does so only once, so a node that keeps winning fails the check.
+func (c *availabilityCheck) allowReelection(now obligation) {
+	if !c.restarted && now.sizeLimitedTerm > c.term {
+		c.began, c.restarted = time.Now(), true
+	}
 }
 
 // Coverage says how thoroughly the availability of the cluster was checked.
@@ -61,6 +70,7 @@ func (w *world) checkAvailability() (stop func() (passed int, coverage Coverage)
 			if next.majority != nil || w.holdApplies.Load() {
 				coverage.Covered++
 			}
+			current.allowReelection(next)
 			switch pending := current.pendingCalls.Load() > 0; {
 			// A change outside the majority also starts a new check, unless the current check is still waiting for its
 			// calls.

@@ -259,3 +259,14 @@ func putLarge(ctx context.Context, node *raftlease.Node, name string) error {
 	}
 	return node.Put(ctx, g, make([]byte, 2*maxPacketSize))
 }
+
+func TestAvailabilityCheck_AllowsOneReelection(t *testing.T) {
+	c := availabilityCheck{obligation: obligation{term: 5}}
+	for _, term := range []uint64{0, 5, 6, 7} {
+		c.began = time.Time{}
+		c.allowReelection(obligation{sizeLimitedTerm: term})
+		if restarted := !c.began.IsZero(); restarted != (term == 6) {
+			t.Errorf("a leader of term %d restarts the time limit: %t", term, restarted)
+		}
+	}
+}

@@ -27,6 +27,8 @@ type obligation struct {
 	anyNode bool
 	// largePacketsLost is true if some path drops large packets. The check then has to send a large message.
 	largePacketsLost bool
+	// term is the highest term within majority. sizeLimitedTerm is the term of a leader that loses large packets, or 0.
+	term, sizeLimitedTerm uint64
 	// key identifies the majority and the bound. The time limit restarts whenever the key changes.
 	key               string
 	outsideConditions string // describes the conditions of the nodes outside the majority
@@ -172,6 +174,7 @@ func (w *world) obligationOf(inside, outside []runningNode) (o obligation, appli
 	for _, a := range inside {
 		leads = leads || a.status.State == "leader"
 		o.key += a.status.Owner + " "
+		o.term = max(o.term, a.status.Term)
 	}
 	if !leads && w.highLatency.active() { // the last leader may have been further away than the guarantee covers
 		return o, false
@@ -185,6 +188,9 @@ func (w *world) obligationOf(inside, outside []runningNode) (o obligation, appli
 		case c == failed:
 		case c == sizeLimited && nearby:
 			o.bound, o.largePacketsLost = unreachableBound, true
+			if r.status.State == "leader" {
+				o.sizeLimitedTerm = max(o.sizeLimitedTerm, r.status.Term)
+			}
 		case leads && r.status.State != "leader":
 		case c == inboundCut && nearby:
 			o.bound = unreachableBound
