@@ -32,8 +32,8 @@ KiB.
 The data comes from --data, from --file or from standard input. --data "" deletes it.
 Under "raftlease run", the owner and the token come from the environment. Exit code 74
 means that the grant has ended and nothing was written.`,
-		Example: `  raftlease put nightly-report --owner "$HOSTNAME/$$" --token 7 --data page=41
-  raftlease put nightly-report --owner "$HOSTNAME/$$" --token 7 < checkpoint.json
+		Example: `  raftlease put nightly-report --owner "$owner" --token 7 --data page=41
+  raftlease put nightly-report --owner "$owner" --token 7 < checkpoint.json
   raftlease run copy -- sh -c 'copy rows; raftlease put copy --data "row 41"'`,
 		Args: cobra.ExactArgs(1),
 	}

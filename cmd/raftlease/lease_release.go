@@ -21,7 +21,7 @@ func (c *cli) releaseCommand() *cobra.Command {
 
 Exit code 74 means that there is no such grant: it has already ended, or the owner or
 the token is wrong.`,
-		Example: `  raftlease release nightly-report --owner "$HOSTNAME/$$" --token 7`,
+		Example: `  raftlease release nightly-report --owner "$owner" --token 7`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			g.Name = args[0]

@@ -20,7 +20,7 @@ shortens a grant.
 
 Exit code 74 means that the grant has ended, even if no other owner has acquired the
 lease since.`,
-		Example: `  raftlease renew nightly-report --owner "$HOSTNAME/$$" --token 7 --ttl 30s`,
+		Example: `  raftlease renew nightly-report --owner "$owner" --token 7 --ttl 30s`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.withStore(func(ctx context.Context, backend store, args []string) error {
 			g.Name = args[0]

@@ -23,7 +23,8 @@ It is not strictly exclusive. Two holders can overlap while one is frozen, after
 database's clock is set forward, and after a failover or a restore that lost commits.
 Fencing protects against all three.`,
 		Example: `  raftlease sql create --store sqlite:leases.db
-  raftlease acquire nightly-report --owner "$HOSTNAME/$$" --store sqlite:leases.db
+  owner="$HOSTNAME/$$.$BASHPID"
+  raftlease acquire nightly-report --owner "$owner" --store sqlite:leases.db
   RAFTLEASE_STORE=postgres://app@db/app raftlease run nightly-report -- ./report`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.runCommandGroup,
