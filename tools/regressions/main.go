@@ -22,7 +22,7 @@ import (
 var (
 	firstSeed     = flag.Uint64("seed", 0, "seed of the first scenario; 0 draws one at random")
 	scenarios     = flag.Int("runs", 500, "number of scenarios")
-	releaseCommit = flag.String("release", "78220772", "commit to compare with")
+	releaseCommit = flag.String("release", "f4c923de", "commit to compare with")
 	parallel      = flag.Int("parallel", runtime.GOMAXPROCS(0), "number of scenarios that run at a time")
 )
 
