@@ -11,6 +11,10 @@ import (
 // sampleInterval is the time between two samples of the cluster's conditions.
 const sampleInterval = 100 * time.Millisecond
 
+// recheckInterval is the time between two checks after a disk stall. One check is not enough there, because goroutines
+// of the term that the stall has ended sleep for up to maxRaftBackoff, and can pause grants that have already resumed.
+const recheckInterval = time.Second
+
 // availabilityCheck is a set of test calls, one per node of the majority, that must succeed within the obligation's
 // bound.
 type availabilityCheck struct {
@@ -54,8 +58,8 @@ func (c *Coverage) Add(other Coverage) {
 	c.Samples, c.Covered = c.Samples+other.Samples, c.Covered+other.Covered
 }
 
-// checkAvailability checks the guarantee after every change of the conditions, until stop is called.
-// stop returns the number of checks that have passed.
+// checkAvailability checks the guarantee after every change of the conditions, and repeatedly after a disk stall,
+// until stop is called. stop returns the number of checks that have passed.
 func (w *world) checkAvailability() (stop func() (passed int, coverage Coverage)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -71,10 +75,11 @@ func (w *world) checkAvailability() (stop func() (passed int, coverage Coverage)
 				coverage.Covered++
 			}
 			current.allowReelection(next)
+			recheck := w.recentDiskStall.active() && time.Since(current.began) >= recheckInterval
 			switch pending := current.pendingCalls.Load() > 0; {
 			// A change outside the majority also starts a new check, unless the current check is still waiting for its
 			// calls.
-			case next.key != current.key, next.outsideConditions != current.outsideConditions && !pending:
+			case next.key != current.key, (next.outsideConditions != current.outsideConditions || recheck) && !pending:
 				current.cancel()
 				number++
 				current = w.startCheck(next, number, &passed)

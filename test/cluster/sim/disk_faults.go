@@ -95,10 +95,14 @@ func (w *world) stallDisks(machines ...*machine) (repair func()) {
 	length := w.randomDuration(time.Second, diskHangTime)
 	w.tracef("the stall lasts %v", length)
 	for _, m := range machines {
-		m.disk.stall.extend(length)
-		m.disk.slowPeriod.extend(length)
+		m.disk.stallFor(length)
 	}
 	return noop
+}
+
+func (d *disk) stallFor(length time.Duration) {
+	d.stall.extend(length)
+	d.slowPeriod.extend(length)
 }
 
 // diskTimeout returns the DiskTimeout of m. The fifth node has one, so that runs also have nodes that stop during a write.
