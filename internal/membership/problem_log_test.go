@@ -40,6 +40,20 @@ func TestProblemLog_RemindsHourly(t *testing.T) {
 	})
 }
 
+// The other members may have a leader while this node's disk is stalled, and it takes a moment to hear that leader afterwards.
+func TestProblemLog_AStalledDiskIsNoMissingLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		l, began := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
+		for ; time.Since(began) < time.Minute; time.Sleep(time.Second) {
+			l.observeLeader(time.Since(began), time.Since(began) <= 15*time.Second)
+		}
+		if got, want := log.String(), "[WARN]  no leader is known, so no lease is granted or renewed: for=26s\n"; got != want {
+			t.Errorf("got\n%swant\n%s", got, want)
+		}
+	})
+}
+
 func TestProblemLog_WarnsOfStarvationHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
