@@ -38,13 +38,18 @@ func (s *Server) serveLink(w http.ResponseWriter, r *http.Request) {
 	if pace != nil {
 		cfg.HeldUp = pace.IsQueued
 	}
-	c := link.Serving(r.Context(), conn, cfg,
+	ctx, end := context.WithCancel(r.Context())
+	defer end()
+	c := link.Serving(ctx, conn, cfg,
 		func(t *async.Task, request []byte, respond func([]byte)) {
+			if s.shouldRedial(r) {
+				end()
+			}
 			if !s.startOnLink(t, cluster, pace, request, respond) {
 				respond(encodeResponse(nil, errDeclined)) // the retry over HTTP gets a detailed error
 			}
 		})
-	defer context.AfterFunc(r.Context(), c.Close)()
+	defer context.AfterFunc(ctx, c.Close)()
 	s.cfg.Logger.Debug("client link closed", "addr", conn.RemoteAddr(), "err", c.Run(func() {}))
 }
 

@@ -81,3 +81,9 @@ func (r *Replica) setStalled(stalled bool) {
 		return o.attempt
 	})
 }
+
+// FallsBehind reports whether this server's disk is stalled while another server leads. Its state is then frozen,
+// and that of the cluster is not.
+func (r *Replica) FallsBehind() bool {
+	return r.cfg.Store.Condition().Stalled && time.Since(r.detector.LastHeard()) < leaderlessTimeout
+}

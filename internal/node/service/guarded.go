@@ -50,6 +50,9 @@ func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Recor
 	if err := s.Guard.Check(ctx, access.Read, name); err != nil {
 		return lease.Record{}, 0, err
 	}
+	if err := s.Calls.CheckLocalRead(); err != nil {
+		return lease.Record{}, 0, fmt.Errorf("get lease %q: %w", name, err)
+	}
 	return s.Node.GetStale(ctx, name)
 }
 
@@ -59,6 +62,9 @@ func (s *guardedBackend) listStalePage(ctx context.Context, prefix, after string
 		return granter.Response{}, err
 	}
 	view, err := s.State(ctx)
+	if err == nil {
+		err = s.Calls.CheckLocalRead()
+	}
 	if err != nil {
 		return granter.Response{}, fmt.Errorf("list leases: %w", err)
 	}
