@@ -86,6 +86,17 @@ func TestBurst_ACrashRepeatsFewRunsThatSaveACheckpoint(t *testing.T) {
 	})
 }
 
+// The store is just fast enough to start all runs within CatchUp, if their checkpoints wait.
+func TestBurst_CheckpointsSkipNoTimeWithAShortCatchUp(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.withoutWatch = true
+		save := func(ctx context.Context, run *jobs.Run) error { return run.Checkpoint(ctx, []byte("cursor")) }
+		if lost, _ := s.burst(150, jobs.Options{CatchUp: 1700 * time.Millisecond}, save, func(*replica) {}); lost > 0 {
+			t.Errorf("%d times were skipped", lost)
+		}
+	})
+}
+
 // Jobs ask for more calls than a slow store can serve. Another job still runs at each of its times.
 func TestBusyJobsStarveNoOther(t *testing.T) {
 	for name, add := range map[string]func(r *jobs.Runner, name string){

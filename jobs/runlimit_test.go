@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,32 @@ func TestMaxRuns_AFrequentJobKeepsUpWithABusyQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The queue is as busy, and one run of the frequent job takes five minutes.
+func TestMaxRuns_OneSlowRunCostsAFrequentJobNoTimes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	withService(t, func(t *testing.T, s *service) {
+		s.config.MaxRuns, s.config.TTL = 4, 10*time.Minute
+		var runs atomic.Int32
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
+			for i := range 14 {
+				r.Cron(fmt.Sprint("tenant/", i), "*/5 * * * *", workFor(time.Duration(100+3*i)*time.Second))
+			}
+			r.Cron("meter", "* * * * *", func(ctx context.Context, run *jobs.Run) error {
+				if runs.Add(1) == 30 {
+					return workFor(5*time.Minute)(ctx, run)
+				}
+				return workFor(time.Second)(ctx, run)
+			}, jobs.Options{EveryTime: true, CatchUp: 20 * time.Minute})
+		})
+		sleepUntil(2 * time.Hour)
+		if n := s.status("meter").Counts; n.Skipped > 0 || n.Succeeded < 100 {
+			t.Errorf("%+v", n)
+		}
+	})
 }
 
 // Ten tenants owe many times, for different reasons. Another job waits for one run of each at most.
