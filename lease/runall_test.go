@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -216,5 +217,64 @@ func TestRunAll_DisabledAndInvalid(t *testing.T) { // G8
 				t.Errorf("%v, want lease.ErrInvalid", err)
 			}
 		}
+	})
+}
+
+// The function has finished under valid leases, so the result is that of Run.
+func TestRunAll_StoreFailsAsTheFunctionReturns(t *testing.T) {
+	for _, count := range []int{1, 2, lease.MaxNames} {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+			var events eventRecorder
+			began := time.Now()
+			err := lease.RunAll(bg, s, lease.Job{TTL: 5 * time.Second, Events: events.add}, lease.Numbered(count), func(ctx context.Context, _ []lease.Grant) error {
+				s.disconnect()
+				return ctx.Err()
+			})
+			if took := time.Since(began); err != nil || took > 5500*time.Millisecond {
+				t.Errorf("%d names: %v after %v, want nil after about ReleaseTimeout", count, err, took)
+			}
+			assertEventKinds(t, &events, lease.HoldAcquired, lease.HoldExpiring)
+		})
+	}
+}
+
+func TestRunAll_ReleasesInReverseOrder(t *testing.T) {
+	for name, c := range map[string]struct{ releaseTime, atLeast time.Duration }{
+		"longer than ReleaseTimeout in all": {releaseTime: 100 * time.Millisecond},
+		"after AtLeast":                     {atLeast: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+				var released []string
+				names, began := lease.Numbered(lease.MaxNames), time.Now()
+				job := lease.Job{AtLeast: c.atLeast, Events: func(e lease.HoldEvent) {
+					if e.Kind == lease.HoldReleased && time.Since(began) >= c.atLeast {
+						released = slices.Insert(released, 0, e.Grant.Name)
+					}
+				}}
+				err := lease.RunAll(bg, &distantStore{CommonStore: s.Store, delay: c.releaseTime}, job, names, func(context.Context, []lease.Grant) error { return nil })
+				if err != nil || !slices.Equal(released, names) {
+					t.Errorf("error %v; released, from last to first: %v", err, released)
+				}
+			})
+		})
+	}
+}
+
+func TestRunAll_OneStuckReleaseLeavesNoOtherLease(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		var calls atomic.Int32
+		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+			if n := calls.Add(1); n == 1 || n > 3 { // the first name and its retries
+				return errOf(hangCall(ctx, nil))
+			}
+			return call(ctx)
+		}
+		if err := lease.RunAll(bg, s, lease.Job{}, accounts, func(context.Context, []lease.Grant) error { return nil }); err != nil {
+			t.Error(err)
+		}
+		assertFree(t, s, accounts[0])
+		assertFree(t, s, accounts[1])
+		assertHeld(t, s, accounts[2])
 	})
 }
