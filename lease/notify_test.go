@@ -59,7 +59,7 @@ func runAsStandby(s lease.Store, f func(context.Context, lease.Grant) error) err
 	})
 }
 
-// A store may delay the notification of its own release, so that the polls of other processes find the lease free.
+// The store will signal the release of a local holder, so the next caller makes no early polls.
 func TestRun_AwaitsTheNotificationOfALocalRelease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		n := newNotifyingStore(s)

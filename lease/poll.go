@@ -9,8 +9,7 @@ const (
 	// firstPollDelay is the shortest interval of early polls.
 	firstPollDelay = 5 * time.Millisecond
 
-	// notificationGrace is how long a new caller relies on an expected notification before its queue polls. It is long
-	// enough for an early poll of another process.
+	// notificationGrace is how long a new caller relies on an expected notification before its queue polls.
 	notificationGrace = 4 * firstPollDelay
 
 	// A process makes at most one early poll per earlyPollCost, after a burst of earlyPollBurst. Thousands of callers

@@ -178,3 +178,17 @@ func TestRun_GivesUpAtRandomMoments(t *testing.T) {
 		assertFree(t, s, "x")
 	})
 }
+
+// The lease changes hands during a wait in the store's queue, so the only refusal is out of date.
+func TestRun_MaxWaitOutlastsTheFirstHolder(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		holdFor(t, s.Store, "x", time.Second)
+		go s.Store.AcquireWait(bg, "x", "second", time.Hour)
+		synctest.Wait()
+		err := lease.Run(bg, s, lease.Job{Name: "x", MaxWait: 10 * time.Minute}, failIfCalled(t))
+		const want = `acquire lease "x": waited 10m0s: lease "x" was held by "other" with token 1 when the wait began`
+		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Owner != "other" || !errors.Is(err, lease.ErrHeld) || err.Error() != want {
+			t.Errorf("%v, want a HeldError that says %s", err, want)
+		}
+	})
+}

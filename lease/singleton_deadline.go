@@ -55,6 +55,15 @@ func (k *knownGrants) forget(key singletonKey, g Grant) {
 	}
 }
 
+// limitAcquire returns the limit of an acquire that extends known. A caller that asks only as its lease ends starts a new
+// period of work, and a healthy store could not respond in the time that is left. The caller must call stop.
+func (k *knownGrants) limitAcquire(key singletonKey, known Grant) (_ context.Context, stop func()) {
+	if known.Remaining() < min(known.TTL/10, lateRenewalTimeout) {
+		return context.WithTimeout(context.Background(), lateRenewalTimeout)
+	}
+	return k.untilExpiry(key)
+}
+
 // untilExpiry returns a context that ends when the known grant does, including any concurrent extension. It has no
 // deadline, because only the holder's clock can tell that time. The caller must call stop.
 func (k *knownGrants) untilExpiry(key singletonKey) (_ context.Context, stop func()) {

@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -114,6 +115,33 @@ func TestSingleton_StoreIgnoresItsContext(t *testing.T) {
 		}
 		if err := single.Release(bg, "x", "a"); !errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("Release: %v, want ErrUnknownOutcome", err)
+		}
+	})
+}
+
+// A task takes the lease for one period on each tick. Ticks are up to 50 ms late, so some come just before the lease ends.
+func TestSingleton_TryAcquireOncePerPeriod(t *testing.T) {
+	for _, period := range []time.Duration{time.Second, time.Minute} {
+		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+			began, single := time.Now(), lease.NewSingleton(&link{CommonStore: s.Store, oneWay: 20 * time.Millisecond})
+			for tick := range time.Duration(200) {
+				time.Sleep(time.Until(began.Add(tick*period + rand.N(50*time.Millisecond))))
+				if held, err := single.TryAcquire(bg, "x", "a", period); !held {
+					t.Fatalf("tick %d of %v: false, %v, want the lease", tick, period, err)
+				}
+			}
+		})
+	}
+}
+
+func TestSingleton_ALateTryAcquireEndsSoonAfterTheLease(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		single := heldSingleton(t, s)
+		time.Sleep(lease.Shorter(ttl) - 1)
+		s.onAcquire = hangCall
+		began := time.Now()
+		if held, err := single.TryAcquire(bg, "x", "a", ttl); held || err != nil || time.Since(began) != 500*time.Millisecond {
+			t.Errorf("%v, %v after %v, want false without an error after 500 ms", held, err, time.Since(began))
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -209,36 +208,6 @@ func TestRelease_WakesALocalWaiter(t *testing.T) {
 			stopFirst()
 			if !second() {
 				t.Error("the first waiter may have taken another name, but the second was not woken")
-			}
-		})
-	}
-}
-
-// Local waiters that keep passing a lease on leave it free for a fifth of the time, so that other processes can find it so.
-func TestRelease_LeavesOtherProcessesATurn(t *testing.T) {
-	for _, hold := range []time.Duration{time.Millisecond, 400 * time.Millisecond, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
-			db := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return oneRowOf(int64(7)) }}
-			s := db.newStore(t, Postgres, Config{})
-			hint, stop := s.Released(grantA.Name)
-			defer stop()
-			<-hint
-			for range 2 {
-				var since time.Time
-				var pause time.Duration
-				for pause == 0 && (since.IsZero() || time.Since(since) < time.Hour) {
-					time.Sleep(hold)
-					since = cmp.Or(since, time.Now())
-					if err := s.Release(bg, grantA); err != nil {
-						t.Fatal(err)
-					}
-					released := time.Now()
-					<-hint
-					pause = time.Since(released)
-				}
-				if passed := time.Since(since) - pause; passed < maxPassing || passed >= maxPassing+hold || pause != min(passed/4, maxPassingPause) {
-					t.Errorf("turns of %v: a pause of %v after %v", hold, pause, passed)
-				}
 			}
 		})
 	}

@@ -1,0 +1,105 @@
+package lease_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// startWorkers starts n workers that run job without a break, for meanWork on average. stop returns the sum of their work.
+func startWorkers(s lease.Store, job lease.Job, n int, meanWork time.Duration) (stop func() time.Duration) {
+	ctx, cancel := context.WithCancel(bg)
+	var worked atomic.Int64
+	var workers sync.WaitGroup
+	for range n {
+		workers.Go(func() {
+			for ctx.Err() == nil {
+				_ = lease.Run(ctx, s, job, func(ctx context.Context, g lease.Grant) error {
+					began := time.Now()
+					defer func() { worked.Add(int64(time.Since(began))) }()
+					return workLasting(meanWork*3/4+rand.N(meanWork/2))(ctx, g)
+				})
+			}
+		})
+	}
+	return func() time.Duration {
+		cancel()
+		workers.Wait()
+		return time.Duration(worked.Load())
+	}
+}
+
+// The workers of one replica hold a lock or a permit for about 2 s each. Another replica, which is farther from the store,
+// asks now and then.
+func TestQueue_ABusyReplicaLetsAnotherIn(t *testing.T) {
+	for _, c := range []struct {
+		slots, workers int
+		kinds          []string
+	}{{0, 12, []string{"table"}}, {0, 2, []string{"table"}}, {5, 12, tableAndWatched}, {5, 6, tableAndWatched}} {
+		onLinks(t, fmt.Sprint(c.slots, ",", c.workers), c.kinds, func(t *testing.T, replica replicaMaker) {
+			if c.slots > 0 {
+				skipIfShort(t)
+			}
+			busy, _ := replica(time.Millisecond)
+			other, _ := replica(5 * time.Millisecond)
+			job := importPermits(c.slots)
+			defer startWorkers(busy, job, c.workers, 2*time.Second)()
+			job.MaxWait = 30 * time.Second
+			for range 10 {
+				time.Sleep(4 * time.Second)
+				if err := lease.Run(bg, other, job, workLasting(time.Second)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+func TestQueue_TurnsCostALoneProcessAtMostATenth(t *testing.T) {
+	skipIfShort(t)
+	for _, slots := range []int{1, 5} {
+		for _, work := range []time.Duration{100 * time.Millisecond, 2 * time.Second, time.Minute} {
+			onLinks(t, fmt.Sprint(slots, ",", work), tableAndWatched, func(t *testing.T, replica replicaMaker) {
+				s, _ := replica(0)
+				stop := startWorkers(s, importPermits(slots), 12, work)
+				time.Sleep(60 * work)
+				idle := 100 * (1 - stop().Seconds()/(60*work).Seconds()/float64(slots))
+				if t.Logf("idle for %.1f%% of the time", idle); idle > 10 {
+					t.Error("want at most 10%")
+				}
+			})
+		}
+	}
+}
+
+// The only process can serve 50 requests a second. A long pause would build a queue that takes seconds to drain.
+func TestQueue_ALoneProcessKeepsUpWithItsRequests(t *testing.T) {
+	skipIfShort(t)
+	for perSecond, limit := range map[float64]time.Duration{30: 250 * time.Millisecond, 42: 750 * time.Millisecond} {
+		onLinks(t, fmt.Sprint(perSecond, " a second"), []string{"table"}, func(t *testing.T, replica replicaMaker) {
+			s, _ := replica(time.Millisecond / 2)
+			var waits []time.Duration // guarded by the lock under test
+			arrive(perSecond, time.Minute, func() {
+				arrived := time.Now()
+				err := lease.Run(bg, s, lease.Job{Name: "x", MaxWait: 2 * time.Second}, func(ctx context.Context, g lease.Grant) error {
+					waits = append(waits, time.Since(arrived))
+					return workLasting(18*time.Millisecond)(ctx, g)
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+			slices.Sort(waits)
+			if p99 := waits[len(waits)*99/100]; p99 > limit {
+				t.Errorf("99%% of the waits are within %v, want %v", p99, limit)
+			}
+		})
+	}
+}
