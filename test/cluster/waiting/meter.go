@@ -1,0 +1,44 @@
+package waiting
+
+import (
+	"sync"
+	"time"
+)
+
+// waitMeter measures the longest wait of a replica; see Result.Waits. It is safe for concurrent use.
+type waitMeter struct {
+	mu      sync.Mutex
+	waiting int           // callers
+	updated time.Time     // when waiting last changed
+	starved time.Duration // the time since the last grant during which a caller waited
+	longest time.Duration
+}
+
+// beginWait counts a waiting caller until end is called, which returns the length of its wait.
+func (m *waitMeter) beginWait() (end func(granted bool) time.Duration) {
+	began := time.Now()
+	m.update(1, false)
+	return func(granted bool) time.Duration {
+		m.update(-1, granted)
+		return time.Since(began)
+	}
+}
+
+func (m *waitMeter) update(callers int, granted bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.waiting > 0 {
+		m.starved += time.Since(m.updated)
+	}
+	m.waiting, m.updated, m.longest = m.waiting+callers, time.Now(), max(m.longest, m.starved)
+	if granted {
+		m.starved = 0
+	}
+}
+
+// recordWait counts the wait of a single caller, even if others of the replica got grants during it.
+func (m *waitMeter) recordWait(d time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.longest = max(m.longest, d)
+}
