@@ -1,21 +1,37 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 )
 
-// tolerance is the difference up to which two outages count as equally long.
-const tolerance = time.Second
+// suite is one kind of scenario, and how it is judged.
+type suite struct {
+	name      string
+	pkg       string // its test binary prints the result of a seed
+	scenarios int    // how many are drawn by default
+	measures  []measure
+	describe  func(result) string
 
-// result is the part of scenario.Result that the comparison needs.
+	// screeningPairs is how often every scenario runs on each build.
+	screeningPairs int
+	// A suspect runs in up to confirmationRounds rounds of confirmationPairs pairs, with a test after each round.
+	confirmationRounds, confirmationPairs int
+}
+
+// result has the parts of scenario.Result and waiting.Result that the comparison needs.
 type result struct {
 	Scenario string
-	Lost     []int
-	Outage   time.Duration
-	Stuck    bool
+
+	Lost   []int
+	Outage time.Duration
+	Stuck  bool
+
+	Hold      time.Duration
+	Saturated bool
+	Served    float64
+	Waits     []time.Duration
 }
 
 // pair holds two consecutive runs of one scenario, one on each build.
@@ -28,21 +44,6 @@ type measure struct {
 	// compare returns 1 if a is worse than b, -1 if it is better, and 0 otherwise. Swapping the arguments must only
 	// change the sign: chanceOfSum relies on that.
 	compare func(a, b result) int
-}
-
-var measures = []measure{{"lost leases", compareLosses}, {"outage", compareOutages}}
-
-// compareLosses counts nodes and ignores which they are, because that depends on who happens to win an election.
-func compareLosses(a, b result) int { return cmp.Compare(len(a.Lost), len(b.Lost)) }
-
-func compareOutages(a, b result) int {
-	if a.Stuck && b.Stuck { // the length of an outage that never ends says nothing
-		return 0
-	}
-	if (a.Outage - b.Outage).Abs() <= tolerance {
-		return 0
-	}
-	return cmp.Compare(a.Outage, b.Outage)
 }
 
 // signs returns the comparison of the current build with the release in each pair.
@@ -58,6 +59,7 @@ type runner func(ctx context.Context, seed uint64) (result, error)
 
 // experiment compares two builds.
 type experiment struct {
+	*suite
 	current, release runner
 	parallel         int // how many scenarios run at a time
 }
@@ -82,4 +84,9 @@ func (e experiment) runPairs(ctx context.Context, seed uint64, n int) (pairs []p
 		}
 	}
 	return pairs, nil
+}
+
+// describePair returns a line for each run of p.
+func (s *suite) describePair(p pair) string {
+	return "\n      candidate: " + s.describe(p.current) + "\n      release:   " + s.describe(p.release)
 }

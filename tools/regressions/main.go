@@ -1,29 +1,41 @@
-// Command regressions compares failover with that of the latest release. It runs the same seeded network scenarios
-// (package test/cluster/scenario) on the working tree and on the release, and fails if the working tree loses
-// significantly more leases or has significantly longer outages: over all scenarios, or in a single one.
+// Command regressions compares the working tree with the latest release. It runs the same seeded scenarios on both, in
+// virtual time, and fails if the working tree is significantly worse: over all scenarios, or in a single one. It has two suites:
+//
+//   - failover: lost leases and outages under network faults (package test/cluster/scenario);
+//   - waiting: the requests served and each replica's longest wait, on a lock or permits (package test/cluster/waiting).
 //
 // Each call draws fresh scenarios, so that the code cannot be tuned to a fixed set. The command needs the git history.
+// The third command replays one scenario, and the last one fails:
 //
 //	go -C tools run ./regressions
-//	go -C tools run ./regressions -seed 51 -runs 1
+//	go -C tools run ./regressions -only waiting
+//	go -C tools run ./regressions -only waiting -seed 51 -runs 1 -v
+//	go -C tools run ./regressions -only waiting -seed 1 -candidate f4c923de -release 78220772
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 )
 
 var (
-	firstSeed     = flag.Uint64("seed", 0, "seed of the first scenario; 0 draws one at random")
-	scenarios     = flag.Int("runs", 500, "number of scenarios")
-	releaseCommit = flag.String("release", "f4c923de", "commit to compare with")
-	parallel      = flag.Int("parallel", runtime.GOMAXPROCS(0), "number of scenarios that run at a time")
+	only            = flag.String("only", "", "run only this suite: failover or waiting")
+	firstSeed       = flag.Uint64("seed", 0, "seed of the first scenario; 0 draws one at random")
+	scenarios       = flag.Int("runs", 0, fmt.Sprintf("number of scenarios; 0 means %d for failover and %d for waiting", failover.scenarios, waiting.scenarios))
+	candidateCommit = flag.String("candidate", "", "commit to judge instead of the working tree")
+	releaseCommit   = flag.String("release", "f4c923de", "commit to compare with")
+	parallel        = flag.Int("parallel", runtime.GOMAXPROCS(0), "number of scenarios that run at a time")
+	verbose         = flag.Bool("v", false, "print each scenario with its first results")
 )
 
 func main() {
@@ -37,8 +49,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	if *scenarios < 1 || *parallel < 1 {
-		return fmt.Errorf("-runs is %d and -parallel is %d: both must be at least 1", *scenarios, *parallel)
+	suites := slices.DeleteFunc([]*suite{waiting, failover}, func(s *suite) bool { return *only != "" && *only != s.name })
+	if len(suites) == 0 {
+		return fmt.Errorf("-only is %q: want failover or waiting", *only)
+	}
+	if *scenarios < 0 || *parallel < 1 {
+		return fmt.Errorf("-runs is %d and -parallel is %d: want at least 0 and at least 1", *scenarios, *parallel)
 	}
 	if *firstSeed == 0 {
 		*firstSeed = 1 + rand.Uint64N(1e9)
@@ -48,24 +64,46 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	current, err := buildWorkingTree(ctx, dir)
+	candidate, err := checkOut(ctx, *candidateCommit, filepath.Join(dir, "candidate"))
 	if err != nil {
 		return err
 	}
-	release, err := buildRelease(ctx, dir, *releaseCommit)
+	release, err := checkOut(ctx, *releaseCommit, filepath.Join(dir, "release"))
 	if err != nil {
 		return err
 	}
-	fmt.Printf("comparing with %s: -seed %d -runs %d\n", release.name, *firstSeed, *scenarios)
-	e := experiment{current: current.run, release: release.run, parallel: *parallel}
-	v, err := e.judge(ctx, *firstSeed, *scenarios)
+	var errs []error
+	for _, s := range suites {
+		errs = append(errs, runSuite(ctx, s, candidate, release, dir))
+	}
+	return errors.Join(errs...)
+}
+
+// runSuite prints the verdict of one suite, and returns an error if the candidate is worse. Its binaries go into dir.
+func runSuite(ctx context.Context, s *suite, candidate, release *version, dir string) error {
+	current, err := candidate.compile(ctx, s, filepath.Join(dir, s.name+"-candidate.test"))
 	if err != nil {
 		return err
+	}
+	released, err := release.compile(ctx, s, filepath.Join(dir, s.name+"-release.test"))
+	if err != nil {
+		return err
+	}
+	n := cmp.Or(*scenarios, s.scenarios)
+	fmt.Printf("comparing %s with %s: -only %s -seed %d -runs %d\n", candidate.name, release.name, s.name, *firstSeed, n)
+	v, err := experiment{suite: s, current: current.run, release: released.run, parallel: *parallel}.judge(ctx, *firstSeed, n)
+	if err != nil {
+		return err
+	}
+	if *verbose {
+		for i, pairs := range v.screened {
+			fmt.Printf("seed %d: %s%s\n", *firstSeed+uint64(i), pairs[0].current.Scenario, s.describePair(pairs[0]))
+		}
 	}
 	fmt.Print(v)
 	if v.failed() {
-		return fmt.Errorf("failover is worse than on %s", release.name)
+		return fmt.Errorf("%s is worse than on %s; to replay a scenario, add -only %[1]s -runs 1 -v and its -seed", s.name, release.name)
 	}
-	fmt.Println("no regression found")
+	fmt.Println("no regression found in", s.name)
 	return nil
 }

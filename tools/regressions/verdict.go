@@ -10,17 +10,14 @@ import (
 )
 
 const (
-	// falseAlarmRate bounds the probability that equal builds fail. The tests of the totals share one half of it, and
-	// the tests of the suspects share the other half.
+	// falseAlarmRate bounds the probability that equal builds fail a suite. The tests of the totals share one half of
+	// it, and the tests of the suspects share the other half.
 	falseAlarmRate = 0.01
-	// screeningPairs is how often every scenario runs on each build.
-	screeningPairs = 5
-	// A suspect runs in up to confirmationRounds rounds of confirmationPairs pairs, with a test after each round.
-	confirmationRounds = 5
-	confirmationPairs  = 20
 	// minExcess is the share of a suspect's pairs by which the worse ones must outnumber the better ones for another
 	// round to be worth its time. Giving up early cannot cause a false alarm.
 	minExcess = 0.1
+	// After maxConfirmed suspects of one measure are confirmed, the verdict is certain, and its other suspects are only listed.
+	maxConfirmed = 2
 )
 
 // finding is the outcome of one significance test.
@@ -29,6 +26,7 @@ type finding struct {
 	pairs, worse, better int
 	p                    float64
 	significant          bool
+	example              string // for a confirmed suspect: its scenario, and a pair in which it was worse
 }
 
 // newFinding tests groups of signs. The signs within a group come from one scenario, and count as one difference.
@@ -47,15 +45,19 @@ func newFinding(subject string, groups [][]int, level float64) finding {
 }
 
 func (f finding) String() string {
+	if f.pairs == 0 {
+		return fmt.Sprintf("?     %s: worse at first, and not tested further", f.subject)
+	}
 	label := "ok"
 	if f.significant {
 		label = "WORSE"
 	}
-	return fmt.Sprintf("%-5s %s: worse in %d and better in %d of %d pairs of runs, p = %.2g", label, f.subject, f.worse, f.better, f.pairs, f.p)
+	return fmt.Sprintf("%-5s %s: worse in %d and better in %d of %d pairs of runs, p = %.2g%s", label, f.subject, f.worse, f.better, f.pairs, f.p, f.example)
 }
 
 // verdict is the outcome of an experiment.
 type verdict struct {
+	screened [][]pair  // by scenario
 	totals   []finding // one for each measure, over all scenarios
 	suspects []finding // one for each scenario and measure that looked worse at first
 }
@@ -74,32 +76,33 @@ func (v verdict) String() string {
 
 // suspect is a scenario that was worse in one measure during the screening.
 type suspect struct {
-	seed     uint64
-	scenario string
-	measure  measure
+	seed      uint64
+	example   pair // in which it was worse
+	measure   measure
+	confirmed *atomic.Int64 // counts the confirmed suspects of the measure
 }
 
 // judge screens n scenarios from firstSeed on, and tests their totals, which show a small loss in many scenarios. It
 // then tests each suspect, which shows a large loss in one scenario even if other scenarios have improved.
 func (e experiment) judge(ctx context.Context, firstSeed uint64, n int) (v verdict, err error) {
-	screened := make([][]pair, n)
+	v.screened = make([][]pair, n)
 	err = e.forEach(ctx, n, func(ctx context.Context, i int) (err error) {
-		screened[i], err = e.runPairs(ctx, firstSeed+uint64(i), screeningPairs)
+		v.screened[i], err = e.runPairs(ctx, firstSeed+uint64(i), e.screeningPairs)
 		return err
 	})
 	if err != nil {
 		return v, err
 	}
 	var suspects []suspect
-	for _, m := range measures {
-		groups := make([][]int, n)
-		for i, pairs := range screened {
+	for _, m := range e.measures {
+		groups, confirmed := make([][]int, n), new(atomic.Int64)
+		for i, pairs := range v.screened {
 			groups[i] = m.signs(pairs)
 			if sum(groups[i]) > 0 {
-				suspects = append(suspects, suspect{firstSeed + uint64(i), pairs[0].current.Scenario, m})
+				suspects = append(suspects, suspect{firstSeed + uint64(i), pairs[slices.Index(groups[i], 1)], m, confirmed})
 			}
 		}
-		v.totals = append(v.totals, newFinding(m.name+" in all scenarios", groups, falseAlarmRate/2/float64(len(measures))))
+		v.totals = append(v.totals, newFinding(m.name+" in all scenarios", groups, falseAlarmRate/2/float64(len(e.measures))))
 	}
 	v.suspects = make([]finding, len(suspects))
 	err = e.forEach(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
@@ -113,16 +116,20 @@ func (e experiment) judge(ctx context.Context, firstSeed uint64, n int) (v verdi
 // screening do not count, because the suspect was chosen for their bad results.
 func (e experiment) confirm(ctx context.Context, s suspect, level float64) (f finding, err error) {
 	subject := fmt.Sprintf("%s in seed %d", s.measure.name, s.seed)
+	if s.confirmed.Load() >= maxConfirmed {
+		return finding{subject: subject}, nil
+	}
 	var groups [][]int
-	for range confirmationRounds {
-		pairs, err := e.runPairs(ctx, s.seed, confirmationPairs)
+	for range e.confirmationRounds {
+		pairs, err := e.runPairs(ctx, s.seed, e.confirmationPairs)
 		if err != nil {
 			return f, err
 		}
 		groups = slices.AppendSeq(groups, slices.Chunk(s.measure.signs(pairs), 1))
-		f = newFinding(subject, groups, level/confirmationRounds)
+		f = newFinding(subject, groups, level/float64(e.confirmationRounds))
 		if f.significant {
-			f.subject += " (" + s.scenario + ")"
+			s.confirmed.Add(1)
+			f.example = "\n      " + s.example.current.Scenario + e.describePair(s.example)
 			break
 		}
 		if float64(f.worse-f.better) < minExcess*float64(f.pairs) {

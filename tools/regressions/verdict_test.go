@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
@@ -80,10 +81,10 @@ func TestJudge_FailureRates(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(1, 2))
-			e := experiment{current: simulateBuild(rng, c.current), release: simulateBuild(rng, noisy), parallel: 1}
+			e := experiment{suite: failover, current: simulateBuild(rng, c.current), release: simulateBuild(rng, noisy), parallel: 1}
 			failures := 0
 			for range c.trials {
-				v, err := e.judge(t.Context(), 1, *scenarios)
+				v, err := e.judge(t.Context(), 1, failover.scenarios)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -102,11 +103,25 @@ func TestJudge_FailureRates(t *testing.T) {
 func TestJudge_ReportsARunThatFails(t *testing.T) {
 	broken := errors.New("the cluster did not start")
 	e := experiment{
+		suite:    failover,
 		current:  func(context.Context, uint64) (result, error) { return result{}, broken },
 		release:  func(context.Context, uint64) (result, error) { return result{}, nil },
 		parallel: 2,
 	}
 	if _, err := e.judge(t.Context(), 1, 10); !errors.Is(err, broken) {
 		t.Errorf("got %v, want %v", err, broken)
+	}
+}
+
+func TestJudge_OnlyListsSuspectsOnceTheVerdictIsCertain(t *testing.T) {
+	e := experiment{
+		suite:    failover,
+		current:  func(context.Context, uint64) (result, error) { return result{Lost: []int{0}}, nil },
+		release:  func(context.Context, uint64) (result, error) { return result{}, nil },
+		parallel: 1,
+	}
+	v, err := e.judge(t.Context(), 1, maxConfirmed+1)
+	if err != nil || !v.failed() || strings.Count(v.String(), "WORSE") != maxConfirmed || strings.Count(v.String(), "not tested further") != 1 {
+		t.Errorf("error %v, want %d confirmed suspects and an untested one:\n%v", err, maxConfirmed, v)
 	}
 }
