@@ -20,6 +20,7 @@ func TestDialect_StatementsMatchGoldenFiles(t *testing.T) {
 	for _, d := range Dialects() {
 		t.Run(d.String(), func(t *testing.T) {
 			got := formatStatements(statementsOf(t, d, Config{Table: "app.leases"})) + formatStatements(d.clusterStatements(d.quoteTable("app.leases"+clusterSuffix)))
+			got += "-- The statements that delete old rows\n\n" + formatStatements(d.pruneStatements(d.quoteTable("app.leases")))
 			if d.name == Postgres.name {
 				got += "-- The statements of batches\n\n" + formatStatements(newBatchStatements(d.quoteTable("app.leases"), "app.leases"))
 			}

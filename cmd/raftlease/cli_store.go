@@ -55,7 +55,16 @@ func (c *cli) openTable() (tableStore, error) {
 	if err != nil {
 		return tableStore{}, errors.Join(err, pool.DB.Close())
 	}
+	c.warnOfMountedFile(c.store)
 	return tableStore{s, pool.DB}, nil
+}
+
+// warnOfMountedFile warns if url names a SQLite file that is mounted without its directory. That is no error, because it is
+// safe while only one container uses the file.
+func (c *cli) warnOfMountedFile(url string) {
+	if path := database.MountedAlone(url); path != "" {
+		fmt.Fprintf(c.err, "raftlease: warning: %s\n", database.MountWarning(path))
+	}
 }
 
 // checkNoPasswordInFlag returns an error if a flag's value contains a password and came from the command line. A

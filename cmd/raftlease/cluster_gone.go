@@ -56,6 +56,7 @@ seconds.`,
 				return err
 			}
 			defer closer.Close()
+			c.warnOfMountedClusterFile(clusterFlag)
 			declarer, ok := parsed.Registry().(cluster.Declarer)
 			if !ok {
 				return usageError{fmt.Errorf("--cluster is %q, want DATABASE#NAME: this command applies only to a cluster whose record is in a database", clusterFlag)}

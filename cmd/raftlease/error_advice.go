@@ -48,6 +48,9 @@ func (c *cli) adviceFor(cmd *cobra.Command, err error) string {
 		}
 		return "The request may have taken effect. It is safe to retry the same command."
 	case exitUnavailable:
+		if cmd.Name() == "prune" { // its earlier steps were executed
+			return database.Advice(err)
+		}
 		if c.store != "" {
 			return notExecuted + database.Advice(err)
 		}

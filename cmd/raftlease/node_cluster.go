@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
@@ -24,6 +25,13 @@ func parseCluster(text string) (parsed raftlease.Cluster, closer io.Closer, err 
 		return recorded, err
 	})
 	return parsed, closer, err
+}
+
+// warnOfMountedClusterFile is warnOfMountedFile for the value of --cluster.
+func (c *cli) warnOfMountedClusterFile(text string) {
+	if end := strings.LastIndex(text, "#"); end >= 0 {
+		c.warnOfMountedFile(text[:end])
+	}
 }
 
 // openSQLCluster returns the named cluster whose record is in the database at url.

@@ -15,7 +15,7 @@ import (
 func (c *cli) sqlCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sql",
-		Short: "Set up, check and seal a SQL store",
+		Short: "Set up, check, prune and seal a SQL store",
 		Long: `The SQL store keeps leases in a table of an existing database. acquire, renew, release,
 get, ls, put and run use it when --store is set.
 
@@ -29,7 +29,7 @@ Fencing protects against all three.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.runCommandGroup,
 	}
-	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand(), c.sqlSealCommand(), c.sqlUnsealCommand())
+	cmd.AddCommand(c.sqlSchemaCommand(), c.sqlCreateCommand(), c.sqlCheckCommand(), c.sqlPruneCommand(), c.sqlSealCommand(), c.sqlUnsealCommand())
 	return cmd
 }
 
@@ -60,7 +60,8 @@ func (c *cli) sqlCheckCommand() *cobra.Command {
 		Long: `Connects to the database at STORE, or at --store, and reports its version and
 isolation level, whether it accepts writes, the offset and step of its clock, a
 pooler in front of PostgreSQL, the table and its triggers, and how long an acquire
-and a renewal take from here.
+and a renewal take from here. It also reports many old rows, which "sql prune" can
+delete, and a SQLite file that is mounted without its directory.
 
 It acquires the lease "raftlease diagnosis" a few times. That row stays in the table.`,
 		Example: `  raftlease sql check postgres://app@db/app

@@ -7,31 +7,42 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
 // diagnosis is the output of "sql check". Durations are in milliseconds. Fields that could not be
 // determined are omitted.
 type diagnosis struct {
-	Dialect    string   `json:"dialect"`
-	Version    string   `json:"version"`
-	Isolation  string   `json:"isolation"`
-	ReadOnly   bool     `json:"readOnly"`
-	Sealed     bool     `json:"sealed,omitzero"`
-	Pooler     *bool    `json:"pooler,omitzero"`
-	ClockAhead float64  `json:"clockAhead"`
-	ClockError float64  `json:"clockError"`
-	ClockStep  float64  `json:"clockStep,omitzero"`
-	Table      string   `json:"table"`
-	Fits       bool     `json:"fits"`
-	Hides      string   `json:"hides,omitzero"`
-	Triggers   []string `json:"triggers,omitzero"`
-	Grant      float64  `json:"grant,omitzero"`
-	Renewal    float64  `json:"renewal,omitzero"`
+	Dialect      string   `json:"dialect"`
+	Version      string   `json:"version"`
+	Isolation    string   `json:"isolation"`
+	ReadOnly     bool     `json:"readOnly"`
+	Sealed       bool     `json:"sealed,omitzero"`
+	Pooler       *bool    `json:"pooler,omitzero"`
+	ClockAhead   float64  `json:"clockAhead"`
+	ClockError   float64  `json:"clockError"`
+	ClockStep    float64  `json:"clockStep,omitzero"`
+	Table        string   `json:"table"`
+	Fits         bool     `json:"fits"`
+	Hides        string   `json:"hides,omitzero"`
+	Triggers     []string `json:"triggers,omitzero"`
+	MountedAlone string   `json:"mountedAlone,omitzero"` // a SQLite file that is mounted without its directory
+	OldRows      int64    `json:"oldRows,omitzero"`      // at least this many rows could be pruned; omitted below manyOldRows
+	Grant        float64  `json:"grant,omitzero"`
+	Renewal      float64  `json:"renewal,omitzero"`
 }
+
+const (
+	// manyOldRows is the number of old rows from which "sql check" mentions them.
+	manyOldRows = 1000
+	// oldRowsTimeout limits the search for them, because the table can have any size.
+	oldRowsTimeout = 2 * time.Second
+)
 
 // diagnose prints the findings of "sql check", even if an error cut the check short.
 func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) error {
@@ -51,6 +62,15 @@ func (c *cli) diagnose(ctx context.Context, backend tableStore, _ []string) erro
 	}
 	if triggers, err := backend.Triggers(ctx); d.Fits && err == nil {
 		v.Triggers = append([]string{}, triggers...)
+	}
+	v.MountedAlone = database.MountedAlone(c.store)
+	if d.Fits && !v.Sealed {
+		counting, cancel := context.WithTimeout(ctx, oldRowsTimeout)
+		defer cancel()
+		found, _ := rowdata.PrunerFor(backend.Store).CountOld(counting, rowdata.MinRetention) // after an error, a lower bound
+		if found.Old >= manyOldRows {
+			v.OldRows = found.Old
+		}
 	}
 	return errors.Join(err, c.show(v, v.print))
 }
@@ -84,6 +104,13 @@ func (v diagnosis) print(w io.Writer) {
 	}
 	if v.Triggers != nil {
 		text.WriteRow(w, "triggers", cmp.Or(strings.Join(v.Triggers, ", "), "none visible"))
+	}
+	if v.MountedAlone != "" {
+		text.WriteRow(w, "file", database.MountWarning(v.MountedAlone))
+	}
+	if v.OldRows != 0 {
+		text.WriteRow(w, "old rows", fmt.Sprintf("at least %d are free and have no data: set sqlstore.Config.Retention, "+
+			"or run: raftlease sql prune --older-than 1h --store …", v.OldRows))
 	}
 	if v.Renewal != 0 {
 		text.WriteRow(w, "acquire latency", fmt.Sprintf("%.2f ms", v.Grant))
