@@ -115,3 +115,33 @@ func TestNode_Health(t *testing.T) {
 		}
 	})
 }
+
+// Founders start one after another. The time before a founder's start is no outage.
+func TestNode_ReportsNoOutageOfFoundersThatStartLate(t *testing.T) {
+	for _, gap := range []time.Duration{time.Second, 1500 * time.Millisecond, 3 * time.Second} {
+		nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+			for _, id := range nodetest.ABC {
+				c.Start(id)
+				time.Sleep(gap)
+			}
+			c.Ready()
+			time.Sleep(6 * time.Second) // includes a round of probes
+			for id, n := range c.Nodes {
+				for _, e := range nodetest.Parts(n).Monitor.Present().Events {
+					if e.Kind == history.MemberLost {
+						t.Errorf("with starts %v apart, %s reports that %s went down at %v", gap, id, e.Node, e.At)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A founder that has helped to form the cluster and then dies is an outage, however young the cluster is.
+func TestNode_ReportsAFounderThatDiesAtOnce(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		lead, dead := c.Leader(), c.Follower()
+		c.Crash(c.Network, dead)
+		awaitEvent(t, lead, "the founder is missing", func(e history.Event) bool { return e.Kind == history.MemberLost && e.Node == dead.ID() })
+	})
+}
