@@ -32,11 +32,20 @@ type cluster struct {
 	holders       sync.WaitGroup
 }
 
-func startCluster(t testing.TB, ids ...string) *cluster {
+// newCluster returns a cluster whose nodes have not started.
+func newCluster(t testing.TB, ids ...string) *cluster {
 	t.Helper()
 	c := &cluster{TB: t, nodes: process.NewCluster(t, commandPath(t), ids...), pageAddrs: map[string]string{}, crashByOwner: map[string]context.CancelFunc{}}
 	for _, id := range ids {
 		c.pageAddrs[id] = loopback.Addr(t)
+	}
+	return c
+}
+
+func startCluster(t testing.TB, ids ...string) *cluster {
+	t.Helper()
+	c := newCluster(t, ids...)
+	for _, id := range ids {
 		c.start(id)
 	}
 	var err error

@@ -19,7 +19,15 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-var screenshotDir = flag.String("screenshots", "", "write the page at each tested width to this directory")
+var screenshotDir = flag.String("screenshots", "", "write the page at each tested width, and in some other states, to this directory")
+
+// saveScreenshot writes a screenshot if -screenshots is set.
+func (b tab) saveScreenshot(name string) {
+	b.Helper()
+	if *screenshotDir != "" {
+		b.screenshot(filepath.Join(*screenshotDir, name+".png"))
+	}
+}
 
 // runJobs starts the jobs that the layout test displays: a sharded job, one run with each outcome, and two processes on
 // one host that compete for a lease.
@@ -80,9 +88,7 @@ func TestPage_Layout(t *testing.T) {
 		if cut != "" && c.width >= 1280 {
 			t.Errorf("at %d px these owners are cut off: %s", c.width, cut)
 		}
-		if *screenshotDir != "" {
-			b.screenshot(filepath.Join(*screenshotDir, fmt.Sprintf("page-%d.png", c.width)))
-		}
+		b.saveScreenshot(fmt.Sprint("page-", c.width))
 	}
 	b.eval(`document.querySelector('[data-k=internal]').click()`)
 	b.awaitText("#rows .row", "orders/replica/")

@@ -1,6 +1,7 @@
 // ---- drawing ----
 const narrow = matchMedia('(max-width:720px)')
 let slowly = 0, sieved = -1e9, asked = 0
+let pointed = -1e9 // when the pointer last moved over the list, whose rows keep their places while the reader aims
 
 function draw() {
   const t = performance.now()
@@ -15,7 +16,7 @@ function draw() {
     for (const e of pool) e.$row = -1
     wake() // box was measured with the old height
   }
-  if ((stirred || only) && t - sieved > 900) {
+  if ((stirred || only) && t - sieved > 900 && t - pointed > 1500) {
     sieved = t
     refilter()
   }

@@ -14,6 +14,7 @@ function pick(name, job = '') {
 }
 
 $('#last').onclick = () => { pick(''); showPanel(true); $('#x').focus() }
+list.onpointermove = () => { pointed = performance.now() }
 list.onclick = e => {
   const r = e.target.closest('.row')
   if (!r) return
