@@ -203,7 +203,7 @@ func TestFSM_RecordsEventsOfAppliedEntries(t *testing.T) {
 	}
 }
 
-// G8: writing a snapshot leaves the processor free for most of the time.
+// Writing a snapshot leaves the processor free for most of the time.
 func TestThrottledWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const writes, work = 100, snapshotWorkInterval * 6 / 10

@@ -25,7 +25,7 @@ func (t *probeCountingPeers) Hello(_ context.Context, address string, _ Probe) (
 	return ProbeResponse{From: Server{ID: address}}, nil
 }
 
-// G8: any peer can supply addresses to probe. A round must spread its probes over time, and still reach every address
+// Any peer can supply addresses to probe. A round must spread its probes over time, and still reach every address
 // of the longest possible list.
 func TestProbe_PacesLongRound(t *testing.T) {
 	m, others := newTestMembership(t, cluster.Founders("a:7400"), nil), &probeCountingPeers{probesByTime: map[time.Time]int{}}

@@ -50,7 +50,7 @@ func TestConn_DisconnectsCallersThat(t *testing.T) {
 	}
 }
 
-// G8, G6: a caller that never sends anything gets frameBye, and loses its connection.
+// G6: a caller that never sends anything gets frameBye, and loses its connection.
 func TestConn_EndsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
@@ -63,7 +63,7 @@ func TestConn_EndsWhenIdle(t *testing.T) {
 	})
 }
 
-// G8: one goroutine delivers the responses of all holders, so a caller that does not read must not block it.
+// One goroutine delivers the responses of all holders, so a caller that does not read must not block it.
 func TestConn_RespondNeverBlocks(t *testing.T) {
 	for _, unread := range []*admission.Bytes{nil, admission.NewBytes(8 * maxQueuedBytes)} {
 		synctest.Test(t, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestConn_ALateCancellationEndsNoOtherCall(t *testing.T) {
 	})
 }
 
-// G8: cancellations are paced like requests. Thousands of them fit into one read.
+// Cancellations are paced like requests. Thousands of them fit into one read.
 func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		caller, member := net.Pipe()
@@ -152,7 +152,7 @@ func TestConn_PacesRequestsAndCancellations(t *testing.T) {
 	})
 }
 
-// G8: a caller's ping is queued behind its own requests. The caller must not close the connection while the member is
+// A caller's ping is queued behind its own requests. The caller must not close the connection while the member is
 // still reading those requests and has not responded yet.
 func TestConn_SurvivesRequestBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -149,7 +149,7 @@ func TestLink_HasSeparateSlotsPerKind(t *testing.T) {
 	all.Wait()
 }
 
-// G8: HTTP calls that occupy all their slots do not evict holders from their links.
+// HTTP calls that occupy all their slots do not evict holders from their links.
 func TestLink_KeepsSlotsDuringHTTPFlood(t *testing.T) {
 	p := newLinkedPair(t, nil)
 	p.server.fillSlots(httplimit.Other, 0)

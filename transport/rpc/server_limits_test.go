@@ -26,7 +26,7 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// G8: a request that stalls times out, but a long call, such as a waiting acquire, does not.
+// A request that stalls times out, but a long call, such as a waiting acquire, does not.
 func TestServer_RequestTimeout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
@@ -76,7 +76,7 @@ func TestServer_RequestTimeout(t *testing.T) {
 	})
 }
 
-// G8: the number of header fields is limited, because each short field costs net/http a hundred times its size in
+// The number of header fields is limited, because each short field costs net/http a hundred times its size in
 // memory until the call ends.
 func TestServer_TooManyHeaderFields(t *testing.T) {
 	n := &fakeNode{list: func() *pb.ListResponse { return &pb.ListResponse{} }}
@@ -98,7 +98,7 @@ func TestServer_TooManyHeaderFields(t *testing.T) {
 	}
 }
 
-// G8: the server closes the connection of an unauthenticated peer after any request.
+// The server closes the connection of an unauthenticated peer after any request.
 func TestServer_ClosesUnauthenticatedConnections(t *testing.T) {
 	n := &fakeNode{}
 	s := serveForPeer(t, secure.Peer{}, ServerConfig{Lease: n, Cluster: n, Peer: n, RequestTimeout: 100 * time.Millisecond})
@@ -117,7 +117,7 @@ func TestServer_ClosesUnauthenticatedConnections(t *testing.T) {
 	}
 }
 
-// G8: the limit on header size bounds the memory of one request.
+// The limit on header size bounds the memory of one request.
 func TestServer_HeaderTooLong(t *testing.T) {
 	s := serve(t, &fakeNode{list: func() *pb.ListResponse { return &pb.ListResponse{} }})
 	for size, want := range map[int]string{7 << 10: "200", 13 << 10: "431"} {
@@ -144,7 +144,7 @@ func (w hijackableWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), nil), nil
 }
 
-// G8: a member that delays reading from a link must not mistake its own delay for the caller's silence. Otherwise the
+// A member that delays reading from a link must not mistake its own delay for the caller's silence. Otherwise the
 // caller's waiters would lose their positions in the wait queue.
 func TestServer_PacingDoesNotTimeOutLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

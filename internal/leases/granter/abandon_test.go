@@ -132,7 +132,7 @@ func TestGranter_AbandonedAcquireAllKeepsEarlierGrants(t *testing.T) {
 	})
 }
 
-// G8: callers cannot make the set grow without bound.
+// Callers cannot make the set grow without bound.
 func TestRecentCalls_ForgetsTheOldest(t *testing.T) {
 	var r recentCalls
 	const n = 2*abandonedCallsKept + 1

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// G8: the granter must free the memory of canceled calls even while the voters or the disk are slow. A canceled call no
+// The granter must free the memory of canceled calls even while the voters or the disk are slow. A canceled call no
 // longer counts toward the member's concurrency limit, so nothing else would bound that memory.
 func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -55,7 +55,7 @@ func TestGranter_ForgetsCanceledCalls(t *testing.T) {
 	}
 }
 
-// G8: a read counts toward the member's concurrency limit until its page is built. Otherwise a caller that cancels
+// A read counts toward the member's concurrency limit until its page is built. Otherwise a caller that cancels
 // could have any number of pages built at once.
 func TestGranter_ACanceledReadCountsUntilItEnds(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
