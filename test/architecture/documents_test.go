@@ -206,8 +206,11 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	}
 	found := 0
 	for path, text := range readRepoFiles(t, ".md") {
-		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
+		for i, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
+			if path == readmePath && i == 0 {
+				continue // TestReadme_ProgramSurvivesALostLease runs it
+			}
 			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {
 				continue // TestGettingStarted_ProgramSurvivesAKill runs it
 			}

@@ -3,14 +3,11 @@ package guide
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "modernc.org/sqlite"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/fence"
@@ -27,26 +24,30 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func openNode(ctx context.Context) (lease.CommonStore, error) {
-	node, err := raftlease.Open(raftlease.Config{Dir: "raft", Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return nil, err
+func wantError(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("got error %v, want %v", err, want)
 	}
-	return node, node.Ready(ctx)
 }
 
-func TestSnippets_OnRaftAndSQLite(t *testing.T) {
-	for name, open := range map[string]func(context.Context) (lease.CommonStore, error){"raft": openNode, "sqlite": openTable} {
+func TestSnippets_OnRaftAndSQL(t *testing.T) {
+	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			store, err := open(t.Context())
+			store, err := open(t)
 			check(t, err)
 			defer store.Close()
-			t.Run("fencing", func(t *testing.T) { testFencing(t, store) })
+			t.Run("lock per key", func(t *testing.T) { testLockPerKey(t, store) })
+			t.Run("find the leader", func(t *testing.T) { testFindLeader(t, store) })
+			if !testing.Short() { // waits for a renewal
+				t.Run("lost lease", func(t *testing.T) { testLostLease(t, store) })
+			}
 			t.Run("three calls", func(t *testing.T) { testThreeCalls(t, store) })
+			t.Run("fencing", func(t *testing.T) { testFencing(t, store) })
 			t.Run("permits", func(t *testing.T) { testPermits(t, store) })
-			if held, err := store.List(t.Context(), ""); len(held) != 0 || err != nil {
-				t.Errorf("got leases %v and error %v, want all released", held, err)
+			records, err := store.List(t.Context(), "")
+			if slices.ContainsFunc(records, lease.Record.Held) || err != nil {
+				t.Errorf("got leases %v and error %v, want all released", records, err)
 			}
 		})
 	}
@@ -87,8 +88,8 @@ func testPermits(t *testing.T, store raftlease.LeaseStore) {
 	var load func(context.Context, string) error
 	load = func(ctx context.Context, permit string) error {
 		held = append(held, permit)
-		if len(held) == 3 {
-			return nil
+		if len(held) == 3 { // a caller without Slots is not excluded
+			return lease.Run(ctx, store, lease.Job{Name: "import", NoWait: true}, func(context.Context, lease.Grant) error { return nil })
 		}
 		return loadWithPermit(ctx, store, load)
 	}
@@ -97,21 +98,6 @@ func testPermits(t *testing.T, store raftlease.LeaseStore) {
 	if want := []string{"import/slot/1", "import/slot/2", "import/slot/3"}; !slices.Equal(held, want) {
 		t.Errorf("held %q together, want %q", held, want)
 	}
-}
-
-func TestLockAccount_NamesTheHolderAfterMaxWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := memstore.New()
-		defer store.Close()
-		var first uint64
-		err := lockAccount(t.Context(), store, func(ctx context.Context, token uint64) error {
-			first = token
-			return lockAccount(ctx, store, func(context.Context, uint64) error { return nil })
-		})
-		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Token != first {
-			t.Errorf("got %v, want a HeldError with token %d", err, first)
-		}
-	})
 }
 
 // cutOffStore grants a lease and then blocks, as a node does that has lost its majority.

@@ -1,0 +1,73 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+// post sends the guide's handler a request without a deadline, and returns the status of the response.
+func post(store raftlease.LeaseStore, id string, pay payFunc) int {
+	mux, w := http.NewServeMux(), httptest.NewRecorder()
+	mountPayments(mux, store, pay)
+	mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/orders/"+id+"/pay", nil))
+	return w.Code
+}
+
+func payAtOnce(context.Context, string, uint64) error { return nil }
+
+// testLockPerKey checks that Lock and Run exclude each other on one key, and not on another.
+func testLockPerKey(t *testing.T, store lease.CommonStore) {
+	status := post(store, "1", func(ctx context.Context, id string, token uint64) error {
+		err := payOrder(t.Context(), store, id, payAtOnce)
+		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Token != token {
+			t.Errorf("the same order: got %v, want a HeldError with token %d", err, token)
+		}
+		return payOrder(t.Context(), store, "2", payAtOnce)
+	})
+	if status != http.StatusOK {
+		t.Errorf("got status %d, want 200", status)
+	}
+	check(t, payOrder(t.Context(), store, "1", payAtOnce))
+}
+
+func TestHandler_ReportsABusyOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		check(t, payOrder(t.Context(), store, "1", func(ctx context.Context, id string, _ uint64) error {
+			if status := post(store, id, payAtOnce); status != http.StatusConflict {
+				t.Errorf("got status %d, want 409", status)
+			}
+			short, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if err := payOrder(short, store, id, payAtOnce); errors.Is(err, lease.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("a wait that its context ends: got %v, want only the context's error", err)
+			}
+			return nil
+		}))
+	})
+}
+
+func TestHandler_StopsTheWorkAtItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		began := time.Now()
+		status := post(store, "1", func(ctx context.Context, _ string, _ uint64) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if took := time.Since(began); status != http.StatusInternalServerError || took != 5*time.Second {
+			t.Errorf("got status %d after %v, want 500 after 5s", status, took)
+		}
+	})
+}
