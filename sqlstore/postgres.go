@@ -23,7 +23,11 @@ var Postgres = Dialect{
 		clockMillis: postgresClock, lock: postgresLock, now: `"the time".now`, from: "FROM \"the time\"\n", end: "\nRETURNING {result}",
 		clockMicros: "floor(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
 		emptyString: "''", onConflict: " ON CONFLICT (name) DO NOTHING",
-		hasPrefix:       "name >= $1::text AND name < $2::text",
+		hasPrefix: "name >= $1::text AND name < $2::text",
+		// The lateral subquery makes PostgreSQL look up each name in the index, however many there are.
+		namedInArray: `
+FROM ` + singleRowTable + ` LEFT JOIN (unnest($1::text[]) AS w(w_name)
+  CROSS JOIN LATERAL (SELECT name, data_token, data FROM {leases} WHERE name = w_name LIMIT 2) AS l) ON data_token > 0`,
 		serverInfoQuery: "SELECT version(), current_setting('transaction_isolation'), current_setting('transaction_read_only')::boolean",
 		readOnly:        postgresReadOnly,
 		demoted:         []string{postgresDemoted(postgresSessionSetting), postgresDemoted(postgresRoleSetting)},

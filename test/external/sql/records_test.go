@@ -131,7 +131,7 @@ func TestLister_TransfersOnlyChanges(t *testing.T) {
 		const a, b = "p/a" + jobrecord.Suffix, "p/b" + jobrecord.Suffix
 		check := func(what, want string) map[string]rowdata.Row {
 			t.Helper()
-			records, err := lister.List(bg, "p/")
+			records, err := lister.Poll(bg, "p/", append(numbered(`"none",\`, 300), "p/a", "p/b"))
 			must(t, err)
 			if got := string(records[a].Data) + string(records[b].Data); got != want || len(records) != len(want) {
 				t.Fatalf("%s: %d records with the data %q, want %q", what, len(records), got, want)
