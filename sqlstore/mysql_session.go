@@ -1,9 +1,6 @@
 package sqlstore
 
-import (
-	"context"
-	"database/sql"
-)
+import "context"
 
 // The clauses override completion_type, which can make a plain COMMIT or ROLLBACK begin another
 // transaction or close the connection.
@@ -27,16 +24,16 @@ type mysqlState struct {
 	readOnly bool
 }
 
-func readMySQLState(ctx context.Context, in interface {
-	QueryRowContext(ctx context.Context, text string, args ...any) *sql.Row
-}) (state mysqlState, err error) {
-	err = in.QueryRowContext(ctx, mysqlStateSQL).Scan(&state.autocommit, &state.chainsTransactions, &state.readOnly)
+func readMySQLState(ctx context.Context, in session) (state mysqlState, err error) {
+	err = in.query(ctx, mysqlStateSQL, nil, func(scan func(to ...any) error) error {
+		return scan(&state.autocommit, &state.chainsTransactions, &state.readOnly)
+	})
 	return state, err
 }
 
 // withMySQLSession implements Store.withSession for MySQL and MariaDB. It leaves c outside of any transaction.
-func withMySQLSession(ctx context.Context, c *sql.Conn, a accessMode, do func(in session) error) error {
-	state, err := readMySQLState(ctx, c)
+func withMySQLSession(ctx context.Context, c *connection, a accessMode, do func(in session) error) error {
+	state, err := readMySQLState(ctx, c.session)
 	if err != nil {
 		return markNotSent(err)
 	}
@@ -44,32 +41,32 @@ func withMySQLSession(ctx context.Context, c *sql.Conn, a accessMode, do func(in
 		return ErrReadOnly
 	}
 	if state.chainsTransactions {
-		if _, err := c.ExecContext(ctx, mysqlCommit); err != nil {
+		if _, err := c.exec(ctx, mysqlCommit); err != nil {
 			return markNotSent(err)
 		}
 	}
 	if state.autocommit && a != transactionAccess {
-		return do(c)
+		return do(c.session)
 	}
 	err = withMySQLTransaction(ctx, c, do)
 	if err == nil {
 		return nil
 	}
-	if _, err := c.ExecContext(ctx, mysqlRollback); err != nil {
-		discardConnection(c) // the server rolls back when the connection closes
+	if _, err := c.exec(ctx, mysqlRollback); err != nil {
+		c.broken = true // the server rolls back when the connection closes
 	}
 	return err
 }
 
 // withMySQLTransaction calls do in a transaction, which the caller must roll back after an error. It
 // does not use sql.Tx, because that sends a plain COMMIT.
-func withMySQLTransaction(ctx context.Context, c *sql.Conn, do func(in session) error) error {
-	if _, err := c.ExecContext(ctx, "START TRANSACTION"); err != nil {
+func withMySQLTransaction(ctx context.Context, c *connection, do func(in session) error) error {
+	if _, err := c.exec(ctx, "START TRANSACTION"); err != nil {
 		return markNotSent(err)
 	}
-	if err := do(c); err != nil {
+	if err := do(c.session); err != nil {
 		return err
 	}
-	_, err := c.ExecContext(ctx, mysqlCommit)
+	_, err := c.exec(ctx, mysqlCommit)
 	return err
 }
