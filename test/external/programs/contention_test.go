@@ -2,6 +2,7 @@ package programs
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -36,22 +37,38 @@ func callNowAndThen(t *testing.T, calls int, call func(replica int) error) {
 	all.Wait()
 }
 
+// holdFunc calls work under the lease of a job, as lease.Run does.
+type holdFunc = func(ctx context.Context, s lease.Store, job lease.Job, work func(context.Context, lease.Grant) error) error
+
+// lockAndUnlock is a holdFunc whose wait has a context of its own, which ends before the work begins.
+func lockAndUnlock(ctx context.Context, s lease.Store, job lease.Job, work func(context.Context, lease.Grant) error) error {
+	waiting, cancel := context.WithCancel(ctx)
+	h, err := lease.Lock(waiting, s, job)
+	cancel()
+	if err != nil {
+		return err
+	}
+	return errors.Join(work(h.Context(), h.Grant()), h.Context().Err(), h.Unlock())
+}
+
 func TestLock_ABriefHolderFailsNoCall(t *testing.T) {
-	runOn(t, allStores, func(t *testing.T, d deployment) {
-		const calls = 20
-		var sheet timesheet
-		callNowAndThen(t, calls, func(replica int) error {
-			job := lease.Job{Name: "account/7", MaxWait: maxWait}
-			return lease.Run(t.Context(), d.stores[replica], job, func(_ context.Context, g lease.Grant) error {
-				defer sheet.begin(replica, g.Token)()
-				time.Sleep(holdTime)
-				return nil
+	for name, hold := range map[string]holdFunc{"Run": lease.Run, "Lock": lockAndUnlock} {
+		runTrials(t, trial{name, allStores, func(t *testing.T, d deployment) {
+			const calls = 20
+			var sheet timesheet
+			callNowAndThen(t, calls, func(replica int) error {
+				job := lease.Job{Name: "account/7", MaxWait: maxWait}
+				return hold(t.Context(), d.stores[replica], job, func(_ context.Context, g lease.Grant) error {
+					defer sheet.begin(replica, g.Token)()
+					time.Sleep(holdTime)
+					return nil
+				})
 			})
-		})
-		if got := sheet.read(); got.peak != 1 || len(got.tokens) != replicas*calls || !slices.IsSorted(got.tokens) {
-			t.Errorf("%d of %d calls worked, %d at once; tokens in order: %v", len(got.tokens), replicas*calls, got.peak, slices.IsSorted(got.tokens))
-		}
-	})
+			if got := sheet.read(); got.peak != 1 || len(got.tokens) != replicas*calls || !slices.IsSorted(got.tokens) {
+				t.Errorf("%d of %d calls worked, %d at once; tokens in order: %v", len(got.tokens), replicas*calls, got.peak, slices.IsSorted(got.tokens))
+			}
+		}})
+	}
 }
 
 // crowd is a program whose callers all ask for the same leases at once.
@@ -64,6 +81,9 @@ type crowd struct {
 var crowds = []crowd{
 	{"Slots", 5, func(ctx context.Context, s lease.Store, work func() error) error {
 		return lease.Run(ctx, s, lease.Job{Name: "import", Slots: 5}, func(context.Context, lease.Grant) error { return work() })
+	}},
+	{"Lock with Slots", 5, func(ctx context.Context, s lease.Store, work func() error) error {
+		return lockAndUnlock(ctx, s, lease.Job{Name: "import", Slots: 5}, func(context.Context, lease.Grant) error { return work() })
 	}},
 	{"RunAll", 1, func(ctx context.Context, s lease.Store, work func() error) error {
 		return lease.RunAll(ctx, s, lease.Job{}, []string{"account/1", "account/2"}, func(context.Context, []lease.Grant) error { return work() })

@@ -35,6 +35,7 @@ var loops = map[string]loop{
 	"Tracon with TryAcquire": traconLoop(lease.SingletonStore.TryAcquire),
 	"botmesh":                botmeshLoop,
 	"Run":                    runLoop,
+	"Lock":                   lockLoop,
 }
 
 // traconLoop uses Tracon's interface. It calls extend three times per TTL, and drops the job on false.
@@ -94,5 +95,26 @@ func runLoop(ctx context.Context, r replica) {
 			<-ctx.Done()
 			return nil
 		})
+	}
+}
+
+// lockLoop locks in one call and unlocks in another. As tusd does, it cancels the context of Lock once that has
+// returned, which must not release the lease.
+func lockLoop(ctx context.Context, r replica) {
+	job := lease.Job{Name: jobName, Owner: r.owner, TTL: r.ttl, Poll: standbyPause, Logger: quiet}
+	for ; ctx.Err() == nil; wait.Sleep(ctx, standbyPause) {
+		waiting, cancel := context.WithCancel(ctx)
+		h, err := lease.Lock(waiting, r.store, job)
+		cancel()
+		if err != nil {
+			continue
+		}
+		end := r.begin(h.Grant().Token)
+		select {
+		case <-h.Context().Done():
+		case <-ctx.Done():
+		}
+		end()
+		_ = h.Unlock() // after a loss, the loop competes again
 	}
 }
