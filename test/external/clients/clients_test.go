@@ -35,7 +35,13 @@ type cluster struct {
 
 func startCluster(t testing.TB, secret bool) *cluster {
 	t.Helper()
-	c := &cluster{TB: t, nodes: process.NewCluster(t, process.Build(t), "a", "b", "c")}
+	return startClusterOf(t, process.Build(t), secret)
+}
+
+// startClusterOf is startCluster for a command that is already built.
+func startClusterOf(t testing.TB, program string, secret bool) *cluster {
+	t.Helper()
+	c := &cluster{TB: t, nodes: process.NewCluster(t, program, "a", "b", "c")}
 	if secret {
 		c.secretFile, c.pemFile = filepath.Join(c.nodes.Dir, "secret"), filepath.Join(c.nodes.Dir, "client.pem")
 		c.writeFile(c.secretFile, c.output(c.nodes.Command("secret")))

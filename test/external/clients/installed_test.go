@@ -78,6 +78,7 @@ func TestPython_Installed(t *testing.T) {
 	t.Run("threads, asyncio and servers", func(t *testing.T) {
 		runProgram(t, tests, append([]string{python, "-m", "unittest"}, remaining...)...)
 	})
+	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
@@ -111,5 +112,6 @@ func TestTypeScript_Installed(t *testing.T) {
 		}
 		runConcurrently(t, all)
 	})
+	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })
 }
