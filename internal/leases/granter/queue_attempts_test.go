@@ -111,6 +111,26 @@ func TestGranter_AttemptKeepsThePositionOfACanceledOne(t *testing.T) {
 	})
 }
 
+// The canceled attempt had the grant by a handover, so the remaining one is not next.
+func TestGranter_AttemptStaysQueuedWhileItsOwnersGrantEnds(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		w.queueWaiters("a", "first")
+		w.queueAttempt("y", 7)
+		w.queueWaiters("a", "last")
+		w.start(handoverReq("a", "y"))
+		_, cancel := w.queueAttempt("y", 7)
+		w.log.latency = time.Second
+		w.start(releaseReq("a", "x", token))
+		synctest.Wait()
+		cancel()
+		time.Sleep(5 * time.Second)
+		if got := w.do(Request{Verb: Waiters, Name: "a"}).Waiting; len(got) != 2 || got[0].Owner != "y" {
+			t.Errorf("waiters: got %+v, want y and last", got)
+		}
+	})
+}
+
 func TestGranter_AbandonEndsTheGrantOfOverlappingAttempts(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
