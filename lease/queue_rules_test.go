@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -34,21 +35,24 @@ func TestOverload_ChooseCaller(t *testing.T) {
 	}{
 		"without overload, the oldest":             {0, []*queuedCaller{idle(501, 1001, 1001), young}, 0},
 		"after an overload, the oldest":            {1000, []*queuedCaller{idle(501, 1001, 1001), young}, 0},
-		"no time for the grant":                    {1001, []*queuedCaller{idle(530, 1030, 0), young}, 1},
-		"time for the grant":                       {1001, []*queuedCaller{idle(550, 1050, 0), young}, 0},
+		"no time for the grant":                    {1001, []*queuedCaller{idle(530, 1030, 0), idle(990, 1490, 0)}, 1},
+		"time for the grant":                       {1001, []*queuedCaller{idle(550, 1050, 0), idle(990, 1490, 0)}, 0},
 		"no time for the work":                     {1001, []*queuedCaller{idle(630, 1130, 1130), young}, 1},
 		"time for the work":                        {1001, []*queuedCaller{idle(650, 1150, 1150), young}, 0},
 		"MaxWait leaves time for the work":         {1001, []*queuedCaller{idle(650, 1050, 1150), young}, 0},
 		"no limit":                                 {1001, []*queuedCaller{idle(1, 0, 0), young}, 0},
-		"a quick caller in its first half":         {1001, []*queuedCaller{idle(970, 1050, 1050), young}, 0},
-		"a quick caller in its second half":        {1001, []*queuedCaller{idle(950, 1030, 1030), young}, 1},
+		"a quick caller in its first half":         {1001, []*queuedCaller{idle(970, 1050, 1050), idle(990, 1070, 1070)}, 0},
+		"a quick caller in its second half":        {1001, []*queuedCaller{idle(950, 1030, 1030), idle(990, 1070, 1070)}, 1},
 		"the youngest if all are late":             {1001, []*queuedCaller{idle(510, 1010, 1010), idle(520, 1020, 1020)}, 1},
-		"a late caller that is already asking":     {1001, []*queuedCaller{in(callerPolling, idle(501, 1001, 1001)), young}, 0},
+		"not for a caller without a limit":         {1001, []*queuedCaller{idle(501, 1001, 1001), idle(502, 0, 0), young}, 2},
+		"not for a caller with only MaxWait":       {1001, []*queuedCaller{idle(501, 1001, 1001), idle(990, 1490, 0)}, 0},
+		"not for a much more patient caller":       {1001, []*queuedCaller{idle(501, 1001, 1001), idle(990, 9000, 9000)}, 0},
+		"the last of thousands":                    {1001, append(slices.Repeat([]*queuedCaller{idle(501, 1001, 1001)}, 5000), young), 5000},
 		"not a caller that has an offer":           {0, []*queuedCaller{in(callerOffered, idle(1, 0, 0)), young}, 1},
 		"none if all retry alone or have an offer": {0, []*queuedCaller{in(callerAlone, idle(1, 0, 0)), in(callerOffered, idle(2, 0, 0))}, -1},
 	} {
 		o := overload{until: atMilli(c.overloadedUntil), grantTime: millis(5), workTime: millis(100)}
-		chosen := o.chooseCaller(c.callers, func(s callerState) bool { return s == callerIdle || s == callerPolling }, atMilli(1000))
+		chosen := o.chooseCaller(c.callers, atMilli(1000))
 		if got := slices.Index(c.callers, chosen); got != c.want {
 			t.Errorf("%s: chose caller %d, want %d", name, got, c.want)
 		}
@@ -81,37 +85,60 @@ func TestOverload_NoteWork(t *testing.T) {
 }
 
 // A round trip takes 1 ms. The gaps between releases repeat. In a negative one, no caller waits.
-func TestStreak_NoteRelease(t *testing.T) {
+func TestTurns_NoteRelease(t *testing.T) {
+	type pause struct{ after, atLeast, atMost int }
 	for name, c := range map[string]struct {
-		watches          bool
-		held             int
-		gaps             []int
-		wantAfter, pause int
+		watches   bool
+		held      int
+		gaps      []int
+		spare     int // 0 if the callers have no limit
+		missEvery int // releases
+		lastPause int
+		want      pause
 	}{
-		"short holds":                       {false, 30, []int{30}, 1020, 32},
-		"long holds":                        {false, 3000, []int{3000}, 12000, 1022},
-		"very long holds":                   {false, 60000, []int{60000}, 120000, 2000},
-		"long and short holds":              {false, 3000, []int{30, 3000}, 9090, 1022},
-		"permits":                           {false, 3000, []int{600}, 1200, 222},
-		"another process in between":        {false, 30, []int{30, 5000}, 85510, 32},
-		"watches":                           {true, 100, []int{100}, 2000, 102},
-		"watches and long holds":            {true, 60000, []int{60000}, 120000, 102},
-		"callers wait most of the time":     {true, 100, []int{100, 100, 100, -100}, 3800, 102},
-		"callers wait for half of the time": {true, 100, []int{100, -100}, 0, 0},
+		"short holds":                       {held: 30, gaps: []int{30}, want: pause{1020, 32, 250}},
+		"after a long pause":                {held: 30, gaps: []int{30}, lastPause: 250, want: pause{2250, 32, 250}},
+		"long holds":                        {held: 3000, gaps: []int{3000}, want: pause{12000, 1022, 1022}},
+		"very long holds":                   {held: 60000, gaps: []int{60000}, want: pause{120000, 2000, 2000}},
+		"long and short holds":              {held: 3000, gaps: []int{30, 3000}, want: pause{9090, 1022, 1022}},
+		"permits":                           {held: 3000, gaps: []int{600}, want: pause{1200, 222, 250}},
+		"another process in between":        {held: 30, gaps: []int{30, 5000}, want: pause{85510, 32, 250}},
+		"watches":                           {watches: true, held: 100, gaps: []int{100}, want: pause{2000, 102, 102}},
+		"watches and long holds":            {watches: true, held: 60000, gaps: []int{60000}, want: pause{120000, 102, 102}},
+		"callers wait most of the time":     {watches: true, held: 100, gaps: []int{100, 100, 100, -100}, want: pause{3800, 102, 102}},
+		"callers wait for half of the time": {watches: true, held: 100, gaps: []int{100, -100}},
+		"callers have little to spare":      {held: 30, gaps: []int{30}, spare: 40, want: pause{1020, 20, 20}},
+		"one of them gives up":              {held: 30, gaps: []int{30}, spare: 40, missEvery: 30, want: pause{1020, 20, 20}},
+		"callers give up anyway":            {held: 30, gaps: []int{30}, spare: 40, missEvery: 10, want: pause{1020, 32, 250}},
 	} {
-		var s streak
-		var elapsed, after int
-		var pause time.Duration
-		for i := 0; i < 1000 && pause == 0; i++ {
-			gap := c.gaps[i%len(c.gaps)]
+		turns := turns{pauseBegan: atMilli(1).Add(-millis(c.lastPause)), pauseEnd: atMilli(1)}
+		var got pause
+		for i, elapsed := 1, 0; i < 1000 && got.after == 0; i++ {
+			gap := c.gaps[(i-1)%len(c.gaps)]
 			elapsed += max(gap, -gap)
-			pause = s.noteRelease(atMilli(elapsed), millis(c.held), gap > 0, timingFor(c.watches, time.Millisecond))
+			now, h := atMilli(elapsed), handoff{held: millis(c.held), othersWait: gap > 0, spare: cmp.Or(millis(c.spare), unlimited)}
+			if c.missEvery > 0 && i%c.missEvery == 0 {
+				turns.noteMiss(limitsAt(1, elapsed, 0))
+			}
+			if turns.noteRelease(now, h, timingFor(c.watches, time.Millisecond)) {
+				got = pause{after: elapsed, atMost: int(turns.pauseLeft(now).Milliseconds())}
+				turns.noteArrival(now)
+				got.atLeast = int(turns.pauseLeft(now).Milliseconds())
+			}
 		}
-		if pause > 0 {
-			after = elapsed
+		if got != c.want {
+			t.Errorf("%s: pause %+v, want %+v", name, got, c.want)
 		}
-		if after != c.wantAfter || pause != millis(c.pause) || pause > 0 && s.length != 0 {
-			t.Errorf("%s: a pause of %v after %d ms, want %d ms after %d ms, and a new streak", name, pause, after, c.pause, c.wantAfter)
-		}
+	}
+}
+
+// Otherwise one pause that makes a caller give up would justify the next.
+func TestTurns_IgnoreAMissThatAPauseMayHaveCaused(t *testing.T) {
+	turns := turns{pauseEnd: atMilli(1000)}
+	for _, arrived := range []int{999, 1000} {
+		turns.noteMiss(limitsAt(arrived, 2000, 0))
+	}
+	if turns.streak.misses != 1 {
+		t.Errorf("%d misses, want only that of the caller that arrived after the pause", turns.streak.misses)
 	}
 }

@@ -103,3 +103,56 @@ func TestQueue_ALoneProcessKeepsUpWithItsRequests(t *testing.T) {
 		})
 	}
 }
+
+// Two workers take turns with a lock, and each waits for three quarters of its MaxWait. No other process wants the lock.
+func TestQueue_APauseMakesNoCallerGiveUp(t *testing.T) {
+	for _, work := range []time.Duration{300 * time.Millisecond, 3 * time.Second} {
+		onLinks(t, work.String(), []string{"table"}, func(t *testing.T, replica replicaMaker) {
+			s, _ := replica(time.Millisecond)
+			callTogether(t, 2, func(int) (err error) {
+				for i := 0; i < 20 && err == nil; i++ {
+					err = lease.Run(bg, s, lease.Job{Name: "x", MaxWait: work * 4 / 3}, workLasting(work))
+				}
+				return err
+			})
+		})
+	}
+}
+
+// The callers of one replica give up all the time, so they have no time to spare for a pause.
+func TestQueue_AnOverloadedReplicaLetsAnotherIn(t *testing.T) {
+	onLinks(t, "MaxWait", []string{"table"}, func(t *testing.T, replica replicaMaker) {
+		busy, _ := replica(time.Millisecond)
+		other, _ := replica(5 * time.Millisecond)
+		callTogether(t, 2, func(i int) (err error) {
+			if i == 0 {
+				arrive(40, 20*time.Second, func() {
+					_ = lease.Run(bg, busy, lease.Job{Name: "x", MaxWait: 500 * time.Millisecond}, workLasting(100*time.Millisecond))
+				})
+			}
+			for n := 0; n < 4*i && err == nil; n++ {
+				time.Sleep(time.Second)
+				err = lease.Run(bg, other, lease.Job{Name: "x", MaxWait: 8 * time.Second}, workLasting(0))
+			}
+			return err
+		})
+	})
+}
+
+// One replica works through a backlog. Another has round trips that are longer than the usual pause.
+func TestQueue_ABacklogLetsADistantReplicaIn(t *testing.T) {
+	onLinks(t, "150 ms", []string{"table"}, func(t *testing.T, replica replicaMaker) {
+		busy, _ := replica(time.Millisecond)
+		distant, _ := replica(75 * time.Millisecond)
+		callTogether(t, 200, func(i int) (err error) {
+			if i > 0 {
+				return lease.Run(bg, busy, lease.Job{Name: "x"}, workLasting(100*time.Millisecond))
+			}
+			for n := 0; n < 5 && err == nil; n++ {
+				time.Sleep(500 * time.Millisecond)
+				err = lease.Run(bg, distant, lease.Job{Name: "x", MaxWait: 6 * time.Second}, workLasting(0))
+			}
+			return err
+		})
+	})
+}

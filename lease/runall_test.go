@@ -230,8 +230,8 @@ func TestRunAll_StoreFailsAsTheFunctionReturns(t *testing.T) {
 				s.disconnect()
 				return ctx.Err()
 			})
-			if took := time.Since(began); err != nil || took > 5500*time.Millisecond {
-				t.Errorf("%d names: %v after %v, want nil after about ReleaseTimeout", count, err, took)
+			if took := time.Since(began); err != nil || took > 5*time.Second {
+				t.Errorf("%d names: %v after %v, want nil after ReleaseTimeout", count, err, took)
 			}
 			assertEventKinds(t, &events, lease.HoldAcquired, lease.HoldExpiring)
 		})
@@ -265,7 +265,7 @@ func TestRunAll_OneStuckReleaseLeavesNoOtherLease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var calls atomic.Int32
 		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
-			if n := calls.Add(1); n == 1 || n > 3 { // the first name and its retries
+			if n := calls.Add(1); n == 1 || n > 3 { // the first release and its retries
 				return errOf(hangCall(ctx, nil))
 			}
 			return call(ctx)
@@ -276,5 +276,39 @@ func TestRunAll_OneStuckReleaseLeavesNoOtherLease(t *testing.T) {
 		assertFree(t, s, accounts[0])
 		assertFree(t, s, accounts[1])
 		assertHeld(t, s, accounts[2])
+	})
+}
+
+// One connection serves all releases, and takes longer for them than ReleaseTimeout.
+func TestRunAll_ReleasesEveryNameThroughASmallPool(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		connection := make(chan struct{}, 1)
+		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+			select {
+			case connection <- struct{}{}:
+			case <-ctx.Done():
+				return lease.ErrUnavailable
+			}
+			defer func() { <-connection }()
+			time.Sleep(600 * time.Millisecond)
+			return call(bg)
+		}
+		err := lease.RunAll(bg, s, lease.Job{TTL: time.Hour}, lease.Numbered(lease.MaxNames), func(context.Context, []lease.Grant) error { return nil })
+		if left, _ := s.List(bg, ""); err != nil || len(left) > 0 {
+			t.Errorf("%d leases are still held; error: %v", len(left), err)
+		}
+	})
+}
+
+func TestRunAll_ALossEndsTheWaitForAtLeast(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		began := time.Now()
+		err := lease.RunAll(bg, s, lease.Job{TTL: ttl, AtLeast: time.Hour}, accounts, func(ctx context.Context, all []lease.Grant) error {
+			_, _ = s.Break(bg, accounts[0])
+			return runUntilCanceled(ctx, all[0])
+		})
+		if !errors.Is(err, lease.ErrLost) || time.Since(began) > ttl {
+			t.Errorf("%v after %v, want the loss at the next renewal", err, time.Since(began))
+		}
 	})
 }

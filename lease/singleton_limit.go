@@ -7,7 +7,7 @@ import (
 )
 
 // limitedStore is the store of one singleton call. Its methods return when limit ends, even if the store ignores its
-// context, as lib/pq does on a silent connection.
+// context, as a custom one may.
 type limitedStore struct {
 	ReadableStore
 	limit context.Context

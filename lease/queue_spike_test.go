@@ -179,3 +179,24 @@ func TestQueue_AnOverloadedPermitStaysInUse(t *testing.T) {
 		})
 	}
 }
+
+// Patient workers keep a queue of 300 ms. The work of requests is slow for a while, which raises the queue's estimate.
+func TestQueue_RequestsRecoverBesidePatientWorkers(t *testing.T) {
+	onLinks(t, "one permit", tableAndWatched, func(t *testing.T, replica replicaMaker) {
+		s, _ := replica(time.Millisecond)
+		defer startWorkers(s, importPermits(1), 6, 50*time.Millisecond)()
+		began := time.Now()
+		for time.Since(began) < 20*time.Second {
+			work, slow := 50*time.Millisecond, time.Since(began) < 12*time.Second
+			if slow {
+				work = time.Hour
+			}
+			ctx, cancel := context.WithTimeout(bg, time.Second)
+			err := lease.Run(ctx, s, importPermits(1), workLasting(work))
+			cancel()
+			if err != nil && !slow {
+				t.Fatalf("after %v: %v", time.Since(began), err)
+			}
+		}
+	})
+}
