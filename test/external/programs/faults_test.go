@@ -23,12 +23,10 @@ func TestLoops(t *testing.T) {
 		{"a long partition moves the job", remoteStores, cutPastTheLease},
 		{"the last replica exits without its store", remoteStores, stopWithoutStore},
 	} {
+		// lib/pq ignores its context on a silent connection, so the store must abandon its calls.
+		stores := append(slices.Clip(scenario.stores), storeKind{"libpq", deployLibPQ, false})
 		for name, run := range loops {
-			trials = append(trials, trial{name + "/" + scenario.name, scenario.stores, withService(run, scenario.play)})
-		}
-		// lib/pq ignores its context on a silent connection. Only SingletonStore promises to return all the same.
-		for _, name := range []string{"Tracon", "Tracon with TryAcquire"} {
-			trials = append(trials, trial{name + "/" + scenario.name, []storeKind{{"libpq", deployLibPQ, false}}, withService(loops[name], scenario.play)})
+			trials = append(trials, trial{name + "/" + scenario.name, stores, withService(run, scenario.play)})
 		}
 	}
 	runTrials(t, trials...)
