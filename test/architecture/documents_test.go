@@ -198,7 +198,7 @@ func exists(path ...string) bool {
 }
 
 // Each Go block in the manual is copied from a test or an example, so it compiles, and most blocks
-// run. The tests of cmd/raftlease run the manual's shell commands.
+// run. The tests in cmd/raftlease/test/manual run the manual's shell commands.
 func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	var sources []string
 	for _, source := range readRepoFiles(t, "_test.go") {

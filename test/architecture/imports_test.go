@@ -23,7 +23,10 @@ func TestImports_FollowTheRules(t *testing.T) {
 			if len(g[module+"/lease"]) == 0 || g["fmt"] == nil {
 				t.Fatalf("the graph of %d packages has no package lease or no standard library", len(g))
 			}
-			for _, rule := range Check(g, ImportRules) {
+			if g[commandGroups+"/run"] == nil || g[commandHarness] == nil {
+				t.Fatal("the packages that CheckCommand looks for have moved")
+			}
+			for _, rule := range slices.Concat(Check(g, ImportRules), CheckCommand(g)) {
 				t.Error(rule)
 			}
 		})

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/auth"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/bench"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/cluster"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/demo"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/inspect"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/jobs"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/lease"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/node"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/run"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/snapshot"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/sql"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/version"
+)
+
+// commands returns the subcommands of raftlease. Package clitest repeats the list, because no test can import a main package.
+func commands(c *cli.Invocation) []*cobra.Command {
+	return slices.Concat(lease.NewCommands(c), inspect.NewCommands(c), auth.NewCommands(c), demo.NewCommands(c), []*cobra.Command{
+		run.NewCommand(c),
+		jobs.NewCommand(c),
+		node.NewCommand(c),
+		cluster.NewCommand(c, lease.NewBreakCommand(c), snapshot.NewRecoverCommand(c)),
+		cluster.NewStatusCommand(c),
+		snapshot.NewCommand(c),
+		sql.NewCommand(c),
+		bench.NewCommand(c),
+		version.NewCommand(c),
+	})
+}

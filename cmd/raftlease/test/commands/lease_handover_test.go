@@ -1,0 +1,41 @@
+package commands_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+)
+
+func TestHandover_ExplainsAFreeLease(t *testing.T) {
+	clitest.SkipIfShort(t, "waits for a handover target that does not exist")
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	token := clitest.MustAcquire(t, env, "nightly", "a")
+	clitest.Run(t, env, "put", "nightly", "--owner", "a", "--token", token, "--data", "row 7").Want(t, cli.ExitOK)
+	clitest.Run(t, env, "release", "nightly", "--owner", "a", "--token", token).Want(t, cli.ExitOK)
+
+	got := clitest.Run(t, env, "handover", "nightly", "--to", "b", "-o", "json").Want(t, cli.ExitFailed, `lease "nightly" is free`, "The next owner")
+	if strings.Contains(got.Err, "not found") {
+		t.Errorf("stderr denies a lease that ls lists: %s", got.Err)
+	}
+	if code := got.ParseJSON(t)["error"].(map[string]any)["code"]; code != "not_found" {
+		t.Errorf("JSON code is %v, want not_found, on which scripts rely", code)
+	}
+	clitest.Run(t, env, "cluster", "break", "nightly", "--yes").Want(t, cli.ExitFailed, `lease "nightly" is free`)
+	clitest.Run(t, env, "handover", "unknown", "--to", "b").Want(t, cli.ExitFailed, "not found", "raftlease ls")
+}
+
+func TestCommand_HandoverThatTimesOut(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	clitest.MustAcquire(t, env, "job", "x")
+	clitest.AddWaiter(t, env, "job", "y")
+	// --wait also covers the lookup of the waiter.
+	clitest.WithGrowingLimit(t, 200*time.Millisecond, func(wait time.Duration) error {
+		got := clitest.Run(t, env, "handover", "job", "--to", "y", "--wait", wait.String())
+		return got.CheckExit(cli.ExitOutcomeUnknown, "no release was reported within "+wait.String())
+	})
+}

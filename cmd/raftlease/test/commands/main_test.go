@@ -1,0 +1,9 @@
+package commands_test
+
+import (
+	"testing"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m) }

@@ -1,0 +1,37 @@
+package commands_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+)
+
+func TestWhy_ShardsAndPermits(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	for name, owner := range map[string]string{
+		"orders/shard/0": "a/1/X", "orders/shard/1": "a/1/Y", "orders/shard/2": "a/2/X", "orders-eu/shard/0": "c/1/X",
+		"orders/replica/0123456789abcdef/1/R": "b/1/X", "import/slot/2": "c/1/X",
+	} {
+		clitest.Run(t, env, "acquire", name, "--owner", owner, "--ttl", "1h").Want(t, cli.ExitOK)
+	}
+	why := func(name, want string) {
+		t.Helper()
+		if got := clitest.Run(t, env, "why", name).Want(t, cli.ExitOK).Out; !strings.HasPrefix(got, want) {
+			t.Errorf("why %s: %q, want %q", name, got, want)
+		}
+	}
+	why("orders", `"orders" is split into shards: 3 held (2 by a/1, 1 by a/2, 0 by b/1).`)
+	why("import", `"import" runs in slots: 1 held (1 by c/1).`)
+	clitest.Run(t, env, "cluster", "break", "import/slot/2", "--yes").Want(t, cli.ExitOK)
+	why("import", `No shard or slot of "import" is held. The last one held was "import/slot/2": an operator broke the grant`)
+
+	if out := clitest.Run(t, env, "top").Want(t, cli.ExitOK).Out; strings.Contains(out, "/replica/") || !strings.Contains(out, "/shard/") {
+		t.Errorf("top:\n%swant shards and no internal lease", out)
+	}
+	if out := clitest.Run(t, env, "top", "--all").Want(t, cli.ExitOK).Out; !strings.Contains(out, "/replica/") {
+		t.Errorf("top --all:\n%swant the internal lease", out)
+	}
+}
