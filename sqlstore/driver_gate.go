@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -15,24 +16,32 @@ import (
 // Only probes are rationed: after a silent failover the first one reaches the new primary and ends the outage, however many calls
 // hang on old connections.
 const (
-	// An outage allows one probe, in flight or abandoned, for each other call that it has abandoned, and minSpareProbes more. It
-	// allows another after firstProbeDelay, and each time that it has lasted three times as long, up to maxSpareProbes.
-	minSpareProbes, maxSpareProbes = 5, 7
-	firstProbeDelay                = 2 * time.Minute
+	// Probes that hang are spaced out, because the time until one succeeds should grow with the outage, and their number
+	// should not. While the outage grows to three times its length, there is one for each other call that it has abandoned, up
+	// to maxProbeRate. One caller thus leaves 8 connections hanging in 6 minutes, and several find the database soon.
+	probeUnit    = 500 * time.Millisecond
+	maxProbeRate = 4
 
-	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins.
-	maxAbandoned = 2 * maxConnections
+	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
+	// limit can reach it.
+	maxAbandoned = 1000
+
+	// minHangTime is the age at which an abandoned session starts an outage. A healthy driver needs a few round trips to
+	// cancel a statement.
+	minHangTime = 500 * time.Millisecond
 )
 
 // driverGate issues the tickets of a Store, in the order of the requests.
 type driverGate struct {
 	store *Store
 
-	mu        sync.Mutex
-	issued    int // tickets, including those of abandoned calls
-	abandoned int
-	outage    *outage // nil unless there is one
-	queue     []*ticket
+	mu         sync.Mutex
+	issued     int // tickets, including those of abandoned calls
+	abandoned  int
+	outage     *outage // nil unless there is one
+	queue      []*ticket
+	shared     bool // the service has been seen to use the pool too
+	probeTimer *time.Timer
 }
 
 type outage struct {
@@ -41,13 +50,10 @@ type outage struct {
 	others int // the abandoned calls that were no probes
 }
 
-// probeLimit returns how many probes o allows by now.
-func (o *outage) probeLimit() int {
-	spare := minSpareProbes
-	for delay := firstProbeDelay; spare < maxSpareProbes && time.Since(o.began) >= delay; delay *= 3 {
-		spare++
-	}
-	return o.others + spare
+// untilNextProbe returns the time until o allows a further probe.
+func (o *outage) untilNextProbe() time.Duration {
+	growth := math.Pow(3, float64(o.probes)/float64(min(max(o.others, 1), maxProbeRate)))
+	return time.Until(o.began.Add(time.Duration(min(growth-1, 1e9) * float64(probeUnit))))
 }
 
 // ticket is the right to use one connection.
@@ -93,6 +99,12 @@ func (g *driverGate) abandon(t *ticket) {
 	})
 }
 
+func (g *driverGate) probesCurrentOutage(t *ticket) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return t.probes != nil && t.probes == g.outage
+}
+
 // leave returns t after its connection has returned to the pool. inTime reports that the session has ended before its context.
 func (g *driverGate) leave(t *ticket, inTime bool) {
 	g.update(func() {
@@ -111,17 +123,24 @@ func (g *driverGate) leave(t *ticket, inTime bool) {
 
 // update calls change with g.mu held, and then issues the tickets that have become available.
 func (g *driverGate) update(change func()) {
-	size := g.store.db.Stats().MaxOpenConnections
-	if g.store.ownPool == nil && size > 2 { // with fewer, a probe needs the last connection
-		size-- // any call may come to hang, so one connection is always left for the service
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	pool := g.store.db.Stats()
+	g.shared = g.shared || pool.InUse > g.issued
 	change()
+	// Any call may come to hang, so one connection is left for the service. With fewer than three, a probe needs it.
+	size := pool.MaxOpenConnections
+	if g.store.ownPool == nil && size > 2 && (g.shared || g.outage != nil) {
+		size--
+	}
+	if g.probeTimer != nil {
+		g.probeTimer.Stop()
+	}
 	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
 		t := g.queue[0]
 		if g.outage != nil {
-			if g.outage.probes >= g.outage.probeLimit() {
+			if delay := g.outage.untilNextProbe(); delay > 0 {
+				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
 				return
 			}
 			t.probes = g.outage
