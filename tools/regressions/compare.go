@@ -28,10 +28,11 @@ type result struct {
 	Outage time.Duration
 	Stuck  bool
 
-	Hold      time.Duration
-	Saturated bool
-	Served    float64
-	Waits     []time.Duration
+	Hold       time.Duration
+	Saturated  bool
+	Served     float64
+	Waits      []time.Duration
+	WorkerWait time.Duration
 }
 
 // pair holds two consecutive runs of one scenario, one on each build.

@@ -10,7 +10,7 @@
 //	go -C tools run ./regressions
 //	go -C tools run ./regressions -only waiting
 //	go -C tools run ./regressions -only waiting -seed 51 -runs 1 -v
-//	go -C tools run ./regressions -only waiting -seed 1 -candidate f4c923de -release 78220772
+//	go -C tools run ./regressions -only waiting -seed 26 -runs 1 -candidate f4c923de -release 78220772
 package main
 
 import (

@@ -10,7 +10,7 @@ import (
 // A run of this suite is expensive and its results vary little, so it spends its runs on many scenarios, and drops a suspect early.
 var waiting = &suite{
 	name: "waiting", pkg: "test/cluster/waiting", scenarios: 80,
-	measures:       []measure{{"requests served", compareServed}, {"longest wait", compareWaits}},
+	measures:       []measure{{"requests served", compareServed}, {"longest wait", compareWaits}, {"wait of a worker", compareWorkerWaits}},
 	screeningPairs: 1, confirmationRounds: 8, confirmationPairs: 3,
 	describe: describeWaiting,
 }
@@ -46,7 +46,7 @@ func compareWaits(a, b result) int {
 	for i := range a.Waits {
 		waits := [2]time.Duration{a.Waits[i], b.Waits[i]}
 		for run, wait := range waits {
-			if wait > waitFactor*waits[1-run]+waitHolds*a.Hold+waitSlack {
+			if isClearlyLonger(wait, waits[1-run], a.Hold) {
 				longest[run] = max(longest[run], wait)
 			}
 		}
@@ -54,10 +54,24 @@ func compareWaits(a, b result) int {
 	return cmp.Compare(longest[0], longest[1])
 }
 
+func compareWorkerWaits(a, b result) int {
+	if isClearlyLonger(max(a.WorkerWait, b.WorkerWait), min(a.WorkerWait, b.WorkerWait), a.Hold) {
+		return cmp.Compare(a.WorkerWait, b.WorkerWait)
+	}
+	return 0
+}
+
+func isClearlyLonger(wait, other, hold time.Duration) bool {
+	return wait > waitFactor*other+waitHolds*hold+waitSlack
+}
+
 func describeWaiting(r result) string {
 	text := fmt.Sprintf("%3.0f%% of the capacity served, longest waits", 100*r.Served)
 	for _, wait := range r.Waits {
 		text += fmt.Sprint(" ", wait.Round(10*time.Millisecond))
+	}
+	if r.WorkerWait > 0 {
+		text += fmt.Sprint(", of a worker ", r.WorkerWait.Round(10*time.Millisecond))
 	}
 	return text
 }

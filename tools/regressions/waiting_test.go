@@ -55,6 +55,16 @@ func TestCompareWaits_JudgesEachReplica(t *testing.T) {
 	}
 }
 
+func TestCompareWorkerWaits_AllowsTheTurnsOfOthers(t *testing.T) {
+	ordered := result{Hold: time.Second, WorkerWait: 10 * time.Second}
+	for wait, want := range map[time.Duration]int{20 * time.Second: 0, time.Minute: 1} {
+		r := result{Hold: time.Second, WorkerWait: wait}
+		if got, swapped := compareWorkerWaits(r, ordered), compareWorkerWaits(ordered, r); got != want || swapped != -got {
+			t.Errorf("%v: got %d, and %d when swapped; want %d", wait, got, swapped, want)
+		}
+	}
+}
+
 // On both simulated builds, a replica starves by chance in one scenario of five.
 func TestJudge_FailureRatesOfWaiting(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))

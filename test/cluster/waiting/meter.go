@@ -14,14 +14,10 @@ type waitMeter struct {
 	longest time.Duration
 }
 
-// beginWait counts a waiting caller until end is called, which returns the length of its wait.
-func (m *waitMeter) beginWait() (end func(granted bool) time.Duration) {
-	began := time.Now()
+// beginWait counts a waiting caller until end is called.
+func (m *waitMeter) beginWait() (end func(granted bool)) {
 	m.update(1, false)
-	return func(granted bool) time.Duration {
-		m.update(-1, granted)
-		return time.Since(began)
-	}
+	return func(granted bool) { m.update(-1, granted) }
 }
 
 func (m *waitMeter) update(callers int, granted bool) {
@@ -34,11 +30,4 @@ func (m *waitMeter) update(callers int, granted bool) {
 	if granted {
 		m.starved = 0
 	}
-}
-
-// recordWait counts the wait of a single caller, even if others of the replica got grants during it.
-func (m *waitMeter) recordWait(d time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.longest = max(m.longest, d)
 }

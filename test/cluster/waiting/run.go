@@ -25,9 +25,11 @@ type Result struct {
 	// Served is the number of requests that completed their work, as a share of those that the lock or the permits could
 	// serve if they were never free.
 	Served float64
-	// Waits has the longest wait of each replica: the time for which it had callers waiting until one of them got a grant,
-	// or the wait of a single worker. The wait of a single request would say little, because its limit ends it.
+	// Waits has the longest wait of each replica: the time for which it had callers waiting until one of them got a grant.
+	// The wait of a single request would say little, because its limit ends it.
 	Waits []time.Duration
+	// WorkerWait is the longest wait of a single worker. It is short only if the callers of a replica are served in order.
+	WorkerWait time.Duration
 }
 
 // run is the state of one execution of a scenario.
@@ -37,6 +39,9 @@ type run struct {
 	callers         sync.WaitGroup
 	served, holders atomic.Int64
 	overlapped      atomic.Bool
+
+	mu         sync.Mutex
+	workerWait time.Duration
 }
 
 // Run executes a scenario. It fails if the store does not start, or if the lease has too many holders. Call it in its own
@@ -69,7 +74,8 @@ func (s Scenario) applyLoad(stores []lease.Store, logger *slog.Logger) (Result, 
 	r.callers.Wait()
 	time.Sleep(settleTime)
 
-	result := Result{Scenario: s.String(), Hold: s.hold, Saturated: s.isSaturated(), Served: float64(r.served.Load()) / float64(holdsPerRun*s.slots())}
+	result := Result{Scenario: s.String(), Hold: s.hold, Saturated: s.isSaturated(), WorkerWait: r.workerWait}
+	result.Served = float64(r.served.Load()) / float64(holdsPerRun*s.slots())
 	for i := range all {
 		result.Waits = append(result.Waits, all[i].meter.longest)
 	}
@@ -114,16 +120,20 @@ func (r *run) sendRequests(ctx context.Context, on *replica, load float64, rng *
 // workOnBacklog makes one call after another until ctx ends.
 func (r *run) workOnBacklog(ctx context.Context, on *replica, rng *rand.Rand) {
 	for ctx.Err() == nil {
-		on.meter.recordWait(r.call(ctx, on, 0, r.drawHold(rng)))
+		waited := r.call(ctx, on, 0, r.drawHold(rng))
+		r.mu.Lock()
+		r.workerWait = max(r.workerWait, waited)
+		r.mu.Unlock()
 	}
 }
 
 // call waits for the lease, holds it, and returns the length of the wait.
 func (r *run) call(ctx context.Context, on *replica, maxWait, hold time.Duration) (waited time.Duration) {
-	endWait, granted := on.meter.beginWait(), false
+	began, endWait, granted := time.Now(), on.meter.beginWait(), false
 	job := lease.Job{Name: "contended", Slots: r.permits, MaxWait: maxWait, Logger: r.logger}
 	_ = lease.Run(ctx, on.store, job, func(ctx context.Context, _ lease.Grant) error {
-		waited, granted = endWait(true), true
+		waited, granted = time.Since(began), true
+		endWait(true)
 		if r.holders.Add(1) > int64(r.slots()) {
 			r.overlapped.Store(true)
 		}
@@ -135,7 +145,8 @@ func (r *run) call(ctx context.Context, on *replica, maxWait, hold time.Duration
 		return nil
 	})
 	if !granted {
-		return endWait(false)
+		waited = time.Since(began)
+		endWait(false)
 	}
 	return waited
 }

@@ -79,7 +79,7 @@ func TestApplyLoad_MeasuresWorkersAndAStarvedReplica(t *testing.T) {
 		defer store.Close()
 		s := Scenario{hold: time.Second, workers: [replicas]int{4}, loads: [replicas]float64{1: 2}, limit: 5 * time.Second, isMaxWait: true}
 		r, err := s.applyLoad([]lease.Store{store, refusingStore{store}, store}, newLogger())
-		if err != nil || r.Served < 0.99 || r.Waits[0] != 3*time.Second || r.Waits[1] < s.length()*9/10 {
+		if err != nil || r.Served < 0.99 || r.WorkerWait != 3*time.Second || r.Waits[0] != time.Second || r.Waits[1] < s.length()*9/10 {
 			t.Errorf("got %+v, %v; want the whole capacity served, workers that wait for 3s, and a replica that always waits", r, err)
 		}
 	})
