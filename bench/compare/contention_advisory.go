@@ -4,11 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/raftlease/raftlease/test/servers"
 )
 
 // contendOnAdvisoryLock measures a lock that PostgreSQL keeps only in memory. Each caller needs its own connection.
+// The driver closes a connection whose wait is canceled, so this contender takes no part in a spike and ignores maxWait.
 func contendOnAdvisoryLock(_ context.Context, _ string, measure func(newCaller) error) (err error) {
 	server, err := servers.Postgres("max_connections=400")
 	if err != nil {
@@ -26,7 +28,7 @@ func contendOnAdvisoryLock(_ context.Context, _ string, measure func(newCaller) 
 			return nil, err
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
-		return func(work func()) error {
+		return func(ctx context.Context, _ time.Duration, work func()) error {
 			if _, err := conn.ExecContext(ctx, "SELECT pg_advisory_lock($1)", 1); err != nil {
 				return err
 			}

@@ -4,13 +4,15 @@ package main
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 )
 
-var etcdContenders = []contender{{name: "etcd", title: "etcd, clients", run: contendOnEtcd}}
+var etcdContenders = []contender{{name: "etcd", title: "etcd, clients", limitsWaits: true, run: contendOnEtcd}}
 
 func init() {
 	memberStarters["etcd"] = func(m member) (string, func() bool, error) {
@@ -26,22 +28,42 @@ func init() {
 func contendOnEtcd(ctx context.Context, dir string, measure func(newCaller) error) error {
 	leader, stop, err := spawnMembers(ctx, "etcd", dir)
 	defer stop()
+	if err != nil {
+		return err
+	}
+	return contendOnEtcdLeader(leader, measure)
+}
+
+func contendOnEtcdLeader(addr string, measure func(newCaller) error) (err error) {
 	clients := make([]*clientv3.Client, members)
 	for i := 0; i < members && err == nil; i++ {
-		clients[i], err = clientv3.New(clientv3.Config{Endpoints: []string{leader}, Logger: zap.NewNop()})
+		clients[i], err = clientv3.New(clientv3.Config{Endpoints: []string{addr}, Logger: zap.NewNop()})
 	}
 	if err != nil {
 		return err
 	}
 	return measure(func(ctx context.Context, replica, _ int) (withLock, error) {
 		session, err := concurrency.NewSession(clients[replica], concurrency.WithContext(ctx))
-		return func(work func()) error {
-			mutex := concurrency.NewMutex(session, "contended")
-			if err := mutex.Lock(ctx); err != nil {
-				return err
+		return func(wait context.Context, maxWait time.Duration, work func()) error {
+			if maxWait > 0 {
+				var cancel context.CancelFunc
+				wait, cancel = context.WithTimeout(wait, maxWait)
+				defer cancel()
 			}
-			work()
-			return mutex.Unlock(ctx)
+			mutex := concurrency.NewMutex(session, "contended")
+			err := mutex.Lock(wait)
+			if err == nil {
+				work()
+				return mutex.Unlock(ctx) // also after the request's deadline
+			}
+			if mutex.Key() != etcdUnlockedKey { // a put that was cut off may block the lock for as long as the session lasts
+				_, cleanupErr := clients[replica].Delete(ctx, mutex.Key())
+				err = errors.Join(err, cleanupErr)
+			}
+			return err
 		}, err
 	})
 }
+
+// etcdUnlockedKey is the key of a concurrency.Mutex that has deleted its entry.
+const etcdUnlockedKey = "\x00"
