@@ -107,9 +107,10 @@ func TestTurns_NoteRelease(t *testing.T) {
 		"watches and long holds":            {watches: true, held: 60000, gaps: []int{60000}, want: pause{120000, 102, 102}},
 		"callers wait most of the time":     {watches: true, held: 100, gaps: []int{100, 100, 100, -100}, want: pause{3800, 102, 102}},
 		"callers wait for half of the time": {watches: true, held: 100, gaps: []int{100, -100}},
-		"callers have little to spare":      {held: 30, gaps: []int{30}, spare: 40, want: pause{1020, 20, 20}},
-		"one of them gives up":              {held: 30, gaps: []int{30}, spare: 40, missEvery: 30, want: pause{1020, 20, 20}},
-		"callers give up anyway":            {held: 30, gaps: []int{30}, spare: 40, missEvery: 10, want: pause{1020, 32, 250}},
+		"callers have little to spare":      {held: 30, gaps: []int{30}, spare: 50, want: pause{1020, 25, 25}},
+		"callers have nothing to spare":     {held: 30, gaps: []int{30}, spare: 1, want: pause{1020, 21, 21}},
+		"one of them gives up":              {held: 30, gaps: []int{30}, spare: 50, missEvery: 30, want: pause{1020, 25, 25}},
+		"callers give up anyway":            {held: 30, gaps: []int{30}, spare: 50, missEvery: 10, want: pause{1020, 32, 250}},
 	} {
 		turns := turns{pauseBegan: atMilli(1).Add(-millis(c.lastPause)), pauseEnd: atMilli(1)}
 		var got pause

@@ -17,6 +17,7 @@ const (
 type turnTiming struct {
 	notice    time.Duration // how soon a process that is as near as this one takes a lease that has become free
 	farNotice time.Duration // the same for one that is much farther away, or polls rarely
+	minPause  time.Duration // however little time the callers have to spare
 	minStreak time.Duration
 	polled    bool
 }
@@ -27,7 +28,10 @@ func timingFor(watches bool, roundTrip time.Duration) turnTiming {
 	if watches { // a follower learns of a release with the next commit index, up to 100 ms after the leader
 		return turnTiming{notice: 100*time.Millisecond + 2*roundTrip, minStreak: 2 * time.Second}
 	}
-	return turnTiming{notice: 4*firstPollDelay + 2*roundTrip, farNotice: 250 * time.Millisecond, minStreak: time.Second, polled: true}
+	return turnTiming{
+		notice: 4*firstPollDelay + 2*roundTrip, farNotice: 250 * time.Millisecond,
+		minPause: 4*firstPollDelay + roundTrip, minStreak: time.Second, polled: true,
+	}
 }
 
 // turns decides when a waitQueue pauses. The process that releases a lease, or runs the leader, hears of that first, so
@@ -83,7 +87,7 @@ func (t *turns) noteRelease(now time.Time, h handoff, timing turnTiming) bool {
 		return false
 	}
 	// There may be no other process, so a pause must make no caller give up, unless callers give up anyway.
-	limit := s.spare / 2
+	limit := max(s.spare/2, timing.minPause)
 	if 20*s.misses >= s.releases {
 		limit = unlimited
 	}

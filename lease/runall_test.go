@@ -261,21 +261,26 @@ func TestRunAll_ReleasesInReverseOrder(t *testing.T) {
 	}
 }
 
-func TestRunAll_OneStuckReleaseLeavesNoOtherLease(t *testing.T) {
+// stuckStore does not respond to the releases of some names.
+type stuckStore struct {
+	lease.CommonStore
+	stuck []string
+}
+
+func (s stuckStore) Release(ctx context.Context, g lease.Grant) error {
+	if slices.Contains(s.stuck, g.Name) {
+		return errOf(hangCall(ctx, nil))
+	}
+	return s.CommonStore.Release(ctx, g)
+}
+
+func TestRunAll_StuckReleasesLeaveNoOtherLease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-		var calls atomic.Int32
-		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
-			if n := calls.Add(1); n == 1 || n > 3 { // the first release and its retries
-				return errOf(hangCall(ctx, nil))
-			}
-			return call(ctx)
+		names := lease.Numbered(32)
+		err := lease.RunAll(bg, stuckStore{s.Store, names[12:]}, lease.Job{}, names, func(context.Context, []lease.Grant) error { return nil })
+		if left, _ := s.List(bg, ""); err != nil || len(left) != 20 {
+			t.Errorf("%d leases are still held, want the 20 stuck ones; error: %v", len(left), err)
 		}
-		if err := lease.RunAll(bg, s, lease.Job{}, accounts, func(context.Context, []lease.Grant) error { return nil }); err != nil {
-			t.Error(err)
-		}
-		assertFree(t, s, accounts[0])
-		assertFree(t, s, accounts[1])
-		assertHeld(t, s, accounts[2])
 	})
 }
 
