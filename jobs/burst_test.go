@@ -97,6 +97,21 @@ func TestBurst_CheckpointsSkipNoTimeWithAShortCatchUp(t *testing.T) {
 	})
 }
 
+// The burst takes longer than Timeout, but not longer than CatchUp.
+func TestBurst_ACheckpointFailsNoRunWithAShortTimeout(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.withoutWatch = true
+		save := func(ctx context.Context, run *jobs.Run) error {
+			err := run.Checkpoint(ctx, []byte("cursor"))
+			if err != nil {
+				t.Error(err)
+			}
+			return err
+		}
+		s.burst(150, jobs.Options{CatchUp: 30 * time.Second, Timeout: 500 * time.Millisecond}, save, func(*replica) {})
+	})
+}
+
 // Jobs ask for more calls than a slow store can serve. Another job still runs at each of its times.
 func TestBusyJobsStarveNoOther(t *testing.T) {
 	for name, add := range map[string]func(r *jobs.Runner, name string){
