@@ -86,7 +86,7 @@ func (t *turns) noteRelease(now time.Time, h handoff, timing turnTiming) bool {
 	if s.length < max(timing.minStreak, streakPerPause*max(pause, t.pauseEnd.Sub(t.pauseBegan))) {
 		return false
 	}
-	// There may be no other process, so a pause must make no caller give up, unless callers give up anyway.
+	// There may be no other process, so callers that have little time to spare get a shorter pause, unless they give up anyway.
 	limit := max(s.spare/2, timing.minPause)
 	if 20*s.misses >= s.releases {
 		limit = unlimited

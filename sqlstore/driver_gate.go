@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/raftlease/raftlease/lease"
 )
 
 // An abandoned call keeps its connection until the driver returns, which can take a quarter of an hour. Retries would fill the
@@ -46,7 +48,7 @@ type driverGate struct {
 
 type outage struct {
 	began  time.Time
-	probes int // those that have not ended
+	probes int // those that have not ended, except for urgent ones
 	others int // the abandoned calls that were no probes
 }
 
@@ -60,12 +62,24 @@ func (o *outage) untilNextProbe() time.Duration {
 type ticket struct {
 	ready     chan struct{} // closed when the ticket is issued
 	probes    *outage       // nil unless the session is a probe
+	urgent    bool          // see withUrgency
 	abandoned bool
+}
+
+type urgentKey struct{}
+
+// withUrgency exempts the renewal of g from the spacing of probes while g is live. Waiting could cost the lease, and the
+// end of the lease bounds the number of such calls.
+func (s *Store) withUrgency(ctx context.Context, g lease.Grant) context.Context {
+	if s.punctual.Load() || g.Remaining() <= 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, urgentKey{}, true)
 }
 
 // enter waits for a ticket, which the caller must pass to leave.
 func (g *driverGate) enter(ctx context.Context) (*ticket, error) {
-	t := &ticket{ready: make(chan struct{})}
+	t := &ticket{ready: make(chan struct{}), urgent: ctx.Value(urgentKey{}) != nil}
 	g.update(func() { g.queue = append(g.queue, t) })
 	select {
 	case <-t.ready:
@@ -112,7 +126,7 @@ func (g *driverGate) leave(t *ticket, inTime bool) {
 		if t.abandoned {
 			g.abandoned--
 		}
-		if t.probes != nil {
+		if t.probes != nil && !t.urgent {
 			t.probes.probes--
 		}
 		if g.abandoned == 0 || inTime && t.probes == g.outage {
@@ -130,24 +144,29 @@ func (g *driverGate) update(change func()) {
 	change()
 	// Any call may come to hang, so one connection is left for the service. With fewer than three, a probe needs it.
 	size := pool.MaxOpenConnections
-	if g.store.ownPool == nil && size > 2 && (g.shared || g.outage != nil) {
+	if g.store.ownPool == nil && size > 2 && g.shared {
 		size--
 	}
 	if g.probeTimer != nil {
 		g.probeTimer.Stop()
 	}
 	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
-		t := g.queue[0]
+		next := 0
 		if g.outage != nil {
 			if delay := g.outage.untilNextProbe(); delay > 0 {
-				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
-				return
+				next = slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
+				if next < 0 {
+					g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
+					return
+				}
 			}
-			t.probes = g.outage
-			g.outage.probes++
+			g.queue[next].probes = g.outage
+			if !g.queue[next].urgent {
+				g.outage.probes++
+			}
 		}
 		g.issued++
-		g.queue = g.queue[1:]
-		close(t.ready)
+		close(g.queue[next].ready)
+		g.queue = slices.Delete(g.queue, next, next+1)
 	}
 }
