@@ -23,6 +23,7 @@ func TestSQLite_Contract(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { db.Close() })
+		db.SetMaxIdleConns(64) // under the race detector, reopening connections takes the CPU that the holders need
 		s, err := sqlstore.Open(db, sqlstore.SQLite)
 		if err != nil {
 			t.Fatal(err)
