@@ -27,7 +27,7 @@ func TestSlots_ABurstTakesAllFreePermits(t *testing.T) {
 	}
 }
 
-// A process dies while it only waits. It held nothing, so it must delay nobody.
+// A process dies while it only waits. It held nothing, so it must delay no other caller.
 func TestSlots_ADeadWaiterDelaysNobody(t *testing.T) {
 	for _, slots := range []int{1, 2} {
 		for _, ttl := range []time.Duration{15 * time.Second, time.Hour} {
