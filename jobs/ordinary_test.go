@@ -71,6 +71,7 @@ func TestQuota_UnfinishedTimesThatAreNotOwedGiveWay(t *testing.T) {
 		sleepUntil(3*time.Hour + 30*time.Second)
 		q.setLimit(func(used int) int { return used })
 		s.must(s.replicas[0].runner.SetCron("sync/new", "* * * * *", func(ctx context.Context, run *jobs.Run) error {
+			time.Sleep(10 * time.Second) // a record that is being written gives up no room
 			return run.Checkpoint(ctx, make([]byte, 3000))
 		}))
 		time.Sleep(time.Minute)

@@ -79,6 +79,7 @@ func TestQuota_ErrorTextsCostNoRun(t *testing.T) {
 		// A new job and its checkpoint take their room from the history of the others.
 		q.setLimit(func(used int) int { return used })
 		s.must(s.replicas[0].runner.SetCron("tenant/new", "* * * * *", func(ctx context.Context, run *jobs.Run) error {
+			time.Sleep(10 * time.Second) // a record that is being written gives up no room
 			return run.Checkpoint(ctx, make([]byte, 500))
 		}))
 		time.Sleep(time.Minute)
