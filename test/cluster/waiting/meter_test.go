@@ -14,7 +14,7 @@ func TestWaitMeter_AddsUpWaitsUntilAGrant(t *testing.T) {
 			time.Sleep(time.Second)
 			first(false)
 			second(granted)
-			time.Sleep(time.Minute) // nobody waits
+			time.Sleep(time.Minute) // without waiters
 		}
 		if m.longest != 3*time.Second {
 			t.Errorf("the longest wait is %v, want 3s", m.longest)
