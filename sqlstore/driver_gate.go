@@ -24,6 +24,9 @@ const (
 	probeUnit    = 500 * time.Millisecond
 	maxProbeRate = 4
 
+	// maxProbingTTL is the longest TTL whose renewals are frequent enough to replace other probes; see driverGate.untilNextProbe.
+	maxProbingTTL = time.Minute
+
 	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
 	// limit can reach it.
 	maxAbandoned = 1000
@@ -44,6 +47,7 @@ type driverGate struct {
 	queue      []*ticket
 	shared     bool // the service has been seen to use the pool too
 	probeTimer *time.Timer
+	renewalDue time.Time // a further urgent renewal is expected before this time
 }
 
 type outage struct {
@@ -58,6 +62,19 @@ func (o *outage) untilNextProbe() time.Duration {
 	return time.Until(o.began.Add(time.Duration(min(growth-1, 1e9) * float64(probeUnit))))
 }
 
+// untilNextProbe returns the time until the outage allows a probe that is not urgent.
+//
+// Callers that retry would take the connections that the renewals need once the database is back. Renewals are probes too, so
+// while they keep coming, only one other probe may hang, and it must leave half of the pool free. A pool that replaces hanging
+// connections or has no limit has room for both.
+func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
+	delay := g.outage.untilNextProbe()
+	if poolSize > 0 && g.store.ownPool == nil && (g.outage.probes > 0 || g.issued >= poolSize/2) {
+		return max(delay, time.Until(g.renewalDue))
+	}
+	return delay
+}
+
 // ticket is the right to use one connection.
 type ticket struct {
 	ready     chan struct{} // closed when the ticket is issued
@@ -66,21 +83,28 @@ type ticket struct {
 	abandoned bool
 }
 
+// urgentKey is the context key for the TTL of an urgent renewal.
 type urgentKey struct{}
 
-// withUrgency exempts the renewal of g from the spacing of probes while g is live. Waiting could cost the lease, and the
-// end of the lease bounds the number of such calls.
-func (s *Store) withUrgency(ctx context.Context, g lease.Grant) context.Context {
+// withUrgency exempts the renewal of g from the spacing of probes, and lets it take the pool's last connection, while g is live.
+// Waiting could cost the lease, and the end of the lease bounds the number of such calls.
+func (s *Store) withUrgency(ctx context.Context, g lease.Grant, ttl time.Duration) context.Context {
 	if s.punctual.Load() || g.Remaining() <= 0 {
 		return ctx
 	}
-	return context.WithValue(ctx, urgentKey{}, true)
+	return context.WithValue(ctx, urgentKey{}, ttl)
 }
 
 // enter waits for a ticket, which the caller must pass to leave.
 func (g *driverGate) enter(ctx context.Context) (*ticket, error) {
-	t := &ticket{ready: make(chan struct{}), urgent: ctx.Value(urgentKey{}) != nil}
-	g.update(func() { g.queue = append(g.queue, t) })
+	ttl, urgent := ctx.Value(urgentKey{}).(time.Duration)
+	t := &ticket{ready: make(chan struct{}), urgent: urgent}
+	g.update(func() {
+		g.queue = append(g.queue, t)
+		if due := time.Now().Add(ttl / 2); urgent && ttl <= maxProbingTTL && due.After(g.renewalDue) {
+			g.renewalDue = due
+		}
+	})
 	select {
 	case <-t.ready:
 		return t, nil
@@ -142,31 +166,35 @@ func (g *driverGate) update(change func()) {
 	pool := g.store.db.Stats()
 	g.shared = g.shared || pool.InUse > g.issued
 	change()
-	// Any call may come to hang, so one connection is left for the service. With fewer than three, a probe needs it.
-	size := pool.MaxOpenConnections
-	if g.store.ownPool == nil && size > 2 && g.shared {
-		size--
-	}
 	if g.probeTimer != nil {
 		g.probeTimer.Stop()
 	}
+	// Any call may come to hang, so one connection is left for the service. With fewer than three, a probe needs it.
+	// So does every call after an outage in which all the others were lost.
+	size := pool.MaxOpenConnections
+	leavesOne := g.store.ownPool == nil && size > 2 && g.shared && (g.outage != nil || g.abandoned < size-1)
 	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
-		next := 0
+		var delay time.Duration
 		if g.outage != nil {
-			if delay := g.outage.untilNextProbe(); delay > 0 {
-				next = slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
-				if next < 0 {
-					g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
-					return
-				}
+			delay = g.untilNextProbe(size)
+		}
+		next := 0
+		if delay > 0 || leavesOne && g.issued == size-1 {
+			next = slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
+		}
+		if next < 0 {
+			if delay > 0 {
+				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
 			}
-			g.queue[next].probes = g.outage
-			if !g.queue[next].urgent {
-				g.outage.probes++
-			}
+			return
+		}
+		t := g.queue[next]
+		t.probes = g.outage
+		if t.probes != nil && !t.urgent {
+			t.probes.probes++
 		}
 		g.issued++
-		close(g.queue[next].ready)
+		close(t.ready)
 		g.queue = slices.Delete(g.queue, next, next+1)
 	}
 }
