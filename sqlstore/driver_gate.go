@@ -2,8 +2,10 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -24,8 +26,9 @@ const (
 	probeUnit    = 500 * time.Millisecond
 	maxProbeRate = 4
 
-	// maxProbingTTL is the longest TTL whose renewals are frequent enough to replace other probes; see driverGate.untilNextProbe.
-	maxProbingTTL = time.Minute
+	// holderProbePause is the least time between two probes that could take connections from renewals; see
+	// driverGate.untilNextProbe. It is the time between two renewals at the default TTL.
+	holderProbePause = 5 * time.Second
 
 	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
 	// limit can reach it.
@@ -36,7 +39,9 @@ const (
 	minHangTime = 500 * time.Millisecond
 )
 
-// driverGate issues the tickets of a Store, in the order of the requests.
+// driverGate issues the tickets of a Store. Urgent requests go first, and the others in random order, as in the pool of sql.DB.
+// In the order of arrival, an overload would give each connection to a call whose deadline is about to pass. It would fail, and
+// lib/pq may send its cancellation before the statement, which then waits behind a lock for as long as that lasts.
 type driverGate struct {
 	store *Store
 
@@ -47,13 +52,14 @@ type driverGate struct {
 	queue      []*ticket
 	shared     bool // the service has been seen to use the pool too
 	probeTimer *time.Timer
-	renewalDue time.Time // a further urgent renewal is expected before this time
+	heldUntil  time.Time // the latest end of a grant that was to be renewed
 }
 
 type outage struct {
-	began  time.Time
-	probes int // those that have not ended, except for urgent ones
-	others int // the abandoned calls that were no probes
+	began     time.Time
+	lastProbe time.Time // when the latest probe began, urgent or not
+	probes    int       // those that have not ended, except for urgent ones
+	others    int       // the abandoned calls that were no probes
 }
 
 // untilNextProbe returns the time until o allows a further probe.
@@ -64,13 +70,13 @@ func (o *outage) untilNextProbe() time.Duration {
 
 // untilNextProbe returns the time until the outage allows a probe that is not urgent.
 //
-// Callers that retry would take the connections that the renewals need once the database is back. Renewals are probes too, so
-// while they keep coming, only one other probe may hang, and it must leave half of the pool free. A pool that replaces hanging
-// connections or has no limit has room for both.
+// Callers that retry would take the connections that the renewals need once the database is back. So while a lease is held, they
+// make one probe at once, which ends a silent failover, and further ones only if no renewal has been a probe for a while.
+// A pool that replaces hanging connections or has no limit has room for both.
 func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
 	delay := g.outage.untilNextProbe()
-	if poolSize > 0 && g.store.ownPool == nil && (g.outage.probes > 0 || g.issued >= poolSize/2) {
-		return max(delay, time.Until(g.renewalDue))
+	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && time.Now().Before(g.heldUntil) {
+		return max(delay, time.Until(g.outage.lastProbe.Add(holderProbePause)))
 	}
 	return delay
 }
@@ -83,26 +89,26 @@ type ticket struct {
 	abandoned bool
 }
 
-// urgentKey is the context key for the TTL of an urgent renewal.
+// urgentKey is the context key for the end of the grant that an urgent call renews.
 type urgentKey struct{}
 
 // withUrgency exempts the renewal of g from the spacing of probes, and lets it take the pool's last connection, while g is live.
 // Waiting could cost the lease, and the end of the lease bounds the number of such calls.
-func (s *Store) withUrgency(ctx context.Context, g lease.Grant, ttl time.Duration) context.Context {
+func (s *Store) withUrgency(ctx context.Context, g lease.Grant) context.Context {
 	if s.punctual.Load() || g.Remaining() <= 0 {
 		return ctx
 	}
-	return context.WithValue(ctx, urgentKey{}, ttl)
+	return context.WithValue(ctx, urgentKey{}, time.Now().Add(g.Remaining()))
 }
 
 // enter waits for a ticket, which the caller must pass to leave.
 func (g *driverGate) enter(ctx context.Context) (*ticket, error) {
-	ttl, urgent := ctx.Value(urgentKey{}).(time.Duration)
+	heldUntil, urgent := ctx.Value(urgentKey{}).(time.Time)
 	t := &ticket{ready: make(chan struct{}), urgent: urgent}
 	g.update(func() {
 		g.queue = append(g.queue, t)
-		if due := time.Now().Add(ttl / 2); urgent && ttl <= maxProbingTTL && due.After(g.renewalDue) {
-			g.renewalDue = due
+		if heldUntil.After(g.heldUntil) {
+			g.heldUntil = heldUntil
 		}
 	})
 	select {
@@ -169,32 +175,44 @@ func (g *driverGate) update(change func()) {
 	if g.probeTimer != nil {
 		g.probeTimer.Stop()
 	}
-	// Any call may come to hang, so one connection is left for the service. With fewer than three, a probe needs it.
-	// So does every call after an outage in which all the others were lost.
 	size := pool.MaxOpenConnections
-	leavesOne := g.store.ownPool == nil && size > 2 && g.shared && (g.outage != nil || g.abandoned < size-1)
 	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
 		var delay time.Duration
 		if g.outage != nil {
 			delay = g.untilNextProbe(size)
 		}
-		next := 0
-		if delay > 0 || leavesOne && g.issued == size-1 {
-			next = slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
-		}
+		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
 		if next < 0 {
 			if delay > 0 {
 				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
+				return
 			}
-			return
+			if g.issued == size-1 && g.leavesLastConnection(pool) {
+				return
+			}
+			next = rand.N(len(g.queue))
 		}
 		t := g.queue[next]
-		t.probes = g.outage
-		if t.probes != nil && !t.urgent {
-			t.probes.probes++
+		if g.outage != nil {
+			t.probes, g.outage.lastProbe = g.outage, time.Now()
+			if !t.urgent {
+				g.outage.probes++
+			}
 		}
 		g.issued++
 		close(t.ready)
 		g.queue = slices.Delete(g.queue, next, next+1)
 	}
+}
+
+// leavesLastConnection reports whether a call that is not urgent must leave the last connection of pool to the service, because any
+// call may come to hang. With fewer than three connections, a probe needs it.
+func (g *driverGate) leavesLastConnection(pool sql.DBStats) bool {
+	switch {
+	case g.store.ownPool != nil || !g.shared || pool.MaxOpenConnections < 3:
+		return false
+	case g.abandoned == 0: // while the service's own queries fill a healthy pool, the store has to queue with them
+		return pool.InUse <= g.issued
+	}
+	return g.outage != nil || g.abandoned < g.issued // else the database is back, and the store has no other connection
 }
