@@ -34,14 +34,17 @@ const (
 	// limit can reach it.
 	maxAbandoned = 1000
 
+	// minSparingPool is the size from which a shared pool has a connection to spare although no call hangs yet.
+	minSparingPool = 10
+
 	// minHangTime is the age at which an abandoned session starts an outage. A healthy driver needs a few round trips to
 	// cancel a statement.
 	minHangTime = 500 * time.Millisecond
 )
 
-// driverGate issues the tickets of a Store. Urgent requests go first, and the others in random order, as in the pool of sql.DB.
-// In the order of arrival, an overload would give each connection to a call whose deadline is about to pass. It would fail, and
-// lib/pq may send its cancellation before the statement, which then waits behind a lock for as long as that lasts.
+// driverGate issues the tickets of a Store. While calls hang, urgent requests go first. Otherwise the order is random, as in the
+// pool of sql.DB. In the order of arrival, an overload would give each connection to a call whose deadline is about to pass. That call
+// would fail, and lib/pq may send the cancellation before the statement, which then waits behind a lock for as long as that lasts.
 type driverGate struct {
 	store *Store
 
@@ -176,20 +179,23 @@ func (g *driverGate) update(change func()) {
 		g.probeTimer.Stop()
 	}
 	size := pool.MaxOpenConnections
+	if g.abandoned == 0 && g.store.ownPool == nil && (!g.shared || size < minSparingPool) {
+		size = 0 // calls wait in the pool itself; behind a second queue, they would lose their share of it to the service
+	}
 	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
 		var delay time.Duration
 		if g.outage != nil {
 			delay = g.untilNextProbe(size)
 		}
-		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
-		if next < 0 {
+		onlyUrgent := delay > 0 || g.issued == size-1 && g.leavesLastConnection(pool)
+		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.abandoned > 0) })
+		if next < 0 && onlyUrgent {
 			if delay > 0 {
 				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
-				return
 			}
-			if g.issued == size-1 && g.leavesLastConnection(pool) {
-				return
-			}
+			return
+		}
+		if next < 0 {
 			next = rand.N(len(g.queue))
 		}
 		t := g.queue[next]
@@ -211,7 +217,7 @@ func (g *driverGate) leavesLastConnection(pool sql.DBStats) bool {
 	switch {
 	case g.store.ownPool != nil || !g.shared || pool.MaxOpenConnections < 3:
 		return false
-	case g.abandoned == 0: // while the service's own queries fill a healthy pool, the store has to queue with them
+	case g.abandoned == 0: // else the service has a connection already
 		return pool.InUse <= g.issued
 	}
 	return g.outage != nil || g.abandoned < g.issued // else the database is back, and the store has no other connection
