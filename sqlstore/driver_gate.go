@@ -34,7 +34,7 @@ const (
 	// limit can reach it.
 	maxAbandoned = 1000
 
-	// minSparingPool is the size from which a shared pool has a connection to spare although no call hangs yet.
+	// minSparingPool is the size from which a shared pool has a connection to spare even without an outage.
 	minSparingPool = 10
 
 	// minHangTime is the age at which an abandoned session starts an outage. A healthy driver needs a few round trips to
@@ -42,7 +42,7 @@ const (
 	minHangTime = 500 * time.Millisecond
 )
 
-// driverGate issues the tickets of a Store. While calls hang, urgent requests go first. Otherwise the order is random, as in the
+// driverGate issues the tickets of a Store. In an outage, urgent requests go first. Otherwise the order is random, as in the
 // pool of sql.DB. In the order of arrival, an overload would give each connection to a call whose deadline is about to pass. That call
 // would fail, and lib/pq may send the cancellation before the statement, which then waits behind a lock for as long as that lasts.
 type driverGate struct {
@@ -179,16 +179,21 @@ func (g *driverGate) update(change func()) {
 		g.probeTimer.Stop()
 	}
 	size := pool.MaxOpenConnections
-	if g.abandoned == 0 && g.store.ownPool == nil && (!g.shared || size < minSparingPool) {
+	if g.outage == nil && g.store.ownPool == nil && (!g.shared || size < minSparingPool) {
 		size = 0 // calls wait in the pool itself; behind a second queue, they would lose their share of it to the service
 	}
-	for len(g.queue) > 0 && (size == 0 || g.issued < size) && g.abandoned < maxAbandoned {
+	for len(g.queue) > 0 && g.abandoned < maxAbandoned {
+		// In an outage, a renewal joins the calls that still wait in the pool. It must not in a pool that grows, which wakes none.
+		full := size > 0 && g.issued >= size
+		if full && (g.outage == nil || g.store.ownPool != nil) {
+			return
+		}
 		var delay time.Duration
 		if g.outage != nil {
 			delay = g.untilNextProbe(size)
 		}
-		onlyUrgent := delay > 0 || g.issued == size-1 && g.leavesLastConnection(pool)
-		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.abandoned > 0) })
+		onlyUrgent := full || delay > 0 || g.issued == size-1 && g.leavesLastConnection(pool)
+		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.outage != nil) })
 		if next < 0 && onlyUrgent {
 			if delay > 0 {
 				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
@@ -214,11 +219,9 @@ func (g *driverGate) update(change func()) {
 // leavesLastConnection reports whether a call that is not urgent must leave the last connection of pool to the service, because any
 // call may come to hang. With fewer than three connections, a probe needs it.
 func (g *driverGate) leavesLastConnection(pool sql.DBStats) bool {
-	switch {
-	case g.store.ownPool != nil || !g.shared || pool.MaxOpenConnections < 3:
+	if g.store.ownPool != nil || !g.shared || pool.MaxOpenConnections < 3 {
 		return false
-	case g.abandoned == 0: // else the service has a connection already
-		return pool.InUse <= g.issued
 	}
-	return g.outage != nil || g.abandoned < g.issued // else the database is back, and the store has no other connection
+	serviceHasOne, storeHasNone := pool.InUse > g.issued, g.abandoned == g.issued
+	return g.outage != nil || !serviceHasOne && !storeHasNone
 }
