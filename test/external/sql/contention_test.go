@@ -44,9 +44,7 @@ func forEachErrorProneSetting(t *testing.T, test func(t *testing.T, d database))
 // Case 24: retryable errors never reach the caller.
 func TestStore_ContractOnHostileDatabases(t *testing.T) {
 	forEachErrorProneSetting(t, func(t *testing.T, d database) {
-		suite := contractSuite(d, sqlstore.Config{})
-		suite.Patience = 2 * time.Minute // many callers retry for one lock
-		suite.Run(t)
+		contractSuite(d, sqlstore.Config{Timeout: time.Minute}).Run(t) // many callers retry for one lock, in one pool
 	})
 }
 
