@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -34,11 +33,8 @@ const (
 	// limit can reach it.
 	maxAbandoned = 1000
 
-	// minSparingPool is the size from which a shared pool has a connection to spare even without an outage.
-	minSparingPool = 10
-
-	// minHangTime is the age at which an abandoned session starts an outage. A healthy driver needs a few round trips to
-	// cancel a statement.
+	// minHangTime is the time on its connection after which an abandoned session starts an outage. A healthy driver needs a few
+	// round trips to cancel a statement.
 	minHangTime = 500 * time.Millisecond
 )
 
@@ -179,7 +175,7 @@ func (g *driverGate) update(change func()) {
 		g.probeTimer.Stop()
 	}
 	size := pool.MaxOpenConnections
-	if g.outage == nil && g.store.ownPool == nil && (!g.shared || size < minSparingPool) {
+	if g.outage == nil && g.store.ownPool == nil {
 		size = 0 // calls wait in the pool itself; behind a second queue, they would lose their share of it to the service
 	}
 	for len(g.queue) > 0 && g.abandoned < maxAbandoned {
@@ -192,7 +188,7 @@ func (g *driverGate) update(change func()) {
 		if g.outage != nil {
 			delay = g.untilNextProbe(size)
 		}
-		onlyUrgent := full || delay > 0 || g.issued == size-1 && g.leavesLastConnection(pool)
+		onlyUrgent := full || delay > 0 || g.issued == size-1 && g.leavesLastConnection(size)
 		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.outage != nil) })
 		if next < 0 && onlyUrgent {
 			if delay > 0 {
@@ -216,12 +212,8 @@ func (g *driverGate) update(change func()) {
 	}
 }
 
-// leavesLastConnection reports whether a call that is not urgent must leave the last connection of pool to the service, because any
-// call may come to hang. With fewer than three connections, a probe needs it.
-func (g *driverGate) leavesLastConnection(pool sql.DBStats) bool {
-	if g.store.ownPool != nil || !g.shared || pool.MaxOpenConnections < 3 {
-		return false
-	}
-	serviceHasOne, storeHasNone := pool.InUse > g.issued, g.abandoned == g.issued
-	return g.outage != nil || !serviceHasOne && !storeHasNone
+// leavesLastConnection reports whether a probe that is not urgent must leave the last connection of the pool to the service,
+// because it may come to hang. With fewer than three connections, a probe needs it.
+func (g *driverGate) leavesLastConnection(poolSize int) bool {
+	return g.store.ownPool == nil && g.shared && poolSize >= 3
 }
