@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261231090938-5b272026fa23
+	github.com/raftlease/raftlease v0.0.0-20261231123229-f4f6aec2dfae
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
