@@ -33,8 +33,8 @@ const (
 	// limit can reach it.
 	maxAbandoned = 1000
 
-	// minHangTime is the time on its connection after which an abandoned session starts an outage. A healthy driver needs a few
-	// round trips to cancel a statement.
+	// minHangTime is the age, without a wait for a full pool, at which an abandoned session starts an outage. A healthy driver
+	// needs a few round trips to cancel a statement.
 	minHangTime = 500 * time.Millisecond
 )
 

@@ -1,0 +1,116 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+)
+
+// rowShares keeps the writes of one row from taking a bounded pool, which the renewals of other leases need. The delays of
+// blockedRows are not enough if several callers retry a locked row, because each of them leaves a connection hanging per round.
+//
+// Once a write hangs, its row may have half of the pool. Beyond that, only a trial begins, which finds out whether the writes
+// hang on silent connections. It waits for minHangTime, so that driverGate has closed the idle connections by then. If it hangs
+// too, the next one follows after maxRowDelay, or when a write returns. The zero value is ready for use.
+type rowShares struct {
+	mu   sync.Mutex
+	rows map[string]*rowShare
+}
+
+type rowShare struct {
+	writes                int           // those in flight, and those that hang
+	firstTrial, nextTrial time.Time     // zero until a write hangs
+	changed               chan struct{} // nil unless a write waits; closed when one leaves
+}
+
+// awaitShare returns when the write of c may start. Renewals of live grants do not wait. The caller must call leaveShare.
+func (s *Store) awaitShare(ctx context.Context, c *connection) error {
+	if c.row == "" || s.dialect.embedded {
+		return nil
+	}
+	for {
+		delay, changed := s.tryShare(c, ctx.Value(urgentKey{}) != nil)
+		if delay <= 0 {
+			return nil
+		}
+		if !wait.SleepOrWake(ctx, delay, changed) {
+			return fmt.Errorf("wait for earlier writes that hang in the database driver, as behind a lock, and have half of the pool: %w", ctx.Err())
+		}
+	}
+}
+
+// tryShare admits the write of c, or returns how long it has to wait unless the channel is closed.
+func (s *Store) tryShare(c *connection, urgent bool) (time.Duration, <-chan struct{}) {
+	s.shares.mu.Lock()
+	defer s.shares.mu.Unlock()
+	share := s.shares.rows[c.row]
+	if share != nil && !share.firstTrial.IsZero() && !urgent {
+		if size := s.db.Stats().MaxOpenConnections; size > 0 && 2*share.writes >= size {
+			if delay := time.Until(share.nextTrial); delay > 0 {
+				if share.changed == nil {
+					share.changed = make(chan struct{})
+				}
+				return delay, share.changed
+			}
+			share.nextTrial = time.Now().Add(maxRowDelay)
+		}
+	}
+	s.shares.count(c)
+	return 0, nil
+}
+
+// count adds the write of c to the current share of its row, unless that includes it. r.mu must be held.
+func (r *rowShares) count(c *connection) {
+	if r.rows[c.row] == nil {
+		if r.rows == nil {
+			r.rows = map[string]*rowShare{}
+		}
+		r.rows[c.row] = new(rowShare)
+	}
+	if share := r.rows[c.row]; share != c.share {
+		share.writes++
+		c.share = share
+	}
+}
+
+// hangInShare records that the session of c has been abandoned. One that hangs in a connect does not wait for its row.
+func (s *Store) hangInShare(c *connection) {
+	if c.on == nil || c.share == nil {
+		s.leaveShare(c, false)
+		return
+	}
+	s.shares.mu.Lock()
+	defer s.shares.mu.Unlock()
+	s.shares.count(c)
+	if c.share.firstTrial.IsZero() {
+		c.share.firstTrial = time.Now().Add(minHangTime)
+		c.share.nextTrial = c.share.firstTrial
+	}
+}
+
+// leaveShare records that the session of c no longer waits for its row. If it has ended in time, the row is not locked, and the
+// writes that hang are forgotten. It is idempotent.
+func (s *Store) leaveShare(c *connection, inTime bool) {
+	if c.share == nil {
+		return
+	}
+	s.shares.mu.Lock()
+	defer s.shares.mu.Unlock()
+	share := c.share
+	c.share = nil
+	if share != s.shares.rows[c.row] {
+		return
+	}
+	share.writes--
+	share.nextTrial = share.firstTrial
+	if share.writes == 0 || inTime && !share.firstTrial.IsZero() {
+		delete(s.shares.rows, c.row)
+	}
+	if share.changed != nil {
+		close(share.changed)
+		share.changed = nil
+	}
+}

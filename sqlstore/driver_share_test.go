@@ -1,0 +1,99 @@
+package sqlstore
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// The driver cannot cancel the writes of a locked row, as when a load balancer sends cancel requests to another server.
+func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
+	const locked = 50 * time.Second
+	for _, callers := range []int{1, 4, 7} {
+		synctest.Test(t, func(t *testing.T) {
+			s := slowCancelStore(t, Postgres, 10, locked)
+			live := lease.NewAnchor().Grant("held", "a", 7, time.Hour, 0)
+			var retries sync.WaitGroup
+			began := time.Now()
+			for range callers {
+				retries.Go(func() {
+					for time.Since(began) < locked {
+						_ = renewWithin(s, "locked", time.Second)
+					}
+				})
+			}
+			for ; time.Since(began) < locked; time.Sleep(time.Second) {
+				if inUse := s.db.Stats().InUse; inUse > max(callers, 5)+2 {
+					t.Errorf("%d callers have %d connections after %v", callers, inUse, time.Since(began))
+					break
+				}
+				if _, err := s.Renew(bg, live, time.Hour); err != nil {
+					t.Error(err)
+				}
+			}
+			retries.Wait()
+			time.Sleep(2 * locked)
+			if left := len(s.shares.rows); left > 0 {
+				t.Errorf("%d rows are still recorded", left)
+			}
+		})
+	}
+}
+
+// More than half of the pool hangs on one row. The trial must not take an idle connection, which is silent too.
+func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, s := newSilentStore(t, 10, 10)
+		db.generation.Add(1)
+		var calls sync.WaitGroup
+		for _, limit := range []time.Duration{100 * time.Millisecond, time.Second} {
+			for range 6 {
+				calls.Go(func() {
+					if err := renewWithin(s, "hot", limit); err != nil && limit == time.Second {
+						t.Error(err)
+					}
+				})
+			}
+			calls.Wait()
+		}
+		if len(s.shares.rows) > 0 {
+			t.Error("the row is still limited after a success")
+		}
+	})
+}
+
+// Trials that hang in a connect say nothing about the row.
+func TestRowShares_AMuteServerDoesNotUseUpTheTrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, s := newSilentStore(t, 10, 5)
+		db.generation.Add(1)
+		db.mute.Store(true)
+		renewTogether(t, s, 5)
+		renewTogether(t, s, 1)
+		db.mute.Store(false)
+		if failed := renewTogether(t, s, 5); failed > 0 {
+			t.Errorf("%d calls have failed after the outage", failed)
+		}
+	})
+}
+
+// Two of four connections hang on the row, and so does the trial.
+func TestRowShares_ALiveGrantIsRenewedWithoutATrial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := slowCancelStore(t, Postgres, 4, time.Minute)
+		for range 2 {
+			go renewWithin(s, "locked", time.Second)
+		}
+		time.Sleep(2 * time.Second)
+		_ = renewWithin(s, "locked", time.Second)
+		go s.Renew(bg, lease.NewAnchor().Grant("locked", "a", 7, time.Hour, 0), time.Hour)
+		time.Sleep(5 * time.Second)
+		if inUse := s.db.Stats().InUse; inUse != 4 {
+			t.Errorf("%d connections are in use, want 4", inUse)
+		}
+		time.Sleep(2 * time.Minute)
+	})
+}
