@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/examples/lock
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261231123229-f4f6aec2dfae
+	github.com/raftlease/raftlease v0.0.0-20261231125512-8d420106a66b
 	golang.org/x/sync v0.24.0
 	modernc.org/sqlite v1.64.0
 )
