@@ -9,12 +9,14 @@ import (
 	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
+const minTrialPause = 2 * time.Second
+
 // rowShares keeps the writes of one row from taking a bounded pool, which the renewals of other leases need. The delays of
 // blockedRows are not enough if several callers retry a locked row, because each of them leaves a connection hanging per round.
 //
 // Once a write hangs, its row may have half of the pool. Beyond that, only a trial begins, which finds out whether the writes
 // hang on silent connections. It waits for minHangTime, so that driverGate has closed the idle connections by then. If it hangs
-// too, the next one follows after maxRowDelay, or when a write returns. The zero value is ready for use.
+// too, the next one follows after a pause, or when a write returns. The zero value is ready for use.
 type rowShares struct {
 	mu   sync.Mutex
 	rows map[string]*rowShare
@@ -24,6 +26,15 @@ type rowShare struct {
 	writes                int           // those in flight, and those that hang
 	firstTrial, nextTrial time.Time     // zero until a write hangs
 	changed               chan struct{} // nil unless a write waits; closed when one leaves
+}
+
+// trialPause returns the time from a trial that begins now until the next. The trial may hang on a primary that is about to be
+// replaced, so the pauses start short and double, unless the next trial would leave less than about a quarter of the pool.
+func (r *rowShare) trialPause(poolSize int) time.Duration {
+	if poolSize-(r.writes+2) < poolSize/4 {
+		return maxRowDelay
+	}
+	return min(max(time.Since(r.firstTrial), minTrialPause), maxRowDelay)
 }
 
 // awaitShare returns when the write of c may start. Renewals of live grants do not wait. The caller must call leaveShare.
@@ -55,7 +66,7 @@ func (s *Store) tryShare(c *connection, urgent bool) (time.Duration, <-chan stru
 				}
 				return delay, share.changed
 			}
-			share.nextTrial = time.Now().Add(maxRowDelay)
+			share.nextTrial = time.Now().Add(share.trialPause(size))
 		}
 	}
 	s.shares.count(c)

@@ -1,7 +1,10 @@
 package sqlstore
 
 import (
+	"context"
+	"database/sql/driver"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,7 +29,7 @@ func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
 				})
 			}
 			for ; time.Since(began) < locked; time.Sleep(time.Second) {
-				if inUse := s.db.Stats().InUse; inUse > max(callers, 5)+2 {
+				if inUse := s.db.Stats().InUse; inUse > 9 {
 					t.Errorf("%d callers have %d connections after %v", callers, inUse, time.Since(began))
 					break
 				}
@@ -61,6 +64,26 @@ func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
 		}
 		if len(s.shares.rows) > 0 {
 			t.Error("the row is still limited after a success")
+		}
+	})
+}
+
+// The first trial hangs too, on a primary that is replaced afterwards.
+func TestRowShares_ATrialIsRepeatedSoonWhileThePoolHasRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var replaced atomic.Bool
+		s := (&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+			if !replaced.Load() {
+				<-t.Context().Done()
+			}
+			return oneRowOf(int64(7))
+		}}).newStore(t, Postgres, Config{})
+		s.db.SetMaxOpenConns(20)
+		renewTogether(t, s, 10)
+		renewTogether(t, s, 1)
+		replaced.Store(true)
+		if renewTogether(t, s, 1) > 0 {
+			t.Error("the row is still held back 5 s after the failover")
 		}
 	})
 }
