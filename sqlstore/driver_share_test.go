@@ -12,6 +12,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+func countShares(s *Store) int {
+	s.shares.mu.Lock()
+	defer s.shares.mu.Unlock()
+	return len(s.shares.rows)
+}
+
 // The driver cannot cancel the writes of a locked row, as when a load balancer sends cancel requests to another server.
 func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
 	const locked = 50 * time.Second
@@ -39,7 +45,7 @@ func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
 			}
 			retries.Wait()
 			time.Sleep(2 * locked)
-			if left := len(s.shares.rows); left > 0 {
+			if left := countShares(s); left > 0 {
 				t.Errorf("%d rows are still recorded", left)
 			}
 		})
@@ -62,7 +68,7 @@ func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
 			}
 			calls.Wait()
 		}
-		if len(s.shares.rows) > 0 {
+		if countShares(s) > 0 {
 			t.Error("the row is still limited after a success")
 		}
 	})
