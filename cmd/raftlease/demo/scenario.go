@@ -10,7 +10,8 @@ import (
 	"github.com/raftlease/raftlease/client"
 )
 
-// eventPause is how long the job runs between two events, so that a viewer can follow them.
+// eventPause is how long the job runs between two events, so that a viewer can follow them. Each scenario begins with
+// one, so none ends with one.
 const eventPause = 1200 * time.Millisecond
 
 // startAll starts the three nodes and the SQL workers, and waits until a node holds the lease.
@@ -73,7 +74,7 @@ func (d *director) runCrash(ctx context.Context) error {
 	}
 	ledger.nextTokenAfterRestart = restarted.state.NextToken
 	d.narrator.announce("back", before.node, 0, "caught up; the next token is %d", ledger.nextTokenAfterRestart)
-	return d.runFor(ctx, eventPause)
+	return nil
 }
 
 // runFreeze freezes the holder for longer than the TTL, both on the cluster and on the SQL table.
@@ -114,7 +115,7 @@ func (d *director) runFreeze(ctx context.Context) error {
 	}
 	d.narrator.announce("same", onTable.node, onTable.token, "a freeze affects both stores alike: only the fencing token stops a stale write")
 	d.sqlGroup.printEvents = false
-	return d.runFor(ctx, eventPause)
+	return nil
 }
 
 // runPartition isolates the leader from the network while it holds the lease.
@@ -145,7 +146,7 @@ func (d *director) runPartition(ctx context.Context) error {
 		return err
 	}
 	d.narrator.announce("back", before.node, 0, "rejoined the cluster; the leader is node %s", isolated.state.Leader)
-	return d.runFor(ctx, eventPause)
+	return nil
 }
 
 // prepareScenario makes the holder's node the leader if holderLeads is set, and a follower otherwise. It then waits for
