@@ -59,6 +59,7 @@ type outage struct {
 	lastProbe time.Time // when the latest probe began, urgent or not
 	probes    int       // those that have not ended, except for urgent ones
 	others    int       // the abandoned calls that were no probes
+	connected bool      // an abandoned probe has left a new connection in the pool for the next one
 }
 
 // untilNextProbe returns the time until o allows a further probe.
@@ -85,6 +86,7 @@ type ticket struct {
 	ready     chan struct{} // closed when the ticket is issued
 	probes    *outage       // nil unless the session is a probe
 	urgent    bool          // see withUrgency
+	reconnect bool          // the idle connections may be silent, so the session needs a new one
 	abandoned bool
 }
 
@@ -148,6 +150,16 @@ func (g *driverGate) probesCurrentOutage(t *ticket) bool {
 	return t.probes != nil && t.probes == g.outage
 }
 
+// noteLateConnect records that the session of t got its connection only after it was abandoned. If t is a probe, the connection is
+// new, and the next probe uses it. Otherwise callers whose deadline is shorter than a connect would never end the outage.
+func (g *driverGate) noteLateConnect(t *ticket) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if t.reconnect {
+		t.probes.connected = true
+	}
+}
+
 // leave returns t after its connection has returned to the pool. inTime reports that the session has ended before its context.
 func (g *driverGate) leave(t *ticket, inTime bool) {
 	g.update(func() {
@@ -202,6 +214,7 @@ func (g *driverGate) update(change func()) {
 		t := g.queue[next]
 		if g.outage != nil {
 			t.probes, g.outage.lastProbe = g.outage, time.Now()
+			t.reconnect, g.outage.connected = !g.outage.connected, false
 			if !t.urgent {
 				g.outage.probes++
 			}
@@ -210,6 +223,13 @@ func (g *driverGate) update(change func()) {
 		close(t.ready)
 		g.queue = slices.Delete(g.queue, next, next+1)
 	}
+}
+
+// othersNeedThePool reports whether a full pool would cost a lease or block the service's own queries.
+func (g *driverGate) othersNeedThePool() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.shared || time.Now().Before(g.heldUntil)
 }
 
 // leavesLastConnection reports whether a probe that is not urgent must leave the last connection of the pool to the service,

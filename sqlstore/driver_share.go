@@ -37,6 +37,15 @@ func (r *rowShare) trialPause(poolSize int) time.Duration {
 	return min(max(time.Since(r.firstTrial), minTrialPause), maxRowDelay)
 }
 
+// untilNextTrial returns the time after which a trial should be considered again, or at most 0 if it may begin. Once a trial
+// hangs, a lock is the likely cause. Further ones would fill any pool in the end, so they leave its last free connection to others.
+func (s *Store) untilNextTrial(r *rowShare, freeConnections int) time.Duration {
+	if r.nextTrial.After(r.firstTrial) && freeConnections <= 1 && s.gate.othersNeedThePool() {
+		return minTrialPause
+	}
+	return time.Until(r.nextTrial)
+}
+
 // awaitShare returns when the write of c may start. Renewals of live grants do not wait. The caller must call leaveShare.
 func (s *Store) awaitShare(ctx context.Context, c *connection) error {
 	if c.row == "" || s.dialect.embedded {
@@ -59,8 +68,9 @@ func (s *Store) tryShare(c *connection, urgent bool) (time.Duration, <-chan stru
 	defer s.shares.mu.Unlock()
 	share := s.shares.rows[c.row]
 	if share != nil && !share.firstTrial.IsZero() && !urgent {
-		if size := s.db.Stats().MaxOpenConnections; size > 0 && 2*share.writes >= size {
-			if delay := time.Until(share.nextTrial); delay > 0 {
+		pool := s.db.Stats()
+		if size := pool.MaxOpenConnections; size > 0 && 2*share.writes >= size {
+			if delay := s.untilNextTrial(share, size-pool.InUse); delay > 0 {
 				if share.changed == nil {
 					share.changed = make(chan struct{})
 				}

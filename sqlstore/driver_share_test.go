@@ -20,7 +20,7 @@ func countShares(s *Store) int {
 
 // The driver cannot cancel the writes of a locked row, as when a load balancer sends cancel requests to another server.
 func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
-	const locked = 50 * time.Second
+	const locked = 10 * time.Minute
 	for _, callers := range []int{1, 4, 7} {
 		synctest.Test(t, func(t *testing.T) {
 			s := slowCancelStore(t, Postgres, 10, locked)
@@ -52,6 +52,22 @@ func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
 	}
 }
 
+// The service has a connection, such as that of the locking transaction, and needs another. No lease is held.
+func TestRowShares_TrialsLeaveTheServiceAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := slowCancelStore(t, Postgres, 10, time.Hour)
+		defer occupyConnections(t, s.db, 1)()
+		for range 600 {
+			_ = renewWithin(s, "locked", time.Second)
+			_ = renewWithin(s, "free", time.Second) // ends the outage, in which driverGate would leave a connection
+		}
+		if inUse := s.db.Stats().InUse; inUse != 9 {
+			t.Errorf("%d connections are in use, want 9", inUse)
+		}
+		time.Sleep(2 * time.Hour)
+	})
+}
+
 // More than half of the pool hangs on one row. The trial must not take an idle connection, which is silent too.
 func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -74,24 +90,28 @@ func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
 	})
 }
 
-// The first trial hangs too, on a primary that is replaced afterwards.
-func TestRowShares_ATrialIsRepeatedSoonWhileThePoolHasRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var replaced atomic.Bool
-		s := (&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
-			if !replaced.Load() {
-				<-t.Context().Done()
+// The first trial hangs too, on a primary that is replaced afterwards. The next follows soon if the pool has room. It may take
+// the last connection, because no lease is held and the pool is not shared.
+func TestRowShares_ATrialIsRepeated(t *testing.T) {
+	for size, limit := range map[int]time.Duration{20: 0, 4: maxRowDelay} {
+		synctest.Test(t, func(t *testing.T) {
+			var replaced atomic.Bool
+			s := (&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+				if !replaced.Load() {
+					<-t.Context().Done()
+				}
+				return oneRowOf(int64(7))
+			}}).newStore(t, Postgres, Config{})
+			s.db.SetMaxOpenConns(size)
+			renewTogether(t, s, size/2)
+			renewTogether(t, s, 1)
+			replaced.Store(true)
+			time.Sleep(limit)
+			if renewTogether(t, s, 1) > 0 {
+				t.Errorf("in a pool of %d, the row is still held back %v after the failover", size, limit+5*time.Second)
 			}
-			return oneRowOf(int64(7))
-		}}).newStore(t, Postgres, Config{})
-		s.db.SetMaxOpenConns(20)
-		renewTogether(t, s, 10)
-		renewTogether(t, s, 1)
-		replaced.Store(true)
-		if renewTogether(t, s, 1) > 0 {
-			t.Error("the row is still held back 5 s after the failover")
-		}
-	})
+		})
+	}
 }
 
 // Trials that hang in a connect say nothing about the row.
