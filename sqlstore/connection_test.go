@@ -5,9 +5,12 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/raftlease/raftlease/lease"
 )
 
 // distantDB is a database to which a connect takes 400 ms.
@@ -65,4 +68,33 @@ func TestConnection_ALateConnectEndsAFailover(t *testing.T) {
 			time.Sleep(time.Second)
 		})
 	}
+}
+
+// A pooler accepts connections, but has no server. Each call that used a late connection would hang on it.
+func TestConnection_ALateConnectIsNotUsedWhileALeaseIsHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mute atomic.Bool
+		pool := sql.OpenDB(distantDB{&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+			if mute.Load() {
+				<-t.Context().Done()
+			}
+			return oneRowOf(int64(7))
+		}}})
+		defer pool.Close()
+		pool.SetMaxOpenConns(2)
+		s, _ := Open(pool, Postgres)
+		live, err := s.Renew(bg, lease.NewAnchor().Grant("held", "a", 7, time.Hour, 0), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mute.Store(true)
+		_ = renewWithin(s, "first", time.Second)
+		for range 20 {
+			_ = renewWithin(s, "other", 200*time.Millisecond)
+		}
+		mute.Store(false)
+		if _, err := s.Renew(bg, live, time.Hour); err != nil {
+			t.Error(err)
+		}
+	})
 }

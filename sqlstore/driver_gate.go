@@ -75,11 +75,14 @@ func (o *outage) untilNextProbe() time.Duration {
 // A pool that replaces hanging connections or has no limit has room for both.
 func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
 	delay := g.outage.untilNextProbe()
-	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && time.Now().Before(g.heldUntil) {
+	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && g.holdsLease() {
 		return max(delay, time.Until(g.outage.lastProbe.Add(holderProbePause)))
 	}
 	return delay
 }
+
+// holdsLease reports whether a grant that was to be renewed is still live. g.mu must be held.
+func (g *driverGate) holdsLease() bool { return time.Now().Before(g.heldUntil) }
 
 // ticket is the right to use one connection.
 type ticket struct {
@@ -152,6 +155,9 @@ func (g *driverGate) probesCurrentOutage(t *ticket) bool {
 
 // noteLateConnect records that the session of t got its connection only after it was abandoned. If t is a probe, the connection is
 // new, and the next probe uses it. Otherwise callers whose deadline is shorter than a connect would never end the outage.
+//
+// While a lease is held, its renewal ends the outage instead. The late connection may lead to a pooler without a server, and a
+// call that hung on it would take a connection from the renewals.
 func (g *driverGate) noteLateConnect(t *ticket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -214,7 +220,8 @@ func (g *driverGate) update(change func()) {
 		t := g.queue[next]
 		if g.outage != nil {
 			t.probes, g.outage.lastProbe = g.outage, time.Now()
-			t.reconnect, g.outage.connected = !g.outage.connected, false
+			t.reconnect = !g.outage.connected || g.holdsLease()
+			g.outage.connected = false
 			if !t.urgent {
 				g.outage.probes++
 			}
@@ -229,7 +236,7 @@ func (g *driverGate) update(change func()) {
 func (g *driverGate) othersNeedThePool() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.shared || time.Now().Before(g.heldUntil)
+	return g.shared || g.holdsLease()
 }
 
 // leavesLastConnection reports whether a probe that is not urgent must leave the last connection of the pool to the service,
