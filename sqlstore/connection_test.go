@@ -71,30 +71,36 @@ func TestConnection_ALateConnectEndsAFailover(t *testing.T) {
 }
 
 // A pooler accepts connections, but has no server. Each call that used a late connection would hang on it.
-func TestConnection_ALateConnectIsNotUsedWhileALeaseIsHeld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var mute atomic.Bool
-		pool := sql.OpenDB(distantDB{&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
-			if mute.Load() {
-				<-t.Context().Done()
+func TestConnection_ALateConnectTakesNoConnectionFromRenewals(t *testing.T) {
+	for _, c := range []struct {
+		size, wantHanging int
+		renewed           bool
+	}{{10, 1, true}, {4, 1, false}, {7, 2, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			var mute atomic.Bool
+			pool := sql.OpenDB(distantDB{&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+				if mute.Load() {
+					<-t.Context().Done()
+				}
+				return oneRowOf(int64(7))
+			}}})
+			defer pool.Close()
+			pool.SetMaxOpenConns(c.size)
+			s, _ := Open(pool, Postgres)
+			if c.renewed {
+				if _, err := s.Renew(bg, lease.NewAnchor().Grant("held", "a", 7, time.Hour, 0), time.Hour); err != nil {
+					t.Fatal(err)
+				}
 			}
-			return oneRowOf(int64(7))
-		}}})
-		defer pool.Close()
-		pool.SetMaxOpenConns(2)
-		s, _ := Open(pool, Postgres)
-		live, err := s.Renew(bg, lease.NewAnchor().Grant("held", "a", 7, time.Hour, 0), time.Hour)
-		if err != nil {
-			t.Fatal(err)
-		}
-		mute.Store(true)
-		_ = renewWithin(s, "first", time.Second)
-		for range 20 {
-			_ = renewWithin(s, "other", 200*time.Millisecond)
-		}
-		mute.Store(false)
-		if _, err := s.Renew(bg, live, time.Hour); err != nil {
-			t.Error(err)
-		}
-	})
+			mute.Store(true)
+			_ = renewWithin(s, "first", time.Second)
+			for range 100 {
+				_ = renewWithin(s, "other", 200*time.Millisecond)
+			}
+			time.Sleep(time.Second)
+			if hanging := pool.Stats().InUse; hanging != c.wantHanging {
+				t.Errorf("%+v: %d connections hang", c, hanging)
+			}
+		})
+	}
 }

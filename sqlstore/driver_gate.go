@@ -29,6 +29,9 @@ const (
 	// driverGate.untilNextProbe. It is the time between two renewals at the default TTL.
 	holderProbePause = 5 * time.Second
 
+	// spareConnections is enough for all attempts to renew one lease, each of which can hang for a fifth of the TTL.
+	spareConnections = 5
+
 	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
 	// limit can reach it.
 	maxAbandoned = 1000
@@ -154,16 +157,20 @@ func (g *driverGate) probesCurrentOutage(t *ticket) bool {
 }
 
 // noteLateConnect records that the session of t got its connection only after it was abandoned. If t is a probe, the connection is
-// new, and the next probe uses it. Otherwise callers whose deadline is shorter than a connect would never end the outage.
-//
-// While a lease is held, its renewal ends the outage instead. The late connection may lead to a pooler without a server, and a
-// call that hung on it would take a connection from the renewals.
+// new, and the next probe may use it. Otherwise callers whose deadline is shorter than a connect would never end the outage.
 func (g *driverGate) noteLateConnect(t *ticket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if t.reconnect {
 		t.probes.connected = true
 	}
+}
+
+// mayUseLateConnection reports whether the next probe may use the connection of an earlier one. That may lead to a pooler without a
+// server, and a call that hung on it would take a connection from the renewals. So a lease that is being renewed ends the outage
+// itself, and spareConnections remain for one whose first renewal is still to come.
+func (g *driverGate) mayUseLateConnection(poolSize int) bool {
+	return g.outage.connected && !g.holdsLease() && (poolSize == 0 || poolSize-g.issued > spareConnections)
 }
 
 // leave returns t after its connection has returned to the pool. inTime reports that the session has ended before its context.
@@ -220,7 +227,7 @@ func (g *driverGate) update(change func()) {
 		t := g.queue[next]
 		if g.outage != nil {
 			t.probes, g.outage.lastProbe = g.outage, time.Now()
-			t.reconnect = !g.outage.connected || g.holdsLease()
+			t.reconnect = !g.mayUseLateConnection(size)
 			g.outage.connected = false
 			if !t.urgent {
 				g.outage.probes++
