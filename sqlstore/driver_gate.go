@@ -29,9 +29,6 @@ const (
 	// driverGate.untilNextProbe. It is the time between two renewals at the default TTL.
 	holderProbePause = 5 * time.Second
 
-	// spareConnections is enough for all attempts to renew one lease, each of which can hang for a fifth of the TTL.
-	spareConnections = 5
-
 	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
 	// limit can reach it.
 	maxAbandoned = 1000
@@ -62,7 +59,6 @@ type outage struct {
 	lastProbe time.Time // when the latest probe began, urgent or not
 	probes    int       // those that have not ended, except for urgent ones
 	others    int       // the abandoned calls that were no probes
-	connected bool      // an abandoned probe has left a new connection in the pool for the next one
 }
 
 // untilNextProbe returns the time until o allows a further probe.
@@ -78,21 +74,17 @@ func (o *outage) untilNextProbe() time.Duration {
 // A pool that replaces hanging connections or has no limit has room for both.
 func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
 	delay := g.outage.untilNextProbe()
-	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && g.holdsLease() {
+	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && time.Now().Before(g.heldUntil) {
 		return max(delay, time.Until(g.outage.lastProbe.Add(holderProbePause)))
 	}
 	return delay
 }
-
-// holdsLease reports whether a grant that was to be renewed is still live. g.mu must be held.
-func (g *driverGate) holdsLease() bool { return time.Now().Before(g.heldUntil) }
 
 // ticket is the right to use one connection.
 type ticket struct {
 	ready     chan struct{} // closed when the ticket is issued
 	probes    *outage       // nil unless the session is a probe
 	urgent    bool          // see withUrgency
-	reconnect bool          // the idle connections may be silent, so the session needs a new one
 	abandoned bool
 }
 
@@ -156,23 +148,6 @@ func (g *driverGate) probesCurrentOutage(t *ticket) bool {
 	return t.probes != nil && t.probes == g.outage
 }
 
-// noteLateConnect records that the session of t got its connection only after it was abandoned. If t is a probe, the connection is
-// new, and the next probe may use it. Otherwise callers whose deadline is shorter than a connect would never end the outage.
-func (g *driverGate) noteLateConnect(t *ticket) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if t.reconnect {
-		t.probes.connected = true
-	}
-}
-
-// mayUseLateConnection reports whether the next probe may use the connection of an earlier one. That may lead to a pooler without a
-// server, and a call that hung on it would take a connection from the renewals. So a lease that is being renewed ends the outage
-// itself, and spareConnections remain for one whose first renewal is still to come.
-func (g *driverGate) mayUseLateConnection(poolSize int) bool {
-	return g.outage.connected && !g.holdsLease() && (poolSize == 0 || poolSize-g.issued > spareConnections)
-}
-
 // leave returns t after its connection has returned to the pool. inTime reports that the session has ended before its context.
 func (g *driverGate) leave(t *ticket, inTime bool) {
 	g.update(func() {
@@ -227,8 +202,6 @@ func (g *driverGate) update(change func()) {
 		t := g.queue[next]
 		if g.outage != nil {
 			t.probes, g.outage.lastProbe = g.outage, time.Now()
-			t.reconnect = !g.mayUseLateConnection(size)
-			g.outage.connected = false
 			if !t.urgent {
 				g.outage.probes++
 			}
@@ -243,7 +216,7 @@ func (g *driverGate) update(change func()) {
 func (g *driverGate) othersNeedThePool() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.shared || g.holdsLease()
+	return g.shared || time.Now().Before(g.heldUntil)
 }
 
 // leavesLastConnection reports whether a probe that is not urgent must leave the last connection of the pool to the service,
