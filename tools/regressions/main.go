@@ -5,12 +5,11 @@
 //   - waiting: the requests served and each replica's longest wait, on a lock or permits (package test/cluster/waiting).
 //
 // Each call draws fresh scenarios, so that the code cannot be tuned to a fixed set. The command needs the git history.
-// The third command replays one scenario, and the last one fails:
+// The last command replays one scenario:
 //
 //	go -C tools run ./regressions
 //	go -C tools run ./regressions -only waiting
 //	go -C tools run ./regressions -only waiting -seed 51 -runs 1 -v
-//	go -C tools run ./regressions -only waiting -seed 26 -runs 1 -candidate f4c923de -release 78220772
 package main
 
 import (
@@ -33,7 +32,7 @@ var (
 	firstSeed       = flag.Uint64("seed", 0, "seed of the first scenario; 0 draws one at random")
 	scenarios       = flag.Int("runs", 0, fmt.Sprintf("number of scenarios; 0 means %d for failover and %d for waiting", failover.scenarios, waiting.scenarios))
 	candidateCommit = flag.String("candidate", "", "commit to judge instead of the working tree")
-	releaseCommit   = flag.String("release", "f4c923de", "commit to compare with")
+	releaseCommit   = flag.String("release", "3e7f426b", "commit to compare with")
 	parallel        = flag.Int("parallel", runtime.GOMAXPROCS(0), "number of scenarios that run at a time")
 	verbose         = flag.Bool("v", false, "print each scenario with its first results")
 )
