@@ -19,59 +19,61 @@ import (
 
 const readmePath = repoRoot + "/README.md"
 
-// readmeService is the service into which a reader pastes the README's first block.
-const readmeService = `package main
-
-import (
-	"context"
-	"fmt"
-	"log"
-	"os"
-	"os/signal"
-	"syscall"
-
-	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/jobs"
-)
-
-func main() {
-	if err := serve(context.Background()); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func pollOrders(ctx context.Context, token uint64) error {
-	fmt.Println("polling with token", token)
-	<-ctx.Done()
-	return ctx.Err()
-}
-
-func serve(ctx context.Context) error {
-BLOCK}
-`
+// readmeProgramBlocks is the number of Go blocks at the start of the README that together are one program.
+const readmeProgramBlocks = 2
 
 var (
 	laptopSettings     = regexp.MustCompile("On a laptop, use `([^`]+)`")
 	productionSettings = regexp.MustCompile(`(?s)Dir: .*Founders\([^)]*\)`)
+	moduleCommand      = regexp.MustCompile(`(?m)^    go mod .*`)
 )
 
-// The README's first block builds as it is. With the README's settings for a laptop, it polls again after a lost lease,
+// readReadme returns the README, and the two parts of its program.
+func readReadme(t *testing.T) (page, imports, program string) {
+	t.Helper()
+	text, err := os.ReadFile(readmePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := goBlock.FindAllStringSubmatch(string(text), readmeProgramBlocks)
+	return string(text), blocks[0][1], blocks[1][1]
+}
+
+// A service that follows the README in its order has all packages in its own directory, which is all that Docker sees.
+func TestReadme_ServiceNeedsNoClone(t *testing.T) {
+	if testing.Short() || runtime.GOOS == "windows" {
+		t.Skip("slow: copies the dependencies, and needs a shell")
+	}
+	t.Parallel()
+	page, imports, _ := readReadme(t)
+	root, err := filepath.Abs(repoRoot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := `ln -s "$CLONE" raftlease; mkdir service; cd service; go mod init service; echo "$IMPORTS" >main.go` + "\n" +
+		strings.Join(moduleCommand.FindAllString(page, -1), "\n") + "\n" +
+		"rm ../raftlease; GOPROXY=off go list -deps . >/dev/null"
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "GOWORK=off", "CLONE="+root, "IMPORTS="+imports)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+}
+
+// The README's program builds as it is. With the README's settings for a laptop, it polls again after a lost lease,
 // and exits with 0 on SIGTERM.
 func TestReadme_ProgramSurvivesALostLease(t *testing.T) {
 	if testing.Short() || runtime.GOOS == "windows" {
 		t.Skip("slow: builds a program, and sends it signals")
 	}
 	t.Parallel()
-	page, err := os.ReadFile(readmePath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	source := strings.Replace(readmeService, "BLOCK", goBlock.FindStringSubmatch(string(page))[1], 1)
+	page, imports, program := readReadme(t)
+	source := imports + program
 	s := newServiceFrom(t, source)
 	s.runGo("build", "-o", os.DevNull, ".")
 
 	addr := loopback.Addr(t)
-	settings := strings.Replace(laptopSettings.FindStringSubmatch(string(page))[1], "127.0.0.1:7400", addr, 1)
+	settings := strings.Replace(laptopSettings.FindStringSubmatch(page)[1], "127.0.0.1:7400", addr, 1)
 	if err := os.WriteFile(filepath.Join(s.dir, "main.go"), []byte(productionSettings.ReplaceAllLiteralString(source, settings)), 0o600); err != nil {
 		t.Fatal(err)
 	}
