@@ -54,7 +54,8 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 }
 
 func testFencing(t *testing.T, store raftlease.LeaseStore) {
-	gate := fence.NewGate(fence.NewMemory())
+	gate, err := openGate(t.TempDir())
+	check(t, err)
 	var written []uint64
 	write := func(ctx context.Context, token uint64) error {
 		return writeFenced(ctx, gate, lease.Grant{Name: "poller", Token: token}, func(context.Context) error {

@@ -37,6 +37,9 @@ func testLockPerKey(t *testing.T, store lease.CommonStore) {
 		t.Errorf("got status %d, want 200", status)
 	}
 	check(t, payOrder(t.Context(), store, "1", payAtOnce))
+	if status := post(store, "1%20", payAtOnce); status != http.StatusBadRequest {
+		t.Errorf("an ID with a trailing space: got status %d, want 400", status)
+	}
 }
 
 func TestHandler_ReportsABusyOrder(t *testing.T) {
