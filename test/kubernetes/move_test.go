@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/test/servers"
 )
 
-// TestJobs_MoveFromSQL moves a Deployment from PostgreSQL to Raft, by the steps of docs/operations/backup.md and
+// TestJobs_MoveFromSQL moves a Deployment from PostgreSQL to Raft, by the steps of docs/operations/moving-stores.md and
 // docs/operations/kubernetes.md. The service is test/external/move, whose jobs fail if its fence rejects a token.
 func TestJobs_MoveFromSQL(t *testing.T) {
 	if !*jobsEnabled {

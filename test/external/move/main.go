@@ -1,5 +1,5 @@
 // Move is a service that runs the same jobs on the SQL store or on an embedded Raft cluster. Its tests move it from one
-// store to the other, by the procedure in docs/operations/backup.md. The Kubernetes lab runs it too, so it has the probes
+// store to the other, by the procedure in docs/operations/moving-stores.md. The Kubernetes lab runs it too, so it has the probes
 // and the log lines of examples/orders.
 //
 // All work goes into the table "work" of a PostgreSQL database, behind a fence.
