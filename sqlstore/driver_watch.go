@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"time"
+
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
 )
 
 // Some drivers ignore their context. On a silent connection lib/pq returns only when TCP gives up, go-mssqldb does the same
 // before the login, and go-sqlite3 sits out its busy timeout. The store therefore calls a driver in another goroutine, and
 // abandons a call that outlasts its context. Such a call may still be executed, so its error is of classUnknown.
-
-// driverGrace is how long a driver has to report its own error after its context has ended.
-const driverGrace = 50 * time.Millisecond
 
 // punctualDrivers are the packages of the drivers that keep their deadlines. The store calls them directly, which is faster.
 var punctualDrivers = []string{"github.com/jackc/pgx/v5/stdlib", "github.com/go-sql-driver/mysql", "modernc.org/sqlite"}
@@ -49,7 +47,7 @@ func awaitDriver[T any](ctx context.Context, w *driverWatch, call func() (T, err
 			defer close(returned)
 			result, err = call()
 		}()
-		if returnsInTime(ctx, returned) {
+		if sqlpool.ReturnsInTime(ctx, returned) {
 			return result, err
 		}
 		w.abandoned = returned
@@ -61,20 +59,6 @@ func awaitDriver[T any](ctx context.Context, w *driverWatch, call func() (T, err
 func (w *driverWatch) await(ctx context.Context, call func() error) error {
 	_, err := awaitDriver(ctx, w, func() (struct{}, error) { return struct{}{}, call() })
 	return err
-}
-
-func returnsInTime(ctx context.Context, returned <-chan struct{}) bool {
-	select {
-	case <-returned:
-		return true
-	case <-ctx.Done():
-	}
-	select {
-	case <-returned:
-		return true
-	case <-time.After(driverGrace):
-		return false
-	}
 }
 
 // cloneData returns args with a copy of each byte slice, for a statement that may be sent after its call has returned.
