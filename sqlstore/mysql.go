@@ -137,6 +137,8 @@ func classifyMySQL(err error) errorClass {
 		return classReadOnly
 	case 1114, 1364, 1366, 1442, 1449: // table full, no default value, invalid value, two trigger errors
 		return classNotExecuted
+	case 1175: // sql_safe_updates
+		return classNotExecuted
 	case 1347, 1359, 1419: // CREATE TRIGGER on a view, with a name that is taken, or without the privilege for the binary log
 		return classNotExecuted
 	}

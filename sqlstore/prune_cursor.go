@@ -42,13 +42,13 @@ func (p *prunePass) saveCursor(ctx context.Context, now int64) error {
 			p.saved = written
 			return err
 		}
-		if !p.insists {
-			return errPassTaken
-		}
 		delay.wait(ctx)
 		other, _, err := p.store.readPruneCursor(ctx)
 		if err != nil {
 			return err
+		}
+		if !p.insists && other.token != p.cursor.token {
+			return errPassTaken
 		}
 		p.cursor.exists, p.cursor.token = other.exists, other.token
 	}

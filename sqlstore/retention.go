@@ -22,6 +22,15 @@ const (
 
 	// passTakeover is how long a cursor must stand still before another store continues its pass.
 	passTakeover = 5 * rowdata.MaxPrunePause
+
+	// lastingFailures is the number of failures in a row at which one is logged, unless the database has rejected the statement.
+	// Their pauses add up to a minute, which is longer than a usual failover.
+	lastingFailures = 7
+)
+
+var (
+	errStepStalled    = errors.New("the pass makes no progress")
+	errNothingDeleted = errors.New("the database accepts the deletion but keeps the rows; check the table's locks, triggers and row-level security policies")
 )
 
 // startPruning starts the goroutine for Config.Retention, if that is set. Close waits for it.
@@ -31,27 +40,34 @@ func (s *Store) startPruning() {
 	}
 }
 
-// keepPruning takes part in the table's passes until ctx ends. It logs a failure only if the database will repeat it, and only
-// once. The calls of the store report all others.
+// keepPruning takes part in the table's passes until ctx ends.
 func (s *Store) keepPruning(ctx context.Context) {
 	interval := min(max(s.config.Retention/4, minPruneInterval), maxPruneInterval)
 	var rest, retry time.Duration // a store that has just started does not wait for the interval
-	warned := false
+	var failures pruneFailures
 	for {
-		pause, err := s.pruneIfDue(ctx, rest)
+		p := s.newPrunePass(s.config.Retention)
+		pause, err := p.runIfDue(ctx, rest)
+		if p.progress.Deleted > 0 {
+			failures.count = 0
+		}
 		switch {
+		case ctx.Err() != nil:
+			return
 		case err == nil && pause == 0:
 			rest, retry, pause = interval, 0, interval
+			if p.progress.Old > 0 && p.progress.Deleted == 0 {
+				failures.record(s, errNothingDeleted)
+			} else {
+				failures = pruneFailures{}
+			}
 		case err == nil:
 		case errors.Is(err, errPassTaken):
 			rest, pause = interval, passTakeover
 		default:
 			retry = min(max(2*retry, time.Second), interval)
 			pause = retry
-			if !warned && ctx.Err() == nil && s.isRejected(err) && !s.isMissingTable(err) && !isSealed(err) {
-				warned = true
-				slog.Warn("cannot delete the old rows of the lease table; leases are not affected", "table", s.config.Table, "error", err)
-			}
+			failures.record(s, err)
 		}
 		if !wait.Sleep(ctx, pause+rand.N(pause/10+1)) {
 			return
@@ -59,10 +75,34 @@ func (s *Store) keepPruning(ctx context.Context) {
 	}
 }
 
-// pruneIfDue continues a pass that another store has left, or makes a new one if the last has ended at least rest ago. Otherwise
+// pruneFailures describes the failures since a store last completed a pass.
+type pruneFailures struct {
+	count                   int // since it last deleted a row
+	logged, loggedRejection bool
+}
+
+// record logs err once if it lasts. A rejection is known to last, and an earlier outage must not hide it. The exceptions are a
+// missing table and a seal, which are normal for a short time at the start of a service and when it moves.
+func (f *pruneFailures) record(s *Store, err error) {
+	f.count++
+	rejected := s.isRejected(err) && !s.isMissingTable(err) && !isSealed(err)
+	if rejected && !f.loggedRejection || f.count >= lastingFailures && !f.logged {
+		f.logged, f.loggedRejection = true, rejected
+		slog.Warn("cannot delete the old rows of the lease table", "table", s.config.Table, "error", err)
+	}
+}
+
+// runIfDue continues a pass that another store has left, or makes a new one if the last has ended at least rest ago. Otherwise
 // it returns how long to wait.
-func (s *Store) pruneIfDue(ctx context.Context, rest time.Duration) (pause time.Duration, err error) {
-	cursor, now, err := s.readPruneCursor(ctx)
+func (p *prunePass) runIfDue(ctx context.Context, rest time.Duration) (pause time.Duration, err error) {
+	// A statement that meets a lock or a deadlock is retried until ctx ends, so each step gets a limit that covers all its statements.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := passTakeover + 10*min(p.store.config.Timeout, time.Hour)
+	stalled := time.AfterFunc(limit, func() { cancel(errStepStalled) })
+	defer stalled.Stop()
+
+	cursor, now, err := p.store.readPruneCursor(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -72,9 +112,8 @@ func (s *Store) pruneIfDue(ctx context.Context, rest time.Duration) (pause time.
 	if cursor.After == "" {
 		cursor.After, cursor.Kept = beforeAllNames, 0
 	}
-	p := s.newPrunePass(s.config.Retention)
 	p.cursor = cursor
-	return 0, p.run(ctx, func(rowdata.Progress) {})
+	return 0, p.run(ctx, func(rowdata.Progress) { stalled.Reset(limit) })
 }
 
 // timeUntilDue returns how long after the database's time now a store may take the next step.

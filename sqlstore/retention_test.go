@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"database/sql/driver"
+	"errors"
 	"log/slog"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -55,4 +57,47 @@ func TestRetention_WarnsOnceAndKeepsTrying(t *testing.T) {
 			t.Errorf("%d attempts in a day, want about one in 15 minutes and one warning: %s", deletions, &log)
 		}
 	})
+}
+
+func TestRetention_LogsEachLastingFailureOnce(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	reset := response{err: errors.New("connection reset")}
+	for _, c := range []struct {
+		statement string // how the failing statements begin
+		response  response
+		lasts     time.Duration
+		cause     string // "" if nothing is to be logged
+	}{
+		{"", reset, 30 * time.Second, ""},
+		{"", response{err: sqlState("42P01")}, 30 * time.Second, ""},
+		{"", response{err: sqlState("42P01")}, time.Hour, "42P01"},
+		{"DELETE", reset, time.Hour, "connection reset"},
+		{"DELETE", response{err: sqlState("55P03")}, time.Hour, "55P03"},
+		{"DELETE", noRows, time.Hour, "keeps the rows"},
+		{"INSERT", noRows, time.Hour, "does not change the row"},
+	} {
+		var log bytes.Buffer
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+		synctest.Test(t, func(t *testing.T) {
+			const period = 70 * time.Minute // the failure ends, and returns after this time
+			began := time.Now()
+			db := &fakeDB{reply: func(ctx context.Context, text string, _ []driver.NamedValue) response {
+				switch {
+				case time.Since(began)%period < c.lasts && strings.HasPrefix(text, c.statement):
+					return respondAfter(time.Second, c.response)(ctx)
+				case strings.Contains(text, "ORDER BY"):
+					return oneRowOf("order/1", int64(1))
+				case strings.Contains(text, "LEFT JOIN"):
+					return noRows
+				}
+				return oneRowOf(int64(1))
+			}}
+			s := db.newStore(t, Postgres, Config{Retention: time.Minute, Timeout: 20 * time.Second})
+			time.Sleep(2 * period)
+			s.Close()
+		})
+		if c.cause == "" && log.Len() > 0 || c.cause != "" && !regexp.MustCompile(`^(.*`+c.cause+`.*\n){2}$`).Match(log.Bytes()) {
+			t.Errorf("%+v, twice: the log is:\n%s", c, &log)
+		}
+	}
 }

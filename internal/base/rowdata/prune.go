@@ -14,7 +14,7 @@ const MaxPrunePause = 2 * time.Second
 
 // Progress counts the rows of one pass over a table.
 type Progress struct {
-	Read    int64 // all rows so far
+	Read    int64 // all rows so far, except for the one in which passes keep their cursor
 	Old     int64 // those that met the conditions for deletion when they were read
 	Deleted int64
 }
@@ -26,7 +26,7 @@ type Pruner interface {
 	Prune(ctx context.Context, age time.Duration, report func(Progress)) (Progress, error)
 
 	// CountOld is like Prune, but writes nothing and does not pause between its steps.
-	CountOld(ctx context.Context, age time.Duration) (Progress, error)
+	CountOld(ctx context.Context, age time.Duration, report func(Progress)) (Progress, error)
 }
 
 // PrunerFor returns the Pruner of store, or nil.
