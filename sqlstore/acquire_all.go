@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
@@ -17,6 +18,10 @@ import (
 func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	if err := lease.CheckAcquireAll(names, owner, ttl, s.config.Limits); err != nil {
 		return nil, err
+	}
+	names, owner = slices.Clone(names), strings.Clone(owner)
+	for i, name := range names {
+		names[i] = strings.Clone(name)
 	}
 	grants, err := (&call{Store: s}).acquireAll(ctx, names, owner, ttl)
 	if held, ok := errors.AsType[*lease.HeldError](err); ok {

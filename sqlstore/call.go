@@ -145,11 +145,12 @@ func (s *Store) runAttempt(ctx context.Context, attempt func(ctx context.Context
 
 // classify classifies an error of the database, the driver or this package.
 func (s *Store) classify(err error) errorClass {
+	if err == nil { // before the variables, which escape to the heap
+		return classNotExecuted
+	}
 	var unsent notSentError
 	var safe interface{ SafeToRetry() bool } // pgx errors implement this; true if nothing was sent
 	switch {
-	case err == nil:
-		return classNotExecuted
 	case errors.Is(err, ErrReadOnly) && !errors.Is(err, errReadBack):
 		return classReadOnly
 	case errors.As(err, &unsent):

@@ -20,7 +20,8 @@ type stallingDB struct {
 	at      string
 	cancel  func() // ends the context of the call
 	resume  chan struct{}
-	written []string // the data of the writes, as the driver read it after the stall
+	args    []driver.NamedValue // of all statements
+	written []string            // the data of the writes, as the driver read it after the stall
 }
 
 func (db *stallingDB) stall(step string) {
@@ -36,6 +37,7 @@ func (db *stallingDB) Connect(context.Context) (driver.Conn, error) {
 }
 
 func (db *stallingDB) respond(_ context.Context, text string, args []driver.NamedValue) response {
+	db.args = append(db.args, args...)
 	if !strings.Contains(text, "UPDATE") {
 		db.stall("read")
 		return freeRow(6)

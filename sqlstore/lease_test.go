@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -146,6 +147,17 @@ func TestStoredDuration(t *testing.T) {
 		}
 		if most := lease.Longer(ttl) + time.Millisecond + MaxClockStep; got > most {
 			t.Errorf("%v is kept for %v, want at most %v", ttl, got, most)
+		}
+	}
+}
+
+func TestStore_AnErrorInAnOutageNamesItsOperationOnce(t *testing.T) {
+	db := &fakeDB{onConnect: func() error { return errors.New("connection refused") }}
+	for _, ctx := range []context.Context{bg, batching} {
+		for operation, call := range callsWithAName(ctx, db.newStore(t, Postgres, Config{})) {
+			if _, err := call("job"); !errors.Is(err, lease.ErrUnavailable) || strings.Count(err.Error(), operation) != 1 {
+				t.Errorf("error %v, want lease.ErrUnavailable with %q once", err, operation)
+			}
 		}
 	}
 }
