@@ -36,9 +36,11 @@
 //
 // # Scope
 //
-// A correct store passes regardless of the machine's speed. The suite polls for expected results,
-// and reports that something happened too early only if no delay can explain the measurement. It
-// uses random lease names, so the store may be shared and need not be empty.
+// The suite polls for expected results, and reports that something happened too early only if no
+// delay can explain the measurement. But each call and each expected result must arrive within
+// [Suite.Patience], while all cases run at once. Raise that limit on a slow or busy machine, where a
+// correct store can exceed it. The suite uses random lease names, so the store may be shared and need
+// not be empty.
 //
 // The suite is a black-box test of a healthy store. Crashes, disk and network failures, and clock
 // steps need separate tests. So does G4 for a store that makes several requests in one call: the
