@@ -1,0 +1,51 @@
+package lease_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+func TestRun_ErrorNamesItsOperationOnce(t *testing.T) {
+	const wait = 2 * time.Second
+	for name, c := range map[string]struct {
+		job               lease.Job
+		names             []string // for RunAll
+		storeSays, prefix string
+	}{
+		"MaxWait":          {lease.Job{Name: "x", MaxWait: wait}, nil, `acquire lease "x"`, `acquire lease "x": waited 2s`},
+		"NoWait":           {lease.Job{Name: "x", NoWait: true}, nil, `acquire lease "x"`, `acquire lease "x"`},
+		"a deadline":       {lease.Job{Name: "x"}, nil, `acquire lease "x"`, `acquire lease "x": context deadline exceeded; last error`},
+		"quotes in a name": {lease.Job{Name: `x": y`, NoWait: true}, nil, `acquire lease "x\": y"`, `acquire lease "x\": y"`},
+		"a permit":         {lease.Job{Name: "x", Slots: 2, MaxWait: wait}, nil, `acquire lease "x/slot/1"`, `acquire lease "x": waited 2s`},
+		"RunAll":           {lease.Job{MaxWait: wait}, []string{"x", "y"}, `acquire leases ["x" "y"]`, `acquire leases ["x" "y"]: waited 2s`},
+		"another wording":  {lease.Job{Name: "x", NoWait: true}, nil, `dial "db"`, `acquire lease "x": dial "db"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+				storeErr := fmt.Errorf("%s: %w", c.storeSays, lease.ErrUnavailable)
+				s.onAcquire = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+					return lease.Grant{}, storeErr
+				}
+				ctx, cancel := context.WithTimeout(bg, 2*wait)
+				defer cancel()
+				var err error
+				if c.names != nil {
+					err = lease.RunAll(ctx, s, c.job, c.names, func(context.Context, []lease.Grant) error { return nil })
+				} else {
+					err = lease.Run(ctx, s, c.job, failIfCalled(t))
+				}
+				if want := c.prefix + ": lease store unavailable"; fmt.Sprint(err) != want {
+					t.Errorf("error %v, want %s", err, want)
+				}
+				if got, want := errors.Is(err, storeErr), ctx.Err() == nil; got != want {
+					t.Errorf("matches the store's error: %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
