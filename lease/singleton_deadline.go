@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,15 @@ func (k *knownGrants) get(key singletonKey) (Grant, bool) {
 	defer k.mu.Unlock()
 	g, ok := k.grants[key]
 	return g, ok
+}
+
+// keyFor returns a key that shares no memory with name and owner, which the caller may reuse after its call. It takes
+// the strings of a known grant, so that a renewal copies nothing.
+func (k *knownGrants) keyFor(name, owner string) singletonKey {
+	if g, _ := k.get(singletonKey{name, owner}); g.Name == name && g.Owner == owner {
+		return singletonKey{g.Name, g.Owner}
+	}
+	return singletonKey{strings.Clone(name), strings.Clone(owner)}
 }
 
 // put remembers g, unless the same grant is known with a later deadline.
