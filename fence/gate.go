@@ -3,11 +3,14 @@ package fence
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 )
 
 // Gate guards a resource by rejecting operations that carry a stale fencing token. It is safe for
 // concurrent use. Create one with [NewGate].
+//
+// A Gate copies each name, so the caller may reuse its memory, as some web frameworks do after a request.
 type Gate struct {
 	marks Marks
 
@@ -36,6 +39,11 @@ func (g *Gate) Check(ctx context.Context, name string, token uint64) error {
 	if err := checkArgs(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)
 	}
+	return g.raiseMark(ctx, strings.Clone(name), token)
+}
+
+// raiseMark is Check for valid arguments. The marks and the error may keep name.
+func (g *Gate) raiseMark(ctx context.Context, name string, token uint64) error {
 	mark, err := g.marks.Raise(ctx, name, token)
 	if err != nil {
 		return fmt.Errorf("raise fencing mark of lease %q to %d: %w", name, token, err)
@@ -59,6 +67,7 @@ func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(conte
 	if err := checkArgs(name, token); err != nil {
 		return fmt.Errorf("check fencing token: %w", err)
 	}
+	name = strings.Clone(name)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	l := g.acquireLane(name)
@@ -68,7 +77,7 @@ func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(conte
 	}
 	defer l.exit(ctx)
 	// Check only after entering, so that no operation with another token can run between the check and act.
-	if err := g.Check(ctx, name, token); err != nil {
+	if err := g.raiseMark(ctx, name, token); err != nil {
 		return err
 	}
 	return act(ctx)

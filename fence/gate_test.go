@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/borrow"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"pgregory.net/rapid"
 )
@@ -318,4 +319,25 @@ func TestGate_ForgetsFinishedOperations(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// mapMarks is a user's own implementation of Marks, which keeps the names that it receives.
+type mapMarks map[string]uint64
+
+func (m mapMarks) Raise(_ context.Context, name string, token uint64) (uint64, error) {
+	m[name] = max(m[name], token)
+	return m[name], nil
+}
+
+// G7: a stale token is rejected although the memory of earlier requests has been reused.
+func TestGate_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	var request borrow.Buffer
+	g := NewGate(mapMarks{})
+	err := errors.Join(g.Check(bg, request.String("x"), 9), g.Do(bg, request.String("y"), 9, func(context.Context) error { return nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Reuse()
+	assertStale(t, g.Check(bg, "x", 5), 5, 9)
+	assertStale(t, g.Check(bg, "y", 5), 5, 9)
 }

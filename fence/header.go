@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/raftlease/raftlease/lease"
 )
@@ -47,5 +48,5 @@ func FromHeader(h http.Header) (name string, token uint64, err error) {
 	if err := f.Err(); err != nil {
 		return "", 0, fmt.Errorf("parse fencing headers: %w", err)
 	}
-	return name, token, nil
+	return strings.Clone(name), token, nil // a web framework may reuse the memory of h
 }

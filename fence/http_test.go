@@ -6,11 +6,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 // startGuardedServer runs a resource that is guarded by the lease "x/ü y".
@@ -212,4 +214,20 @@ func FuzzFromHeader(f *testing.F) {
 			t.Errorf("%q with %d came back as %q with %d, %v", n, tok, n2, tok2, err)
 		}
 	})
+}
+
+// G7: the adaptor of a web framework reuses the memory of the headers after each request.
+func TestHandler_KeepsNoMemoryOfTheRequest(t *testing.T) {
+	var request borrow.Buffer
+	h := Handler(NewGate(NewMemory()), request.String("orders"), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	write := func(token uint64) int {
+		request.Reuse()
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
+		SetHeader(r.Header, lease.Grant{Name: request.String("orders"), Token: token})
+		h.ServeHTTP(w, r)
+		return w.Code
+	}
+	if got, want := []int{write(9), write(5), write(5), write(9)}, []int{200, 412, 412, 200}; !slices.Equal(got, want) {
+		t.Errorf("the tokens 9, 5, 5 and 9 got the statuses %v, want %v", got, want)
+	}
 }

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"strings"
 	"sync"
 )
 
@@ -30,6 +31,8 @@ func NewMemory() *Memory { return &Memory{marks: map[string]uint64{}} }
 func (m *Memory) Raise(_ context.Context, name string, token uint64) (uint64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.marks[name] = max(m.marks[name], token)
+	if token > m.marks[name] {
+		m.marks[strings.Clone(name)] = token // an assignment also replaces an existing key, and the caller may reuse its memory
+	}
 	return m.marks[name], nil
 }

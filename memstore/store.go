@@ -45,7 +45,8 @@ type Store struct {
 	history      history
 }
 
-// record is the state of a name that is held or has data.
+// record is the state of a name that is held or has data. Its name, owner and data are copies, because a caller may
+// reuse its memory, as some web frameworks do after a request.
 type record struct {
 	name      string
 	owner     string // "" when free

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 func TestStore_CloseEndsEveryCall(t *testing.T) {
@@ -103,4 +104,28 @@ func TestStore_LimitsBoundTheTTL(t *testing.T) {
 		}
 	}
 	acquire(t, s, "y", "a", time.Minute)
+}
+
+// G1: a grant excludes others, and stays usable, after the memory of its name and owner has been reused.
+func TestStore_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		var request borrow.Buffer
+		acquire(t, s, "awaited", "former", time.Second)
+		awaited, waitErr := s.AcquireWait(bg, request.String("awaited"), request.String("a"), time.Minute)
+		grants, err := s.AcquireAll(bg, []string{request.String("grouped")}, request.String("a"), time.Minute)
+		if err := errors.Join(waitErr, err); err != nil {
+			t.Fatal(err)
+		}
+		grants = append(grants, awaited, acquire(t, s, request.String("single"), request.String("a"), time.Minute))
+		request.Reuse()
+		for i, name := range []string{"grouped", "awaited", "single"} {
+			_, err := s.Acquire(bg, name, "b", time.Minute)
+			if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Owner != "a" {
+				t.Errorf("acquire %q: %v, want it held by a", name, err)
+			}
+			if _, err := s.Renew(bg, grants[i], time.Minute); err != nil {
+				t.Errorf("renew %q: %v", name, err)
+			}
+		}
+	})
 }

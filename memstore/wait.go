@@ -104,6 +104,6 @@ func (s *Store) grantToNextWaiter(r *record, now time.Duration) {
 // deliverGrant gives w the grant of r. The queue time does not count against the TTL.
 func (w *waiter) deliverGrant(r *record, now time.Duration) {
 	w.granted = true
-	w.grant = w.sentAt.Grant(r.name, w.owner, r.token, w.ttl, now-w.queuedAt)
+	w.grant = w.sentAt.Grant(r.name, r.owner, r.token, w.ttl, now-w.queuedAt)
 	close(w.ready)
 }
