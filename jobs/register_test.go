@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 func noJobs(*jobs.Runner, string) {}
@@ -259,5 +260,27 @@ func TestShards_RunIfTheRunnersWatchIsDenied(t *testing.T) {
 		defer runInBackground(r)()
 		time.Sleep(time.Minute)
 		s.wantStatus("mail", "running {0 0 0 0 0}")
+	})
+}
+
+// A request handler can register jobs, although its framework reuses the memory of its strings afterwards.
+func TestRunner_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		var request borrow.Buffer
+		r := jobs.New(s.store, jobs.Config{Replica: request.String("r0"), URL: request.String("http://r0")})
+		r.Startup(request.String("migrate"), request.String("v7"), workFor(0))
+		s.must(r.SetCron(request.String("report"), request.String("@hourly"), s.recordScheduledTime))
+		s.must(r.SetLoop(request.String("poller"), runUntilCanceled))
+		request.Reuse()
+		defer runInBackground(r)()
+		sleepUntil(90 * time.Minute)
+
+		s.wantEvents("01:00")
+		url, err := jobs.HolderURL(t.Context(), s.store, "poller")
+		s.must(err)
+		got := []string{s.status("poller").Current.Replica, url, s.status("migrate").LastSuccess.Version, s.status("report").Schedule}
+		if want := []string{"r0", "http://r0", "v7", "@hourly"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }

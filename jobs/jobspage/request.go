@@ -9,6 +9,7 @@ import (
 	"mime"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
@@ -35,7 +36,7 @@ type reply struct {
 
 // serveAction executes an action if it comes from the page itself and is authorized.
 func (h *handler) serveAction(w http.ResponseWriter, r *http.Request) {
-	log := h.config.Logger.With("remote", r.RemoteAddr)
+	log := h.config.Logger.With("remote", strings.Clone(r.RemoteAddr))
 	refuse := func(status int, err error) {
 		log.WarnContext(r.Context(), "job action refused", "err", err)
 		jobweb.WriteJSON(w, status, reply{Outcome: outcomeRefused, Message: err.Error()})
@@ -55,6 +56,7 @@ func (h *handler) serveAction(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	user, err := h.config.Authorize(r, a.Verb, a.Job)
+	user = strings.Clone(user) // h.replies keeps it, and a web framework may reuse the memory of r
 	log = log.With("user", user).With(a.logAttrs()...)
 	if err != nil {
 		refuse(http.StatusForbidden, err)
