@@ -35,6 +35,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -51,7 +52,7 @@ const clusterLabel = "raftlease"
 // digit. Cluster itself does no I/O and checks nothing: raftlease.Open fails if the name is invalid or
 // the process does not run in a pod.
 func Cluster(name string) cluster.Cluster {
-	return cluster.Recorded(&registry{name: name, api: apiClient{
+	return cluster.Recorded(&registry{name: strings.Clone(name), api: apiClient{
 		credentialsDir: serviceAccountDir, getenv: os.Getenv, timeout: 15 * time.Second, keepAlive: 30 * time.Second,
 	}})
 }

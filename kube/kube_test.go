@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/kube/internal/apitest"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 type object = apitest.Object
@@ -209,5 +210,14 @@ func TestLocate(t *testing.T) {
 		if got, err := newRegistry(t, s, "a").Locate(backgroundCtx, replicaIn(dataDir)); got != want || err != nil {
 			t.Errorf("got %+v, error %v, want %+v", got, err, want)
 		}
+	}
+}
+
+func TestCluster_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	var request borrow.Buffer
+	c := Cluster(request.String("orders"))
+	request.Reuse()
+	if got := fmt.Sprint(c.Registry()); got != "kube:orders" {
+		t.Errorf("got %q, want kube:orders", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -65,7 +66,7 @@ func (m *Memory) Start(host string) *Place {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := len(m.places)
-	p := &Place{memory: m, host: host, name: fmt.Sprintf("%s/%d", host, n), rand: rand.New(rand.NewPCG(m.seed, uint64(n)))}
+	p := &Place{memory: m, host: strings.Clone(host), name: fmt.Sprintf("%s/%d", host, n), rand: rand.New(rand.NewPCG(m.seed, uint64(n)))}
 	m.places = append(m.places, p)
 	return p
 }
@@ -90,7 +91,7 @@ func (m *Memory) SetRecord(r cluster.Record) {
 func (p *Place) SetLink(l Link) { p.withLock(func() { p.link = l }) }
 
 // Move changes the replica's host. It keeps its volume.
-func (p *Place) Move(host string) { p.withLock(func() { p.host = host }) }
+func (p *Place) Move(host string) { p.withLock(func() { p.host = strings.Clone(host) }) }
 
 // SetLeaving sets the result of [Place.Leaving]: whether the replica is shutting down permanently.
 func (p *Place) SetLeaving(leaving bool) { p.withLock(func() { p.leaving = leaving }) }
@@ -109,7 +110,7 @@ func (p *Place) withLock(f func()) {
 // Find implements [cluster.Registry]. It returns the hosts of all places that have not ended, with the
 // port of self.Address.
 func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
-	_, port, _ := net.SplitHostPort(self.Address)
+	_, port, _ := net.SplitHostPort(strings.Clone(self.Address))
 	return roundTrip(ctx, p, "find replicas", func() (addresses []string, err error) {
 		for _, other := range p.memory.places {
 			if !other.volumeLost {
@@ -146,6 +147,7 @@ func (p *Place) Place(ctx context.Context, _ cluster.Replica) (string, error) {
 // Gone implements [cluster.Registry]. It reports whether [Place.End] was called for place, and returns
 // an error for an unknown place.
 func (p *Place) Gone(ctx context.Context, place string) (bool, error) {
+	place = strings.Clone(place) // a delayed request can arrive after the call has returned
 	return roundTrip(ctx, p, "check place "+place, func() (bool, error) {
 		i := slices.IndexFunc(p.memory.places, func(other *Place) bool { return other.name == place })
 		if i < 0 {
@@ -214,9 +216,13 @@ func (p *Place) send(arrive func()) {
 
 // cloneRecord returns a copy that shares no voters with r.
 func cloneRecord(r cluster.Record) cluster.Record {
+	r.Cluster, r.Origin, r.SavedData = strings.Clone(r.Cluster), strings.Clone(r.Origin), strings.Clone(r.SavedData)
 	r.Voters = slices.Clone(r.Voters)
 	for i, set := range r.Voters {
 		r.Voters[i] = slices.Clone(set)
+		for j, v := range set {
+			r.Voters[i][j] = cluster.Voter{Server: strings.Clone(v.Server), Place: strings.Clone(v.Place)}
+		}
 	}
 	return r
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -54,7 +55,7 @@ func New() *Network {
 
 // Host returns the network as seen from the named host. Hosts need not be declared first. The result
 // can listen only on addresses of the form host:port with that host name.
-func (n *Network) Host(host string) transport.Network { return hostNetwork{n, host} }
+func (n *Network) Host(host string) transport.Network { return hostNetwork{n, strings.Clone(host)} }
 
 // SetLink sets the conditions from one host to another; the opposite direction is not affected. It
 // applies immediately to existing connections. Messages in flight are subject to Cut and MaxMessage, but keep the
@@ -62,7 +63,7 @@ func (n *Network) Host(host string) transport.Network { return hostNetwork{n, ho
 func (n *Network) SetLink(from, to string, l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.links[direction{from, to}] = l
+	n.links[direction{strings.Clone(from), strings.Clone(to)}] = l
 	n.changed.Broadcast()
 	for p := range n.pipes {
 		p.changed.Broadcast()
@@ -142,14 +143,14 @@ func (v hostNetwork) Listen(addr string) (net.Listener, error) {
 	n := v.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	a := address(addr)
+	a := address(strings.Clone(addr))
 	if port == "0" {
 		a = n.allocateAddr(host)
 	}
 	if n.listeners[a] != nil {
 		return nil, fmt.Errorf("listen on %q: %w", addr, syscall.EADDRINUSE)
 	}
-	l := &listener{network: n, host: host, addr: a, changed: sync.NewCond(&n.mu)}
+	l := &listener{network: n, host: v.host, addr: a, changed: sync.NewCond(&n.mu)}
 	n.listeners[a] = l
 	return l, nil
 }
@@ -193,7 +194,7 @@ func (v hostNetwork) Dial(ctx context.Context, addr string) (_ net.Conn, err err
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	outPipe, inPipe := n.newPipe(v.host, host), n.newPipe(host, v.host)
+	outPipe, inPipe := n.newPipe(v.host, l.host), n.newPipe(l.host, v.host)
 	dialed := &conn{network: n, local: n.allocateAddr(v.host), remote: l.addr, in: inPipe, out: outPipe}
 	l.queue = append(l.queue, &conn{network: n, local: l.addr, remote: dialed.local, in: outPipe, out: inPipe})
 	l.changed.Broadcast()

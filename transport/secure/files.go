@@ -26,7 +26,7 @@ import (
 // be rotated without a restart. If a reload fails, it returns the last good configuration together with
 // the error. It is safe for concurrent use.
 func Files(name, cert, key, ca string) func() (*tls.Config, error) {
-	f := &fileLoader{name: name, paths: [3]string{cert, key, ca}}
+	f := &fileLoader{name: strings.Clone(name), paths: [3]string{strings.Clone(cert), strings.Clone(key), strings.Clone(ca)}}
 	return f.config
 }
 

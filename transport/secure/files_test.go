@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 func TestFiles_AcceptsFormattingVariants(t *testing.T) {
@@ -120,5 +122,15 @@ func TestReadPrivate(t *testing.T) {
 		if _, err := ReadPrivate(path); (err == nil) != ok {
 			t.Errorf("mode %v: got %v", mode, err)
 		}
+	}
+}
+
+func TestFiles_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	var request borrow.Buffer
+	missing := filepath.Join(t.TempDir(), "missing.pem")
+	load := Files("", request.String(missing), request.String(missing), request.String(missing))
+	request.Reuse()
+	if _, err := load(); err == nil || !strings.Contains(err.Error(), "missing.pem") {
+		t.Errorf("got the error %v, want one that names the file", err)
 	}
 }
