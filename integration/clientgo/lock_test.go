@@ -15,6 +15,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/borrow"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
@@ -270,4 +271,13 @@ func TestLock_RejectsSlowResponsesAndReleasedTokens(t *testing.T) { // G3, rule 
 			t.Errorf("leads with token %d after %d, %v", l.Grant().Token, first, err)
 		}
 	})
+}
+
+func TestNew_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	var request borrow.Buffer
+	l := New(memstore.New(), request.String("controller"), request.String("a"))
+	request.Reuse()
+	if l.Describe() != "raftlease/controller" || l.Identity() != "a" {
+		t.Errorf("got %s with the identity %s, want raftlease/controller and a", l.Describe(), l.Identity())
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/go-co-op/gocron/v2"
@@ -50,6 +51,7 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create elector: %w", err)
 	}
+	job.Name, job.Owner = strings.Clone(job.Name), strings.Clone(job.Owner)
 	job.RecordFailuresOnly = true // a tenure is not a run of a job
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &Elector{name: job.Name, cancel: cancel, done: make(chan struct{})}

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/borrow"
 	_ "github.com/raftlease/raftlease/test/bubble"
 )
 
@@ -241,3 +242,16 @@ func TestNewElector_RejectsInvalidSettings(t *testing.T) {
 type eventualStore struct{ lease.Store }
 
 func (eventualStore) Guarantee() lease.Guarantee { return lease.Eventual }
+
+func TestElector_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
+		var request borrow.Buffer
+		e := mustNewElector(t, s, lease.Job{Name: request.String("cron"), Owner: request.String("replica")})
+		defer e.Close()
+		request.Reuse()
+		time.Sleep(time.Minute)
+		if r, err := s.Get(bg, "cron"); err != nil || !strings.HasPrefix(r.Owner, "replica") {
+			t.Errorf("the lease has the owner %q and the error %v, want the replica", r.Owner, err)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package gocronlease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 // The classic cause of a double run: the job finishes before the next replica's clock reaches the tick.
@@ -329,4 +331,24 @@ func notCalled(t testing.TB) jobFunc {
 		t.Error("the job started")
 		return nil
 	}
+}
+
+func TestLocker_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	withStoreInVirtualTime(t, func(t *testing.T, s *memstore.Store) {
+		var request borrow.Buffer
+		l := mustNewLocker(t, s, LockerConfig{Job: lease.Job{Name: request.String("cron")}})
+		request.Reuse()
+		lock, err := l.Lock(bg, request.String("report"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Reuse()
+		err = l.Do(bg, "report", func(ctx context.Context, _ lease.Grant) error {
+			_, err := s.Get(ctx, "cron/report")
+			return err
+		})
+		if err := errors.Join(err, lock.Unlock(bg)); err != nil {
+			t.Error(err)
+		}
+	})
 }

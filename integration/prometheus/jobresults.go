@@ -1,6 +1,10 @@
 package prometheus
 
-import "github.com/raftlease/raftlease/jobs"
+import (
+	"strings"
+
+	"github.com/raftlease/raftlease/jobs"
+)
 
 // A job has at least 24 series of timings on each replica, so 5,000 jobs on three replicas would have 360,000.
 const (
@@ -19,9 +23,9 @@ func (j *Jobs) ObserveResult(name, kind string, result jobs.Result, _ error) {
 	if kind != "cron" && kind != "startup" || result.Started.IsZero() {
 		return
 	}
-	name = j.timingLabel(name)
-	if result.Outcome != "crashed" { // the time of a crash is not known
-		j.runDuration.WithLabelValues(name, result.Outcome).Observe(max(result.Ended.Sub(result.Started), 0).Seconds())
+	name = j.timingLabel(strings.Clone(name)) // the series keep their labels, and the caller may reuse its memory
+	if result.Outcome != "crashed" {          // the time of a crash is not known
+		j.runDuration.WithLabelValues(name, strings.Clone(result.Outcome)).Observe(max(result.Ended.Sub(result.Started), 0).Seconds())
 	}
 	if kind == "cron" && result.Attempt == 1 && !result.Manual {
 		j.startDelay.WithLabelValues(name).Observe(max(result.Started.Sub(result.ScheduledAt), 0).Seconds())

@@ -12,7 +12,9 @@ import (
 
 	"github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/borrow"
 )
 
 // storeWithFailedJob returns a store whose job "report" has failed one scheduled time, and reports that run to metrics.
@@ -98,5 +100,22 @@ func TestJobs_BoundsTheSeriesOf5000Jobs(t *testing.T) {
 	first, others := got["raftlease_job_start_delay_seconds tenant/0 count"], got["raftlease_job_start_delay_seconds (other) count"]
 	if histograms != 2*101 || first != 2 || others != 2*4900 {
 		t.Errorf("got %d histograms, %v runs of the first job and %v of the others", histograms, first, others)
+	}
+}
+
+func TestJobs_KeepsNoMemoryOfTheCaller(t *testing.T) {
+	var request borrow.Buffer
+	metrics := prometheus.NewJobs()
+	events := metrics.Events(request.String("poller"))
+	events(lease.HoldEvent{Kind: lease.HoldAcquired, Grant: lease.Grant{Name: request.String("a"), Token: 1}})
+	metrics.ObserveResult(request.String("report"), "cron", jobs.Result{Outcome: request.String("failed"), Started: time.Now()}, nil)
+	request.Reuse()
+	events(lease.HoldEvent{Kind: lease.HoldReleased, Grant: lease.Grant{Name: "a", Token: 1}})
+	events(lease.HoldEvent{Kind: lease.HoldAcquired, Grant: lease.Grant{Name: "a", Token: 2}})
+	got := scrape(t, metrics)
+	for _, key := range []string{"raftlease_job_held poller", "raftlease_job_run_seconds report failed count"} {
+		if got[key] != 1 {
+			t.Errorf("%s is %v, want 1", key, got[key])
+		}
 	}
 }

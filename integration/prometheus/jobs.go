@@ -2,6 +2,7 @@ package prometheus
 
 import (
 	"errors"
+	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -79,6 +80,7 @@ func NewJobs() *Jobs {
 // label "name". Each value creates its own time series, so use one value for all jobs of the same
 // kind. Use [lease.CombineEvents] to add other handlers.
 func (j *Jobs) Events(job string) func(lease.HoldEvent) {
+	job = strings.Clone(job) // the series keep their labels, and the caller may reuse its memory
 	// Counters that alerts use start at 0. A series that first appears with the value 1 has no increase.
 	j.failures.WithLabelValues(job)
 	for _, kind := range []lease.HoldEventKind{lease.HoldInterrupted, lease.HoldSkipped} {
@@ -123,6 +125,7 @@ func (j *Jobs) setHeld(job string, g lease.Grant, begins bool) {
 		return
 	}
 	if begins {
+		grant.lease = strings.Clone(g.Name)
 		j.liveGrants[grant] = true
 		j.heldLeases.WithLabelValues(job).Inc()
 	} else {

@@ -2,6 +2,7 @@ package prometheus
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -39,7 +40,7 @@ var (
 // restarts, and include jobs that no replica runs any more. Every process reports the same values, so
 // aggregate them with max, not sum.
 func NewJobStatus(store jobs.Store, prefix string) prometheus.Collector {
-	return jobStatusCollector{store, prefix}
+	return jobStatusCollector{store, strings.Clone(prefix)}
 }
 
 type jobStatusCollector struct {
