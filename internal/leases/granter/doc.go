@@ -21,7 +21,8 @@
 //   - Requests: request.go defines them, and call.go tracks one until it has a result.
 //   - Operations: acquire.go, acquire_all.go (AcquireAll), renew.go, write.go, read.go, handover.go
 //     and abandon.go have one method per verb, which is called with the granter's lock held.
-//   - State per name: lease_state.go has the deadline, and queue.go the wait queue. expire.go ends grants.
+//   - State per name: lease_state.go has the deadline, and queue.go the wait queue. overload.go chooses
+//     the next waiter, and expire.go ends grants.
 //   - Making a result safe to return: quorum_check.go batches quorum checks, and proposer.go batches
 //     commands into log entries.
 //   - Limits and reporting: quota.go, metrics.go and leader_view.go (for the status page).

@@ -48,7 +48,7 @@ func Draw(seed uint64) Scenario {
 	s := Scenario{
 		seed:      seed,
 		store:     pick(rng, embedded, embedded, clients, polledSQL, polledSQL, listeningSQL),
-		delay:     time.Duration(between(100, 1000)) * time.Microsecond,
+		delay:     time.Duration(between(100, 20_000)) * time.Microsecond,
 		permits:   pick(rng, 0, 0, 2, 5, 5),
 		spread:    pick(rng, 0.1, 0.5),
 		isMaxWait: pick(rng, false, true),

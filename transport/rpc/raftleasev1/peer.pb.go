@@ -799,6 +799,7 @@ type Operation struct {
 	Number        uint64                 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
 	Names         []string               `protobuf:"bytes,11,rep,name=names,proto3" json:"names,omitempty"`
 	CallId        uint64                 `protobuf:"fixed64,12,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	Timeout       int64                  `protobuf:"varint,13,opt,name=timeout,proto3" json:"timeout,omitempty"` // nanoseconds after which a waiter gives up; 0 if it has no limit, or the sender reports none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,6 +914,13 @@ func (x *Operation) GetNames() []string {
 func (x *Operation) GetCallId() uint64 {
 	if x != nil {
 		return x.CallId
+	}
+	return 0
+}
+
+func (x *Operation) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
 	}
 	return 0
 }
@@ -1472,7 +1480,7 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\apicture\x18\x05 \x01(\v2\x15.raftlease.v1.PictureH\x00R\apicture\x125\n" +
 	"\x06record\x18\x06 \x01(\v2\x1b.raftlease.v1.ClusterRecordH\x00R\x06recordB\x06\n" +
 	"\x04call\"\t\n" +
-	"\aConfirm\"\x8e\x02\n" +
+	"\aConfirm\"\xa8\x02\n" +
 	"\tOperation\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\rR\x04verb\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1486,7 +1494,8 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\x06number\x18\n" +
 	" \x01(\x04R\x06number\x12\x14\n" +
 	"\x05names\x18\v \x03(\tR\x05names\x12\x17\n" +
-	"\acall_id\x18\f \x01(\x06R\x06callId\"\x18\n" +
+	"\acall_id\x18\f \x01(\x06R\x06callId\x12\x18\n" +
+	"\atimeout\x18\r \x01(\x03R\atimeout\"\x18\n" +
 	"\x06Remove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\x05Yield\x12\x12\n" +
