@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -89,6 +90,18 @@ func TestClient_StatusOfOneMemberLogsNoOutage(t *testing.T) {
 		synctest.Wait()
 		if len(log.lines) > 0 {
 			t.Error(<-log.lines)
+		}
+	})
+}
+
+// A service passes on its optional logger.
+func TestClient_LogsAnOutageWithANilSlogLogger(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		c := dial(t, client.Config{Logger: (*slog.Logger)(nil), Dial: t.network.Host("client").Dial}, addrOf("a"))
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		if _, err := c.Acquire(ctx, "x", "owner", time.Minute); !errors.Is(err, lease.ErrUnavailable) {
+			t.Errorf("got %v, want ErrUnavailable", err)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +36,7 @@ const (
 // Lease returns a client of the lease service at addr. Reuse it: when it is busy, it opens multiplexed
 // connections (links), on which acquires, renewals and releases cost less than over HTTP.
 func (o *Cluster) Lease(addr string) raftleasev1connect.LeaseServiceClient {
-	l := &linkClient{cluster: o, addr: addr}
+	l := &linkClient{cluster: o, addr: strings.Clone(addr)}
 	l.LeaseServiceClient = o.clients.lease(addr, connect.UnaryInterceptorFunc(l.countResponses))
 	return l
 }

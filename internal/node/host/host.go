@@ -4,6 +4,7 @@ package host
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
@@ -44,7 +45,7 @@ type Host struct {
 func Machine(dir string) Host {
 	return Host{
 		Network: transport.TCP(),
-		Disk:    raftstore.Directory(dir),
+		Disk:    raftstore.Directory(strings.Clone(dir)),
 		Holder:  clock.System(),
 		Granter: clock.Monotonic(),
 	}
