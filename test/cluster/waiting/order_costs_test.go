@@ -59,6 +59,23 @@ func TestOrderCosts_PoolRecovers(t *testing.T) {
 	}
 }
 
+// Each worker's wait and work add up to its limit, so it unlocks at that limit although nothing has interrupted it.
+func TestOrderCosts_PoolThatUnlocksAtItsLimit(t *testing.T) {
+	withCluster(t, 100*time.Microsecond, 100*time.Microsecond, func(c *distantCluster) {
+		var workers sync.WaitGroup
+		for _, n := range c.nodes {
+			workers.Go(func() {
+				for range 20 {
+					if err := lockAndWork(c.Context(), n, orderJob(300*time.Millisecond), workFor(101*time.Millisecond)); err != nil {
+						c.Error(err)
+					}
+				}
+			})
+		}
+		workers.Wait()
+	})
+}
+
 // Even right after a wasted grant, the first waiter keeps its turn in these cases.
 func TestOrderCosts_AfterAWastedGrant(t *testing.T) {
 	for name, test := range map[string]struct{ first, second, left time.Duration }{
