@@ -21,7 +21,7 @@ import (
 )
 
 func newWhyCommand(c *cli.Invocation) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "why NAME",
 		Short: "Explain why a lease is held or free",
 		Long: `Explains the state of the lease NAME. For a held lease it shows the holder, the
@@ -54,6 +54,8 @@ See also "raftlease jobs show NAME", "raftlease history NAME" and
 			return c.ShowWrapped(v, func(w io.Writer) { fmt.Fprintln(w, answer) })
 		}),
 	}
+	c.SetAdvisers(cmd, cli.AdviseOnView)
+	return cmd
 }
 
 // leaseReport holds the information that "raftlease why" needs to explain one lease.

@@ -47,6 +47,17 @@ ended.`,
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm the command")
 	cmd.Flags().Uint64Var(&token, "token", 0, "end only the grant with this token (default: the current grant)")
-	c.SetAdviser(cmd, adviseOnFreeLease)
+	c.SetAdvisers(cmd, adviseOnFreeLease, adviseOnBreak)
 	return cmd
+}
+
+// adviseOnBreak is a cli.Adviser. A repeated break can end a later grant, so the user must look first.
+func adviseOnBreak(_ *cobra.Command, err error, storeFlag string) string {
+	switch cli.ExitCode(err) {
+	case cli.ExitLost:
+		return "The lease does not have this token now. Check the current holder with: raftlease get NAME" + storeFlag
+	case cli.ExitOutcomeUnknown:
+		return "The break may have taken effect. Before you retry, check the current holder with: raftlease get NAME" + storeFlag
+	}
+	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
@@ -53,7 +54,16 @@ A service does the same in the background if it sets sqlstore.Config.Retention.`
 		}),
 	}
 	cmd.Flags().DurationVar(&age, "older-than", 0, "delete rows that have not changed for this long; at least 1m (required)")
+	c.SetAdvisers(cmd, adviseOnPrune)
 	return cmd
+}
+
+// adviseOnPrune is a cli.Adviser. It leaves out cli.NotExecuted, because the steps before the failed one were executed.
+func adviseOnPrune(_ *cobra.Command, err error, _ string) string {
+	if cli.ExitCode(err) == cli.ExitUnavailable {
+		return database.Advice(err)
+	}
+	return ""
 }
 
 // pruneTable makes one pass over the table. After an error, it reports what it has deleted on stderr.
