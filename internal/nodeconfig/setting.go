@@ -12,6 +12,7 @@ import (
 	"os/user"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/base/input"
 )
@@ -19,10 +20,10 @@ import (
 // Setting is one named value of a configuration.
 type Setting struct {
 	Name   string
-	Target any // the *string, *bool, *int or *uint64 that holds the value
+	Target any // the *string, *bool, *int, *uint64 or *time.Duration that holds the value
 
-	// Normalize converts a value as a person typed it into text that package strconv can parse. Its errors begin with
-	// "want".
+	// Normalize converts a value as a person typed it into text that package strconv or time can parse. Its errors
+	// begin with "want".
 	Normalize func(text string) (string, error)
 
 	Usage string // the help text of the flag
@@ -54,6 +55,8 @@ func (s Setting) Set(text string) error {
 		*target, err = strconv.Atoi(text)
 	case *uint64:
 		*target, err = strconv.ParseUint(text, 10, 64)
+	case *time.Duration:
+		*target, err = time.ParseDuration(text)
 	}
 	if err != nil {
 		return input.ErrRange
@@ -62,6 +65,12 @@ func (s Setting) Set(text string) error {
 }
 
 func normalizeString(text string) (string, error) { return input.Value(text), nil }
+
+// Duration normalizes a duration.
+func Duration(text string) (string, error) {
+	d, err := input.Duration(text)
+	return d.String(), err
+}
 
 // Path normalizes a file path. It expands ~ and ~user, because no shell expands them in --dir=~/data or in a systemd
 // unit file.

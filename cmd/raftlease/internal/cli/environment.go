@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -39,9 +40,10 @@ func AddSettingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 			flags.IntVar(target, s.Name, *target, s.Usage)
 		case *uint64:
 			flags.Uint64Var(target, s.Name, *target, s.Usage)
+		case *time.Duration:
+			flags.DurationVar(target, s.Name, *target, s.Usage)
 		}
-		f := flags.Lookup(s.Name)
-		f.Value = normalizedValue{f.Value, s.Normalize}
+		SetNormalizer(flags.Lookup(s.Name), s.Normalize)
 		BindEnvVariables(flags, s.Name)
 	}
 }

@@ -28,6 +28,9 @@ func TestNode_RejectsInvalidFlags(t *testing.T) {
 		{[]string{"--cluster", "sqlite:x.db#"}, "--cluster: invalid name after the last #, want a name"},
 		{[]string{"--cluster", "postgres://x@y/z"}, "DATABASE#NAME"},
 		{[]string{"--cluster", "alone", "--voters", "2"}, "--voters is 2, want an odd number"},
+		{[]string{"--cluster", "alone", "--timing", "slow"}, `--timing is "slow", want default or fast`},
+		{[]string{"--cluster", "alone", "--disk-timeout", "5 ms"}, "--disk-timeout is 5ms, want at least 100ms"},
+		{[]string{"--cluster", "alone", "--drain-timeout", "-1s"}, "--drain-timeout is -1s"},
 		{[]string{"--cluster", "alone", "--http", "7480"}, "--http is \"7480\", want host:port"},
 	} {
 		args := append([]string{"node", "--dir", t.TempDir(), "--listen", "127.0.0.1:7400"}, c.flags...)
