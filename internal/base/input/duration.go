@@ -12,6 +12,8 @@ var (
 	durationPart = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(\pL+)\s*`)
 	isoDuration  = regexp.MustCompile(`^P((?:[\d.]+[WD])*)(?:T((?:[\d.]+[HMS])+))?$`)
 	bareNumber   = regexp.MustCompile(`^[+-]?[\d.]+$`)
+	// commaBetweenParts matches the comma in "1 day, 12 hours", which cannot be part of a number.
+	commaBetweenParts = regexp.MustCompile(`(\pL),[\s\pZ]+`)
 	// ambiguousCapitalM matches a trailing M, which means minutes in some tools and months in others. An M that follows
 	// hours can only mean minutes, and does not match.
 	ambiguousCapitalM = regexp.MustCompile(`^[^hH]*[\d.]\s*M$`)
@@ -44,13 +46,14 @@ var (
 )
 
 // Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks, spelled-out units
-// in any case, spaces ("1 hour 30 min") and ISO 8601 ("PT30S"). It rejects ambiguous input: a number other than
-// 0 without a unit, a comma, and months.
+// in any case, spaces ("1 hour 30 min", "1 day, 12 hours") and ISO 8601 ("PT30S"). It rejects ambiguous input:
+// a number other than 0 without a unit, any other comma, and months.
 func Duration(text string) (time.Duration, error) {
 	text = Value(text)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
+	text = commaBetweenParts.ReplaceAllString(text, "$1 ")
 	switch iso := isoDuration.FindStringSubmatch(text); {
 	case iso != nil:
 		text = iso[1] + iso[2]

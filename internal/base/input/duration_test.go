@@ -12,7 +12,7 @@ func TestDuration(t *testing.T) {
 		0:                {"0", "0s", "0d"},
 		30 * time.Second: {"30s", "30 s", "30S", "30sec", " 30 seconds\r\n", `"30s"`, "0.5m", ".5 min", "PT30S", "30\u00a0s"},
 		90 * time.Minute: {"1h30m", "1h 30m", "1H30M", "1 hour 30 minutes", "1.5h", "PT1H30M", "PT90M"},
-		36 * time.Hour:   {"1.5d", "1d12h", "1 day 12 hours", "P1DT12H"},
+		36 * time.Hour:   {"1.5d", "1d12h", "1 day 12 hours", "1 day, 12 hours", "P1DT12H"},
 		14 * day:         {"14d", "2w", "2 Weeks", "P2W"},
 		-day:             {"-1d", "-24h"},
 	} {
@@ -28,7 +28,7 @@ func TestDuration_Rejects(t *testing.T) {
 	for want, texts := range map[error][]string{
 		errInvalidDuration: {"", "s", "P", "1 month", "1y", "1h30", "1:30", "1 2s", "--1s", "1d-1h"},
 		errNoUnit:          {"30", "1.5", "-1"},
-		errDecimalComma:    {"1,5s", "1,500ms"},
+		errDecimalComma:    {"1,5s", "1,500ms", "1, 5s", "1 day, 1,5 hours"},
 		errCapitalM:        {"1M", "3 M", "P1M"},
 		errTooLong:         {"200000d", "100000d 100000d", "9999999999999999999s"},
 	} {
