@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 )
 
 // No error about --cluster shows a password, and every accepted value is a usable cluster.
@@ -15,7 +17,7 @@ func FuzzCluster(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		parsed, closer, err := ParseCluster(text)
+		parsed, closer, err := ParseCluster(text, database.Options{})
 		if err != nil {
 			if strings.Contains(text, "hunter2@") && strings.Count(text, "hunter2") == 1 && strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("%q: the password is in %q", text, err)
@@ -30,7 +32,7 @@ func FuzzCluster(f *testing.F) {
 }
 
 func TestParseCluster_ListOfFounders(t *testing.T) {
-	in, _, err := ParseCluster("founders: a:1,\r\n  b:2 c:3,")
+	in, _, err := ParseCluster("founders: a:1,\r\n  b:2 c:3,", database.Options{})
 	if err != nil || !slices.Equal(in.Founders(), []string{"a:1", "b:2", "c:3"}) {
 		t.Errorf("got %q, %v", in.Founders(), err)
 	}

@@ -2,7 +2,6 @@ package database
 
 import (
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,11 +14,7 @@ func MountedAlone(text string) (path string) {
 	if err != nil || driver != "sqlite" {
 		return ""
 	}
-	escaped, _, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")
-	path, err = url.PathUnescape(escaped)
-	if err != nil {
-		return ""
-	}
+	path = sqliteFile(dsn)
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil || !isMountPoint(string(mounts), path) {
 		return ""

@@ -50,6 +50,9 @@ func TestSnapshot_BetweenStores(t *testing.T) {
 	putAndRelease(t, cluster, "job", "row 7")
 	clitest.Run(t, cluster, "snapshot", "save", "cluster.backup").Want(t, cli.ExitOK)
 
+	if err := os.WriteFile("first.db", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	clitest.Run(t, first, "snapshot", "save", "table.backup").Want(t, cli.ExitUnavailable, "table is missing")
 	clitest.Run(t, first, "snapshot", "restore", "cluster.backup").Want(t, cli.ExitUsage, "--wait is required")
 	clitest.Run(t, first, "snapshot", "restore", "cluster.backup", "--wait", "1ms").Want(t, cli.ExitOK)

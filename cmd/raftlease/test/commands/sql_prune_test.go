@@ -52,7 +52,7 @@ func TestCommand_SQLPrune(t *testing.T) {
 }
 
 func TestCommand_SQLPruneRejectsBadInput(t *testing.T) {
-	env := map[string]string{"RAFTLEASE_STORE": "sqlite:" + filepath.Join(t.TempDir(), "leases.db")}
+	env := map[string]string{"RAFTLEASE_STORE": "sqlite:" + clitest.WriteTempFile(t, "leases.db", "", 0o600)}
 	clitest.Run(t, env, "sql", "prune").Want(t, cli.ExitUsage, "--older-than is required")
 	clitest.Run(t, env, "sql", "prune", "--older-than", "59s").Want(t, cli.ExitUsage, "--older-than", "59s", "at least 1m")
 	clitest.Run(t, env, "sql", "prune", "--older-than", "1h").Want(t, cli.ExitUnavailable, "sql create")

@@ -1,13 +1,16 @@
 package commands_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // Every spelling of a SQLite file name opens the same file, in which the lease is held.
@@ -55,4 +58,38 @@ func TestStore_SQLiteFileOfAnEarlierRelease(t *testing.T) {
 	clitest.Run(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).Want(t, cli.ExitHeld)
 	clitest.Run(t, nil, "sql", "create", "--store", "sqlite:"+file).Want(t, cli.ExitOK)
 	clitest.Run(t, nil, "acquire", "job", "--owner", "b", "--store", "sqlite:"+file+parameters).Want(t, cli.ExitUsage, "both", "exist")
+}
+
+// A command that does not create the table does not create a mistyped file either, which would become a second store.
+func TestStore_MissingSQLiteFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const want = `typo.db" does not exist`
+	env := map[string]string{"RAFTLEASE_STORE": "sqlite:typo.db"}
+	for _, line := range []string{
+		"ls", "get job", "acquire job --owner a", "renew job --owner a --token 1", "release job --owner a --token 1",
+		"put job --owner a --token 1 --data x", "jobs", "jobs show job", "jobs pause job", "bench", "snapshot save backup",
+		"sql check", "sql prune --older-than 1d", "sql seal", "sql unseal",
+	} {
+		if err := clitest.Run(t, env, strings.Fields(line)...).CheckExit(cli.ExitUnavailable, want, "Check the file name"); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+	clitest.Run(t, nil, "cluster", "gone", "b/1f0c9a7be2d85e34", "--cluster", "sqlite:typo.db#orders").Want(t, cli.ExitFailed, want)
+	clitest.Run(t, env, "__complete", "get", "")
+	if files, err := os.ReadDir("."); err != nil || len(files) > 0 {
+		t.Errorf("the commands created %v (%v)", files, err)
+	}
+}
+
+// A command that waits for its store may start before the service that creates the file.
+func TestStore_SQLiteFileAppearsLater(t *testing.T) {
+	url := "sqlite:" + filepath.Join(t.TempDir(), "leases.db")
+	store := clitest.OpenStore(t, []string{"--store", url})
+	if _, err := store.Acquire(t.Context(), "job", "a", time.Hour); !errors.Is(err, lease.ErrUnavailable) {
+		t.Fatalf("without the file: got %v, want ErrUnavailable", err)
+	}
+	clitest.Run(t, nil, "sql", "create", "--store", url).Want(t, cli.ExitOK)
+	if _, err := store.Acquire(t.Context(), "job", "a", time.Hour); err != nil {
+		t.Errorf("with the file: %v", err)
+	}
 }

@@ -16,7 +16,7 @@ import (
 // The lease commands work on a SQL store, with the same exit codes as on a cluster.
 func TestCommand_Store(t *testing.T) {
 	for name, storeURL := range map[string]func(t testing.TB) string{
-		"sqlite": func(t testing.TB) string { return "sqlite:" + filepath.Join(t.TempDir(), "leases ?#%.db") },
+		"sqlite": func(t testing.TB) string { return "sqlite:" + clitest.WriteTempFile(t, "leases ?#%.db", "", 0o600) },
 		"postgres": func(t testing.TB) string {
 			s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 			return "postgres://raftlease@/postgres?host=" + url.QueryEscape(s.Dir)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -52,7 +53,7 @@ seconds.`,
 				f.Add("cluster", clusterFlag, "DATABASE#NAME, the same value as on the nodes")
 				return f.Err()
 			}
-			parsed, closer, err := cli.ParseCluster(clusterFlag)
+			parsed, closer, err := cli.ParseCluster(clusterFlag, database.Options{})
 			if err != nil {
 				return err
 			}

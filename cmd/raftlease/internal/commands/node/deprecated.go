@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 )
 
 // addDeprecatedNodeFlags adds --peers, --join and --advertise as hidden flags. The node logs that they are deprecated.
@@ -31,7 +32,7 @@ func parseClusterOrDeprecated(value string, cfg raftlease.Config) (raftlease.Clu
 	if value == "" && (len(cfg.Peers) > 0 || cfg.Join != "") {
 		return raftlease.Cluster{}, io.NopCloser(nil), nil
 	}
-	return cli.ParseCluster(value)
+	return cli.ParseCluster(value, database.Options{CreateFile: true})
 }
 
 // peersFlag is the value of --peers, in the form id=host:port,….

@@ -45,7 +45,7 @@ every replica may run this at every start.`,
 		Example: `  raftlease sql create --store sqlite:leases.db
   raftlease sql create --store postgres://app@db/app --table jobs.leases`,
 		Args: cobra.NoArgs,
-		RunE: cli.WithBackend(c, c.OpenTable, &c.Timeout, func(ctx context.Context, backend cli.TableStore, _ []string) error {
+		RunE: cli.WithBackend(c, c.OpenTableToCreate, &c.Timeout, func(ctx context.Context, backend cli.TableStore, _ []string) error {
 			if err := backend.Migrate(ctx); err != nil {
 				return err
 			}
