@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/fence"
-	"github.com/raftlease/raftlease/lease"
 )
 
 // The parameters of the demo's job.
@@ -166,15 +165,16 @@ func (d *director) handleReport(ctx context.Context, s childReport) {
 func (d *director) handleWrite(ctx context.Context, s childReport) {
 	id, g := s.sender.node, s.sender.group
 	err := g.gate.Check(ctx, leaseName, s.Token)
-	if err != nil && !errors.Is(err, lease.ErrLost) {
+	stale, rejected := errors.AsType[*fence.StaleError](err)
+	if err != nil && !rejected {
 		d.failure = fmt.Errorf("write to the resource: %w", err)
 		return
 	}
 	g.ledger.writes = append(g.ledger.writes, resourceWrite{id, s.Token, s.At, err == nil, s.Late})
 	switch {
 	case !g.printEvents:
-	case err != nil:
-		d.narrator.announce("refused", id, s.Token, "write rejected by the resource: %v", err)
+	case rejected:
+		d.narrator.announce("refused", id, s.Token, "write rejected by the resource, which has seen token %d", stale.Highest)
 	case s.Late:
 		d.narrator.announce("accepted", id, s.Token, "stale write accepted by the resource")
 	case g == d.clusterGroup: // the writes of both jobs would clutter the output

@@ -44,6 +44,9 @@ func runDemo(t *testing.T) (keptLease bool) {
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &verdict); err != nil || verdict.Checks == nil {
 		t.Fatalf("the demo printed no checks: %v\n%s\n%s", runErr, &errs, &out)
 	}
+	if !strings.Contains(out.String(), "write rejected by the resource, which has seen token ") {
+		t.Errorf("the demo does not explain a rejected write:\n%s", &out)
+	}
 	var names []string
 	wantCode, keptLease := cli.ExitOK, true
 	for _, c := range verdict.Checks {
