@@ -42,7 +42,9 @@ var (
 	errNoUnit          = errors.New("want a unit after the number, such as 30s, 500ms or 5m")
 	errDecimalComma    = errors.New("want a decimal point and no comma, such as 1.5s or 1500ms")
 	errCapitalM        = errors.New("want m for minutes or d for days, such as 5m or 30d: M could also mean months")
-	errTooLong         = errors.New("want a duration of less than 292 years")
+
+	// ErrTooLong reports a duration that is spelled correctly, but overflows.
+	ErrTooLong = errors.New("want a duration of less than 292 years")
 )
 
 // Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks, spelled-out units
@@ -84,7 +86,7 @@ func sumDurationParts(text string) (total time.Duration, err error) {
 		}
 		total += d
 		if total < 0 {
-			return 0, errTooLong
+			return 0, ErrTooLong
 		}
 		text = text[len(part[0]):]
 		if text == "" {
@@ -100,7 +102,7 @@ func parseInUnit(number, name string) (time.Duration, error) {
 		}
 		d, err := time.ParseDuration(number + u.unit)
 		if err != nil || d > math.MaxInt64/u.times {
-			return 0, errTooLong
+			return 0, ErrTooLong
 		}
 		return d * u.times, nil
 	}

@@ -30,7 +30,7 @@ func TestDuration_Rejects(t *testing.T) {
 		errNoUnit:          {"30", "1.5", "-1"},
 		errDecimalComma:    {"1,5s", "1,500ms", "1, 5s", "1 day, 1,5 hours"},
 		errCapitalM:        {"1M", "3 M", "P1M"},
-		errTooLong:         {"200000d", "100000d 100000d", "9999999999999999999s"},
+		ErrTooLong:         {"200000d", "100000d 100000d", "9999999999999999999s"},
 	} {
 		for _, text := range texts {
 			if got, err := Duration(text); !errors.Is(err, want) {

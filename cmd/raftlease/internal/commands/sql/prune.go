@@ -2,8 +2,10 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,26 +13,39 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 )
 
 // pruneView is the JSON output of "sql prune".
 type pruneView struct {
-	Table   string `json:"table"`
-	Read    int64  `json:"read"`
-	Deleted int64  `json:"deleted"`
+	Table     string `json:"table"`
+	OlderThan int64  `json:"olderThan"` // in milliseconds
+	DryRun    bool   `json:"dryRun"`
+	Read      int64  `json:"read"`
+	Old       int64  `json:"old"` // the rows that could be deleted when they were read
+	Deleted   int64  `json:"deleted"`
 }
 
-// pruneProgressInterval is the time between two lines of progress.
+// pruneProgressInterval is the time before each line of progress.
 const pruneProgressInterval = 2 * time.Second
 
+// allowedAges describes the values of --older-than. The general examples of a duration are too short for it.
+const allowedAges = "at least 1m, as a number with the unit m (minutes), h, d or w, such as 90m, 1.5h or 30d"
+
+// pruneOptions are the flags of "sql prune".
+type pruneOptions struct {
+	age    time.Duration
+	dryRun bool
+}
+
 func newPruneCommand(c *cli.Invocation) *cobra.Command {
-	var age time.Duration
+	var o pruneOptions
 	open := func() (cli.TableStore, error) {
-		if age < rowdata.MinRetention {
+		if o.age < rowdata.MinRetention {
 			var f lease.Faults
-			f.Add("older-than", age, "at least 1m, such as 24h")
+			f.Add("older-than", o.age, allowedAges)
 			return cli.TableStore{}, f.Err()
 		}
 		return c.OpenTable()
@@ -46,16 +61,30 @@ It works in small steps, so the service can keep running, and prints its progres
 stderr. --timeout limits each statement. It is safe to interrupt and to repeat. The user
 needs the DELETE privilege. A sealed table is not changed.
 
+In --older-than, m means minutes; write six months as 180d. --dry-run only reads the
+table, so it does not notice a seal or a missing DELETE privilege.
+
 A service does the same in the background if it sets sqlstore.Config.Retention.`,
-		Example: `  raftlease sql prune --older-than 24h --store postgres://app@db/app`,
-		Args:    cobra.NoArgs,
+		Example: `  raftlease sql prune --older-than 24h --store postgres://app@db/app --dry-run
+  raftlease sql prune --older-than 24h --store postgres://app@db/app`,
+		Args: cobra.NoArgs,
 		RunE: cli.WithBackend(c, open, nil, func(ctx context.Context, table cli.TableStore, _ []string) error {
-			return pruneTable(ctx, c, table, age)
+			return pruneTable(ctx, c, rowdata.PrunerFor(table.Store), o)
 		}),
 	}
-	cmd.Flags().DurationVar(&age, "older-than", 0, "delete rows that have not changed for this long; at least 1m (required)")
+	cmd.Flags().DurationVar(&o.age, "older-than", 0, "delete rows that have not changed for this long; at least 1m (required)")
+	cli.SetNormalizer(cmd.Flags().Lookup("older-than"), normalizeAge)
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "count the rows that would be deleted, and change nothing")
 	c.SetAdvisers(cmd, adviseOnPrune)
 	return cmd
+}
+
+func normalizeAge(value string) (string, error) {
+	age, err := input.Duration(value)
+	if err != nil && !errors.Is(err, input.ErrTooLong) {
+		return "", errors.New("want " + allowedAges)
+	}
+	return age.String(), err
 }
 
 // adviseOnPrune is a cli.Adviser. It leaves out cli.NotExecuted, because the steps before the failed one were executed.
@@ -67,32 +96,45 @@ func adviseOnPrune(_ *cobra.Command, err error, _ string) string {
 }
 
 // pruneTable makes one pass over the table. After an error, it reports what it has deleted on stderr.
-func pruneTable(ctx context.Context, c *cli.Invocation, table cli.TableStore, age time.Duration) error {
+func pruneTable(ctx context.Context, c *cli.Invocation, pruner rowdata.Pruner, o pruneOptions) error {
 	// The store retries a locked database until the context ends, so each step gets a time limit.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	limit := c.Timeout + rowdata.MaxPrunePause
 	stalled := time.AfterFunc(limit, func() { cancel(fmt.Errorf("timed out after %v", c.Timeout)) })
 	defer stalled.Stop()
-	var printed time.Time
-	total, err := rowdata.PrunerFor(table.Store).Prune(ctx, age, func(p rowdata.Progress) {
+	pass, verb := pruner.Prune, "Deleted"
+	if o.dryRun {
+		pass, verb = pruner.CountOld, "Would delete"
+	}
+	printed := time.Now()
+	total, err := pass(ctx, o.age, func(p rowdata.Progress) {
 		stalled.Reset(limit)
 		if time.Since(printed) >= pruneProgressInterval {
 			printed = time.Now()
-			fmt.Fprintf(c.Err, "raftlease: deleted %s so far\n", describeProgress(p))
+			fmt.Fprintf(c.Err, "raftlease: %s %s so far (%s)\n", strings.ToLower(verb), o.describeRows(p), o.describeAge())
 		}
 	})
 	if err != nil {
 		if total.Deleted > 0 {
-			fmt.Fprintf(c.Err, "raftlease: stopped after deleting %s\n", describeProgress(total))
+			fmt.Fprintf(c.Err, "raftlease: stopped after deleting %s (%s)\n", o.describeRows(total), o.describeAge())
 		}
 		return err
 	}
-	return c.Show(pruneView{Table: c.Table, Read: total.Read, Deleted: total.Deleted}, func(w io.Writer) {
-		fmt.Fprintf(w, "Deleted %s from table %s.\n", describeProgress(total), c.Table)
+	v := pruneView{Table: c.Table, OlderThan: o.age.Milliseconds(), DryRun: o.dryRun, Read: total.Read, Old: total.Old, Deleted: total.Deleted}
+	return c.Show(v, func(w io.Writer) {
+		fmt.Fprintf(w, "%s %s from table %s (%s).\n", verb, o.describeRows(total), c.Table, o.describeAge())
 	})
 }
 
-func describeProgress(p rowdata.Progress) string {
-	return fmt.Sprintf("%d of %s", p.Deleted, text.Plural(int(p.Read), "row"))
+// describeRows returns how many rows the pass has deleted, or would have, such as "3 of 14 rows".
+func (o pruneOptions) describeRows(p rowdata.Progress) string {
+	rows := p.Deleted
+	if o.dryRun {
+		rows = p.Old
+	}
+	return fmt.Sprintf("%d of %s", rows, text.Plural(int(p.Read), "row"))
 }
+
+// describeAge uses words, so that a user who meant 6m as months notices.
+func (o pruneOptions) describeAge() string { return "older than " + text.DurationInWords(o.age) }
