@@ -11,7 +11,7 @@ import (
 
 // contendOnAdvisoryLock measures a lock that PostgreSQL keeps only in memory. Each caller needs its own connection.
 // The driver closes a connection whose wait is canceled, so this contender takes no part in a spike and ignores maxWait.
-func contendOnAdvisoryLock(_ context.Context, _ string, measure func(newCaller) error) (err error) {
+func contendOnAdvisoryLock(_ context.Context, _ string, measure func(connectors) error) (err error) {
 	server, err := servers.Postgres("max_connections=400")
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func contendOnAdvisoryLock(_ context.Context, _ string, measure func(newCaller) 
 		return err
 	}
 	defer db.Close()
-	return measure(func(ctx context.Context, _, _ int) (withLock, error) {
+	return measure(connectors{contended: func(ctx context.Context, _, _ int) (withLock, error) {
 		conn, err := db.Conn(ctx)
 		if err != nil {
 			return nil, err
@@ -36,5 +36,5 @@ func contendOnAdvisoryLock(_ context.Context, _ string, measure func(newCaller) 
 			_, err := conn.ExecContext(ctx, "SELECT pg_advisory_unlock($1)", 1)
 			return err
 		}, nil
-	})
+	}})
 }

@@ -25,7 +25,7 @@ func init() {
 }
 
 // contendOnEtcd gives each caller a session for all its locks, which is the fastest way to use concurrency.Mutex.
-func contendOnEtcd(ctx context.Context, dir string, measure func(newCaller) error) error {
+func contendOnEtcd(ctx context.Context, dir string, measure func(connectors) error) error {
 	leader, stop, err := spawnMembers(ctx, "etcd", dir)
 	defer stop()
 	if err != nil {
@@ -34,7 +34,7 @@ func contendOnEtcd(ctx context.Context, dir string, measure func(newCaller) erro
 	return contendOnEtcdLeader(leader, measure)
 }
 
-func contendOnEtcdLeader(addr string, measure func(newCaller) error) (err error) {
+func contendOnEtcdLeader(addr string, measure func(connectors) error) (err error) {
 	clients := make([]*clientv3.Client, members)
 	for i := 0; i < members && err == nil; i++ {
 		clients[i], err = clientv3.New(clientv3.Config{Endpoints: []string{addr}, Logger: zap.NewNop()})
@@ -42,15 +42,26 @@ func contendOnEtcdLeader(addr string, measure func(newCaller) error) (err error)
 	if err != nil {
 		return err
 	}
-	return measure(func(ctx context.Context, replica, _ int) (withLock, error) {
+	perKey := keyCallersOnEtcd(clients)
+	return measure(connectors{perKey: perKey, contended: func(ctx context.Context, replica, _ int) (withLock, error) {
+		locked, err := perKey(ctx, replica)
+		return func(ctx context.Context, maxWait time.Duration, work func()) error {
+			return locked(ctx, "contended", maxWait, work)
+		}, err
+	}})
+}
+
+// keyCallersOnEtcd returns callers that use concurrency.Mutex, each with a session on its replica's client.
+func keyCallersOnEtcd(clients []*clientv3.Client) newKeyCaller {
+	return func(ctx context.Context, replica int) (withKey, error) {
 		session, err := concurrency.NewSession(clients[replica], concurrency.WithContext(ctx))
-		return func(wait context.Context, maxWait time.Duration, work func()) error {
+		return func(wait context.Context, key string, maxWait time.Duration, work func()) error {
 			if maxWait > 0 {
 				var cancel context.CancelFunc
 				wait, cancel = context.WithTimeout(wait, maxWait)
 				defer cancel()
 			}
-			mutex := concurrency.NewMutex(session, "contended")
+			mutex := concurrency.NewMutex(session, key)
 			err := mutex.Lock(wait)
 			if err == nil {
 				work()
@@ -62,7 +73,7 @@ func contendOnEtcdLeader(addr string, measure func(newCaller) error) (err error)
 			}
 			return err
 		}, err
-	})
+	}
 }
 
 // etcdUnlockedKey is the key of a concurrency.Mutex that has deleted its entry.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,8 +31,6 @@ var spikes = []spike{
 	{Permits: 5, Work: 100 * time.Millisecond, MaxWait: 300 * time.Millisecond},
 }
 
-var spikeContenders = slices.DeleteFunc(slices.Clone(contenders), func(c contender) bool { return !c.limitsWaits })
-
 func (s spike) String() string {
 	text := fmt.Sprintf("a lock of %d ms", s.Work.Milliseconds())
 	if s.Permits > 0 {
@@ -46,16 +43,16 @@ func (s spike) String() string {
 }
 
 func (t turn) measureSpikes(ctx context.Context) (o turnResult, err error) {
-	c, err := findContender(spikeContenders, t.System)
+	c, err := findContender(limitingContenders, t.System)
 	if err != nil {
 		return o, err
 	}
-	err = c.run(ctx, t.Dir, func(connect newCaller) error {
+	err = c.run(ctx, t.Dir, func(connect connectors) error {
 		for _, s := range t.Spikes {
 			if s.Permits > 0 && !c.hasPermits {
 				break
 			}
-			share, err := s.measure(ctx, connect, t.Duration)
+			share, err := s.measure(ctx, connect.contended, t.Duration)
 			if err != nil {
 				return fmt.Errorf("measure %s with %v: %w", c.name, s, err)
 			}

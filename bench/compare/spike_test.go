@@ -15,7 +15,7 @@ import (
 )
 
 func TestCompare_RunsEverySpike(t *testing.T) {
-	for _, c := range spikeContenders {
+	for _, c := range limitingContenders {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			var out strings.Builder
