@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/borrow"
@@ -132,6 +133,34 @@ func TestSingleton_PendingReleaseKeepsNoBorrowedString(t *testing.T) {
 		s.clearFaults()
 		if held, err := single.TryAcquire(bg, "order", "me", ttl); !held || assertHeld(t, s, "order").Token == first.Token {
 			t.Errorf("%v, %v, want a grant with a new token", held, err)
+		}
+	})
+}
+
+// renewalRecorder remembers the latest grant that it was asked to renew.
+type renewalRecorder struct {
+	echoingStore
+	renewed lease.Grant
+}
+
+func (s *renewalRecorder) Renew(_ context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	s.renewed = g
+	return lease.NewAnchor().Grant(g.Name, g.Owner, g.Token, ttl, 0), nil
+}
+
+func TestSingleton_RenewalCopiesNoString(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		store := &renewalRecorder{echoingStore: echoingStore{s}}
+		single := lease.NewSingleton(store)
+		_, _ = single.TryAcquire(bg, "order", "me", ttl)
+		renew := func() [2]*byte {
+			if held, err := single.Renew(bg, "order", "me", ttl); !held {
+				t.Fatalf("not held; error: %v", err)
+			}
+			return [2]*byte{unsafe.StringData(store.renewed.Name), unsafe.StringData(store.renewed.Owner)}
+		}
+		if first, second := renew(), renew(); first != second {
+			t.Error("each renewal has its own copy of the name or the owner")
 		}
 	})
 }
