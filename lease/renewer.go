@@ -31,6 +31,8 @@ type renewer struct {
 	events  *eventQueue
 	wg      sync.WaitGroup // counts the renewals in flight, plus one until stop has run
 
+	unwatchClock func()
+
 	mu                  sync.Mutex // guards the fields below, and is held while adding events to keep them in order
 	timer               *time.Timer
 	inFlight            []*async.Task // the renewals in flight, oldest first
@@ -54,15 +56,9 @@ const (
 // startRenewer starts a renewer for a new tenure. It uses the values of ctx but ignores its cancellation.
 func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQueue) *renewer {
 	r := &renewer{ctx: context.WithoutCancel(ctx), starter: starterFor(s), job: j, tenure: t, events: events}
-	remove := clockJumpWatchersFor(t.latestGrant().clock()).add(r, r.clockCheckInterval())
+	r.unwatchClock = clockJumpWatchersFor(t.latestGrant().clock()).add(r, r.clockCheckInterval())
 	r.wg.Add(1)
-	t.onEnd = func() {
-		go func() { // stop locks t.mu, which the caller of onEnd holds
-			defer r.wg.Done()
-			remove()
-			r.stop()
-		}()
-	}
+	t.onLoss = func() { go r.stop() } // stop locks t.mu, which the caller of onLoss holds
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	left := t.remaining()
@@ -71,11 +67,18 @@ func startRenewer(ctx context.Context, s Store, j Job, t *tenure, events *eventQ
 	return r
 }
 
-// wait blocks until the tenure has ended and no renewal is in flight.
-func (r *renewer) wait() { r.wg.Wait() }
+// close stops the renewer of a tenure that has ended, and waits until no renewal is in flight. It must be called once.
+func (r *renewer) close() {
+	if r.tenure.lossCause() == nil { // a loss has already started stop
+		r.stop()
+	}
+	r.wg.Wait()
+}
 
 // stop stops the timer, cancels the renewals in flight, and reports the loss of the lease, if any.
 func (r *renewer) stop() {
+	defer r.wg.Done()
+	r.unwatchClock()
 	r.mu.Lock()
 	defer r.unlockAndCancelAbandoned()
 	r.timer.Stop()

@@ -151,6 +151,6 @@ func (s *spreader) pollLeases(ctx context.Context, inspector Inspector) {
 // logReadFailure logs that the replica cannot read the leases of its job. It is called once per outage.
 func (s *spreader) logReadFailure(ctx context.Context, err error) {
 	if ctx.Err() == nil && !errors.Is(err, ErrClosed) {
-		s.job.logger().Warn("cannot read the leases of the shards, retrying", "lease", s.job.Name, "error", err)
+		loggerOrDefault(s.job.Logger).Warn("cannot read the leases of the shards, retrying", "lease", s.job.Name, "error", err)
 	}
 }
