@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
 	"github.com/raftlease/raftlease/lease"
@@ -92,7 +93,7 @@ func TestBatch_SilentFailoverFailsNoCheckpoint(t *testing.T) {
 	for _, connect := range []time.Duration{600 * time.Millisecond, 2100 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &degradingDB{faultAt: time.Now(), connect: connect, onOld: time.Hour}
-			store := db.newStore(t, maxConnections, 1)
+			store := db.newStore(t, sqlpool.MaxConnections, 1)
 			time.Sleep(time.Second)
 			err := jobstore.WithLease(bg, store, "job/.job", lease.DefaultTTL, func(ctx context.Context, g lease.Grant) error {
 				return store.Put(ctx, g, []byte("x"))
@@ -112,7 +113,7 @@ func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 	}{
 		{30, 100, 10, time.Hour, 0},
 		{30, 100, 25, time.Hour, 0},
-		{100, maxConnections, quietConnections, 4 * time.Second, 4 * time.Second},
+		{100, sqlpool.MaxConnections, sqlpool.QuietConnections, 4 * time.Second, 4 * time.Second},
 		{100, 25, 25, 4 * time.Second, 4 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {

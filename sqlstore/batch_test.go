@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -193,7 +194,7 @@ func TestBatch_WaitForAConnectionNamesItsCause(t *testing.T) {
 		size, occupied          int
 		namesPool, namesTimeout bool
 	}{
-		"a connect hangs":                {size: maxConnections, namesTimeout: true},
+		"a connect hangs":                {size: sqlpool.MaxConnections, namesTimeout: true},
 		"the pool is full":               {size: 4, occupied: 4, namesPool: true},
 		"the driver may have a pool too": {namesPool: true, namesTimeout: true},
 	} {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
@@ -47,7 +48,7 @@ func connectTimedDriver(t *testing.T, c Config) *Store {
 
 // startBackgroundConnect fills the pool and breaks a connection while a call waits, so that database/sql connects for that call.
 func startBackgroundConnect(t *testing.T, s *Store, takes time.Duration) {
-	t.Cleanup(occupyConnections(t, s.db, maxConnections-1))
+	t.Cleanup(occupyConnections(t, s.db, sqlpool.MaxConnections-1))
 	broken, err := s.db.Conn(bg)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,10 @@
 package sqlstore
 
-import "context"
+import (
+	"context"
+
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
+)
 
 // The clauses override completion_type, which can make a plain COMMIT or ROLLBACK begin another
 // transaction or close the connection.
@@ -25,15 +29,15 @@ type mysqlState struct {
 }
 
 func readMySQLState(ctx context.Context, in session) (state mysqlState, err error) {
-	err = in.query(ctx, mysqlStateSQL, nil, func(scan func(to ...any) error) error {
+	err = in.Query(ctx, mysqlStateSQL, nil, resultColumn, func(scan func(to ...any) error) error {
 		return scan(&state.autocommit, &state.chainsTransactions, &state.readOnly)
 	})
 	return state, err
 }
 
 // withMySQLSession implements Store.withSession for MySQL and MariaDB. It leaves c outside of any transaction.
-func withMySQLSession(ctx context.Context, c *connection, a accessMode, do func(in session) error) error {
-	state, err := readMySQLState(ctx, c.session)
+func withMySQLSession(ctx context.Context, c *sqlpool.Conn, a accessMode, do func(in session) error) error {
+	state, err := readMySQLState(ctx, c.Session)
 	if err != nil {
 		return markNotSent(err)
 	}
@@ -41,32 +45,32 @@ func withMySQLSession(ctx context.Context, c *connection, a accessMode, do func(
 		return ErrReadOnly
 	}
 	if state.chainsTransactions {
-		if _, err := c.exec(ctx, mysqlCommit); err != nil {
+		if _, err := c.Exec(ctx, mysqlCommit); err != nil {
 			return markNotSent(err)
 		}
 	}
 	if state.autocommit && a != transactionAccess {
-		return do(c.session)
+		return do(c.Session)
 	}
 	err = withMySQLTransaction(ctx, c, do)
 	if err == nil {
 		return nil
 	}
-	if _, err := c.exec(ctx, mysqlRollback); err != nil {
-		c.broken = true // the server rolls back when the connection closes
+	if _, err := c.Exec(ctx, mysqlRollback); err != nil {
+		c.Discard() // the server rolls back when the connection closes
 	}
 	return err
 }
 
 // withMySQLTransaction calls do in a transaction, which the caller must roll back after an error. It
 // does not use sql.Tx, because that sends a plain COMMIT.
-func withMySQLTransaction(ctx context.Context, c *connection, do func(in session) error) error {
-	if _, err := c.exec(ctx, "START TRANSACTION"); err != nil {
+func withMySQLTransaction(ctx context.Context, c *sqlpool.Conn, do func(in session) error) error {
+	if _, err := c.Exec(ctx, "START TRANSACTION"); err != nil {
 		return markNotSent(err)
 	}
-	if err := do(c.session); err != nil {
+	if err := do(c.Session); err != nil {
 		return err
 	}
-	_, err := c.exec(ctx, mysqlCommit)
+	_, err := c.Exec(ctx, mysqlCommit)
 	return err
 }

@@ -1,4 +1,3 @@
-// Package sqlpool keeps a pool of database/sql usable when its driver hangs.
 package sqlpool
 
 import (
@@ -54,22 +53,22 @@ func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var conn driver.Conn
-	var err error
-	returned := make(chan struct{})
-	go func() {
-		defer close(returned)
-		conn, err = c.Connector.Connect(ctx)
-	}()
-	if ReturnsInTime(ctx, returned) {
+	var w driverWatch
+	var connectErr error
+	err := w.await(ctx, func() error {
+		conn, connectErr = c.Connector.Connect(ctx)
+		return connectErr
+	})
+	if w.abandoned == nil {
 		return conn, err
 	}
 	go func() { // nobody can wait for a driver that hangs
-		<-returned
-		if err == nil {
+		<-w.abandoned
+		if connectErr == nil {
 			_ = conn.Close()
 		}
 	}()
-	return nil, fmt.Errorf("the database driver does not return from a connect: %w", ctx.Err())
+	return nil, fmt.Errorf("connect: %w", err)
 }
 
 // Close closes the driver's connector, as sql.DB.Close would.
@@ -78,22 +77,4 @@ func (c timedConnector) Close() error {
 		return closer.Close()
 	}
 	return nil
-}
-
-// driverGrace is how long a driver has to report its own error after its context has ended.
-const driverGrace = 50 * time.Millisecond
-
-// ReturnsInTime waits until returned is closed, and reports false if that takes until after the end of ctx.
-func ReturnsInTime(ctx context.Context, returned <-chan struct{}) bool {
-	select {
-	case <-returned:
-		return true
-	case <-ctx.Done():
-	}
-	select {
-	case <-returned:
-		return true
-	case <-time.After(driverGrace):
-		return false
-	}
 }

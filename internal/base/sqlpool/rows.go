@@ -1,4 +1,4 @@
-package sqlstore
+package sqlpool
 
 import (
 	"context"
@@ -27,20 +27,17 @@ type blockedRow struct {
 
 type rowKey struct{}
 
-// forRow marks ctx as that of a call that writes only the row of name.
-func (s *Store) forRow(ctx context.Context, name string) context.Context {
-	if s.punctual.Load() {
+// ForRow marks ctx as that of a call that writes only the row of name. The Pool may keep name after the call.
+func (p *Pool) ForRow(ctx context.Context, name string) context.Context {
+	if p.punctual.Load() {
 		return ctx
 	}
 	return context.WithValue(ctx, rowKey{}, name)
 }
 
-// lockedRow returns the row that a session may have to wait for, or "" if there is none or it is unknown.
-func (s *Store) lockedRow(ctx context.Context, a accessMode) string {
-	switch {
-	case a == readAccess:
-		return ""
-	case s.dialect.embedded: // all writes need the same lock
+// lockedRow returns the row that a write may have to wait for, or "" if it is unknown.
+func (p *Pool) lockedRow(ctx context.Context) string {
+	if p.config.Embedded { // all writes need the same lock
 		return "*"
 	}
 	name, _ := ctx.Value(rowKey{}).(string)
@@ -72,9 +69,9 @@ func (b *blockedRows) await(ctx context.Context, name string) error {
 
 // blameRow records that the abandoned session of c hangs on its row, unless a silent connection explains it: a probe hangs in
 // an outage, and so do all the writes that were in flight together. The caller must call returned when the driver returns.
-func (s *Store) blameRow(c *connection) (returned func()) {
-	b, name := &s.blocked, c.row
-	if name == "" || s.gate.probesCurrentOutage(c.ticket) {
+func (p *Pool) blameRow(c *Conn) (returned func()) {
+	b, name := &p.blocked, c.row
+	if name == "" || p.gate.probesCurrentOutage(c.ticket) {
 		return func() {}
 	}
 	b.mu.Lock()
@@ -87,7 +84,7 @@ func (s *Store) blameRow(c *connection) (returned func()) {
 		row = &blockedRow{changed: make(chan struct{})}
 		b.rows[name] = row
 	}
-	if !s.dialect.embedded && c.began.Before(row.lastAbandoned) {
+	if !p.config.Embedded && c.began.Before(row.lastAbandoned) {
 		return func() {}
 	}
 	row.hanging, row.lastAbandoned = row.hanging+1, time.Now()

@@ -1,21 +1,18 @@
-package sqlstore
+package sqlpool
 
 import (
 	"context"
-	"database/sql/driver"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/raftlease/raftlease/lease"
 )
 
-func countShares(s *Store) int {
-	s.shares.mu.Lock()
-	defer s.shares.mu.Unlock()
-	return len(s.shares.rows)
+func countShares(p *Pool) int {
+	p.shares.mu.Lock()
+	defer p.shares.mu.Unlock()
+	return len(p.shares.rows)
 }
 
 // The driver cannot cancel the writes of a locked row, as when a load balancer sends cancel requests to another server.
@@ -23,45 +20,44 @@ func TestRowShares_CallersOfALockedRowLeaveConnections(t *testing.T) {
 	const locked = 10 * time.Minute
 	for _, callers := range []int{1, 4, 7} {
 		synctest.Test(t, func(t *testing.T) {
-			s := slowCancelStore(t, Postgres, 10, locked)
-			live := lease.NewAnchor().Grant("held", "a", 7, time.Hour, 0)
+			p := slowCancelPool(t, 10, locked)
 			var retries sync.WaitGroup
 			began := time.Now()
 			for range callers {
 				retries.Go(func() {
 					for time.Since(began) < locked {
-						_ = renewWithin(s, "locked", time.Second)
+						_ = writeWithin(p, "locked", time.Second)
 					}
 				})
 			}
 			for ; time.Since(began) < locked; time.Sleep(time.Second) {
-				if inUse := s.db.Stats().InUse; inUse > 9 {
+				if inUse := p.db.Stats().InUse; inUse > 9 {
 					t.Errorf("%d callers have %d connections after %v", callers, inUse, time.Since(began))
 					break
 				}
-				if _, err := s.Renew(bg, live, time.Hour); err != nil {
+				if err := writeUrgently(p, "held"); err != nil {
 					t.Error(err)
 				}
 			}
 			retries.Wait()
 			time.Sleep(2 * locked)
-			if left := countShares(s); left > 0 {
+			if left := countShares(p); left > 0 {
 				t.Errorf("%d rows are still recorded", left)
 			}
 		})
 	}
 }
 
-// The service has a connection, such as that of the locking transaction, and needs another. No lease is held.
+// The service has a connection, such as that of the locking transaction, and needs another. No urgent call is expected.
 func TestRowShares_TrialsLeaveTheServiceAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := slowCancelStore(t, Postgres, 10, time.Hour)
-		defer occupyConnections(t, s.db, 1)()
+		p := slowCancelPool(t, 10, time.Hour)
+		defer occupyConnections(t, p.db, 1)()
 		for range 600 {
-			_ = renewWithin(s, "locked", time.Second)
-			_ = renewWithin(s, "free", time.Second) // ends the outage, in which driverGate would leave a connection
+			_ = writeWithin(p, "locked", time.Second)
+			_ = writeWithin(p, "free", time.Second) // ends the outage, in which driverGate would leave a connection
 		}
-		if inUse := s.db.Stats().InUse; inUse != 9 {
+		if inUse := p.db.Stats().InUse; inUse != 9 {
 			t.Errorf("%d connections are in use, want 9", inUse)
 		}
 		time.Sleep(2 * time.Hour)
@@ -71,43 +67,43 @@ func TestRowShares_TrialsLeaveTheServiceAConnection(t *testing.T) {
 // More than half of the pool hangs on one row. The trial must not take an idle connection, which is silent too.
 func TestRowShares_ATrialFindsTheNewPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, s := newSilentStore(t, 10, 10)
+		db, p := newSilentPool(t, 10, 10)
 		db.generation.Add(1)
 		var calls sync.WaitGroup
 		for _, limit := range []time.Duration{100 * time.Millisecond, time.Second} {
 			for range 6 {
 				calls.Go(func() {
-					if err := renewWithin(s, "hot", limit); err != nil && limit == time.Second {
+					if err := writeWithin(p, "hot", limit); err != nil && limit == time.Second {
 						t.Error(err)
 					}
 				})
 			}
 			calls.Wait()
 		}
-		if countShares(s) > 0 {
+		if countShares(p) > 0 {
 			t.Error("the row is still limited after a success")
 		}
 	})
 }
 
 // The first trial hangs too, on a primary that is replaced afterwards. The next follows soon if the pool has room. It may take
-// the last connection, because no lease is held and the pool is not shared.
+// the last connection, because no urgent call is expected and the pool is not shared.
 func TestRowShares_ATrialIsRepeated(t *testing.T) {
 	for size, limit := range map[int]time.Duration{20: 0, 4: maxRowDelay} {
 		synctest.Test(t, func(t *testing.T) {
 			var replaced atomic.Bool
-			s := (&fakeDB{reply: func(context.Context, string, []driver.NamedValue) response {
+			p := newPool(t, &fakeDB{reply: func(context.Context, string) error {
 				if !replaced.Load() {
 					<-t.Context().Done()
 				}
-				return oneRowOf(int64(7))
-			}}).newStore(t, Postgres, Config{})
-			s.db.SetMaxOpenConns(size)
-			renewTogether(t, s, size/2)
-			renewTogether(t, s, 1)
+				return nil
+			}}, Config{})
+			p.db.SetMaxOpenConns(size)
+			writeTogether(t, p, size/2)
+			writeTogether(t, p, 1)
 			replaced.Store(true)
 			time.Sleep(limit)
-			if renewTogether(t, s, 1) > 0 {
+			if writeTogether(t, p, 1) > 0 {
 				t.Errorf("in a pool of %d, the row is still held back %v after the failover", size, limit+5*time.Second)
 			}
 		})
@@ -117,30 +113,30 @@ func TestRowShares_ATrialIsRepeated(t *testing.T) {
 // Trials that hang in a connect say nothing about the row.
 func TestRowShares_AMuteServerDoesNotUseUpTheTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, s := newSilentStore(t, 10, 5)
+		db, p := newSilentPool(t, 10, 5)
 		db.generation.Add(1)
 		db.mute.Store(true)
-		renewTogether(t, s, 5)
-		renewTogether(t, s, 1)
+		writeTogether(t, p, 5)
+		writeTogether(t, p, 1)
 		db.mute.Store(false)
-		if failed := renewTogether(t, s, 5); failed > 0 {
+		if failed := writeTogether(t, p, 5); failed > 0 {
 			t.Errorf("%d calls have failed after the outage", failed)
 		}
 	})
 }
 
 // Two of four connections hang on the row, and so does the trial.
-func TestRowShares_ALiveGrantIsRenewedWithoutATrial(t *testing.T) {
+func TestRowShares_AnUrgentCallNeedsNoTrial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := slowCancelStore(t, Postgres, 4, time.Minute)
+		p := slowCancelPool(t, 4, time.Minute)
 		for range 2 {
-			go renewWithin(s, "locked", time.Second)
+			go writeWithin(p, "locked", time.Second)
 		}
 		time.Sleep(2 * time.Second)
-		_ = renewWithin(s, "locked", time.Second)
-		go s.Renew(bg, lease.NewAnchor().Grant("locked", "a", 7, time.Hour, 0), time.Hour)
+		_ = writeWithin(p, "locked", time.Second)
+		go writeUrgently(p, "locked")
 		time.Sleep(5 * time.Second)
-		if inUse := s.db.Stats().InUse; inUse != 4 {
+		if inUse := p.db.Stats().InUse; inUse != 4 {
 			t.Errorf("%d connections are in use, want 4", inUse)
 		}
 		time.Sleep(2 * time.Minute)

@@ -1,4 +1,4 @@
-package sqlstore
+package sqlpool
 
 import (
 	"context"
@@ -8,14 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/raftlease/raftlease/lease"
 )
 
-// An abandoned call keeps its connection until the driver returns, which can take a quarter of an hour. Retries would fill the
-// pool with such calls, and leave nothing for the time when the database is back. So each watched session needs a ticket.
-//
-// An outage lasts from an abandoned call until a later session ends in time. A session that begins during an outage is a probe.
 // Only probes are rationed: after a silent failover the first one reaches the new primary and ends the outage, however many calls
 // hang on old connections.
 const (
@@ -25,9 +19,9 @@ const (
 	probeUnit    = 500 * time.Millisecond
 	maxProbeRate = 4
 
-	// holderProbePause is the least time between two probes that could take connections from renewals; see
-	// driverGate.untilNextProbe. It is the time between two renewals at the default TTL.
-	holderProbePause = 5 * time.Second
+	// sparingProbePause is the least time between two probes that could take connections from urgent calls; see
+	// driverGate.untilNextProbe. It is the time between two urgent calls of a typical caller.
+	sparingProbePause = 5 * time.Second
 
 	// maxAbandoned is the number of abandoned calls, of all outages, at which no further session begins. Only a pool without a
 	// limit can reach it.
@@ -38,20 +32,20 @@ const (
 	minHangTime = 500 * time.Millisecond
 )
 
-// driverGate issues the tickets of a Store. In an outage, urgent requests go first. Otherwise the order is random, as in the
+// driverGate issues a ticket to each watched session. In an outage, urgent requests go first. Otherwise the order is random, as in the
 // pool of sql.DB. In the order of arrival, an overload would give each connection to a call whose deadline is about to pass. That call
 // would fail, and lib/pq may send the cancellation before the statement, which then waits behind a lock for as long as that lasts.
 type driverGate struct {
-	store *Store
+	pool *Pool
 
-	mu         sync.Mutex
-	issued     int // tickets, including those of abandoned calls
-	abandoned  int
-	outage     *outage // nil unless there is one
-	queue      []*ticket
-	shared     bool // the service has been seen to use the pool too
-	probeTimer *time.Timer
-	heldUntil  time.Time // the latest end of a grant that was to be renewed
+	mu          sync.Mutex
+	issued      int // tickets, including those of abandoned calls
+	abandoned   int
+	outage      *outage // nil unless there is one
+	queue       []*ticket
+	shared      bool // the service has been seen to use the pool too
+	probeTimer  *time.Timer
+	urgentUntil time.Time // urgent calls are expected until then
 }
 
 type outage struct {
@@ -69,13 +63,13 @@ func (o *outage) untilNextProbe() time.Duration {
 
 // untilNextProbe returns the time until the outage allows a probe that is not urgent.
 //
-// Callers that retry would take the connections that the renewals need once the database is back. So while a lease is held, they
-// make one probe at once, which ends a silent failover, and further ones only if no renewal has been a probe for a while.
+// Callers that retry would take the connections that urgent calls need once the database is back. So while those are expected, they
+// make one probe at once, which ends a silent failover, and further ones only if no urgent call has been a probe for a while.
 // A pool that replaces hanging connections or has no limit has room for both.
 func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
 	delay := g.outage.untilNextProbe()
-	if poolSize > 0 && g.store.ownPool == nil && g.outage.probes > 0 && time.Now().Before(g.heldUntil) {
-		return max(delay, time.Until(g.outage.lastProbe.Add(holderProbePause)))
+	if poolSize > 0 && g.pool.ownPool == nil && g.outage.probes > 0 && time.Now().Before(g.urgentUntil) {
+		return max(delay, time.Until(g.outage.lastProbe.Add(sparingProbePause)))
 	}
 	return delay
 }
@@ -84,30 +78,30 @@ func (g *driverGate) untilNextProbe(poolSize int) time.Duration {
 type ticket struct {
 	ready     chan struct{} // closed when the ticket is issued
 	probes    *outage       // nil unless the session is a probe
-	urgent    bool          // see withUrgency
+	urgent    bool          // see WithUrgency
 	abandoned bool
 }
 
-// urgentKey is the context key for the end of the grant that an urgent call renews.
+// urgentKey is the context key for the time until which a call is urgent.
 type urgentKey struct{}
 
-// withUrgency exempts the renewal of g from the spacing of probes, and lets it take the pool's last connection, while g is live.
-// Waiting could cost the lease, and the end of the lease bounds the number of such calls.
-func (s *Store) withUrgency(ctx context.Context, g lease.Grant) context.Context {
-	if s.punctual.Load() || g.Remaining() <= 0 {
+// WithUrgency marks ctx as that of a call that must succeed within the time remaining, if that is positive. The call is exempt
+// from the spacing of probes, and may take the pool's last connection. Until that time, the Pool expects further urgent calls.
+func (p *Pool) WithUrgency(ctx context.Context, remaining time.Duration) context.Context {
+	if p.punctual.Load() || remaining <= 0 {
 		return ctx
 	}
-	return context.WithValue(ctx, urgentKey{}, time.Now().Add(g.Remaining()))
+	return context.WithValue(ctx, urgentKey{}, time.Now().Add(remaining))
 }
 
 // enter waits for a ticket, which the caller must pass to leave.
 func (g *driverGate) enter(ctx context.Context) (*ticket, error) {
-	heldUntil, urgent := ctx.Value(urgentKey{}).(time.Time)
+	urgentUntil, urgent := ctx.Value(urgentKey{}).(time.Time)
 	t := &ticket{ready: make(chan struct{}), urgent: urgent}
 	g.update(func() {
 		g.queue = append(g.queue, t)
-		if heldUntil.After(g.heldUntil) {
-			g.heldUntil = heldUntil
+		if urgentUntil.After(g.urgentUntil) {
+			g.urgentUntil = urgentUntil
 		}
 	})
 	select {
@@ -168,20 +162,20 @@ func (g *driverGate) leave(t *ticket, inTime bool) {
 func (g *driverGate) update(change func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	pool := g.store.db.Stats()
+	pool := g.pool.db.Stats()
 	g.shared = g.shared || pool.InUse > g.issued
 	change()
 	if g.probeTimer != nil {
 		g.probeTimer.Stop()
 	}
 	size := pool.MaxOpenConnections
-	if g.outage == nil && g.store.ownPool == nil {
+	if g.outage == nil && g.pool.ownPool == nil {
 		size = 0 // calls wait in the pool itself; behind a second queue, they would lose their share of it to the service
 	}
 	for len(g.queue) > 0 && g.abandoned < maxAbandoned {
-		// In an outage, a renewal joins the calls that still wait in the pool. It must not in a pool that grows, which wakes none.
+		// In an outage, an urgent call joins the calls that still wait in the pool. It must not in a pool that grows, which wakes none.
 		full := size > 0 && g.issued >= size
-		if full && (g.outage == nil || g.store.ownPool != nil) {
+		if full && (g.outage == nil || g.pool.ownPool != nil) {
 			return
 		}
 		var delay time.Duration
@@ -212,15 +206,15 @@ func (g *driverGate) update(change func()) {
 	}
 }
 
-// othersNeedThePool reports whether a full pool would cost a lease or block the service's own queries.
+// othersNeedThePool reports whether a full pool would block urgent calls or the service's own queries.
 func (g *driverGate) othersNeedThePool() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.shared || time.Now().Before(g.heldUntil)
+	return g.shared || time.Now().Before(g.urgentUntil)
 }
 
 // leavesLastConnection reports whether a probe that is not urgent must leave the last connection of the pool to the service,
 // because it may come to hang. With fewer than three connections, a probe needs it.
 func (g *driverGate) leavesLastConnection(poolSize int) bool {
-	return g.store.ownPool == nil && g.shared && poolSize >= 3
+	return g.pool.ownPool == nil && g.shared && poolSize >= 3
 }

@@ -62,7 +62,7 @@ func (c stallingConn) Rollback() error           { c.db.stall("rollback"); retur
 
 // G6: a write that stays in the driver may still be executed, and the error says so. Its connection returns to the pool later.
 // The time is real, because a virtual clock stands still while database/sql waits for the lock of a transaction.
-func TestDriverWatch_CallsKeepTheirDeadlines(t *testing.T) {
+func TestStore_CallsKeepTheirDeadlines(t *testing.T) {
 	acquire := func(ctx context.Context, s *Store) error { return errorOf(s.Acquire(ctx, "job", "a", time.Minute)) }
 	acquireAll := func(ctx context.Context, s *Store) error {
 		return errorOf(s.AcquireAll(ctx, []string{"job"}, "a", time.Minute))
@@ -110,11 +110,7 @@ func TestDriverWatch_CallsKeepTheirDeadlines(t *testing.T) {
 					t.Errorf("error %v, want %v", err, c.want)
 				}
 				close(db.resume)
-				poll.Every(time.Millisecond, time.Minute)(t, "the return of the connection and its ticket", func() bool {
-					s.gate.mu.Lock()
-					defer s.gate.mu.Unlock()
-					return s.gate.issued == 0 && pool.Stats().InUse == 0
-				})
+				poll.Every(time.Millisecond, time.Minute)(t, "the return of the connection", func() bool { return pool.Stats().InUse == 0 })
 				if slices.Contains(db.written, "late") {
 					t.Error("the driver has read the caller's data after the call")
 				}

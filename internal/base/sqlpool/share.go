@@ -1,4 +1,4 @@
-package sqlstore
+package sqlpool
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 const minTrialPause = 2 * time.Second
 
-// rowShares keeps the writes of one row from taking a bounded pool, which the renewals of other leases need. The delays of
+// rowShares keeps the writes of one row from taking a bounded pool, which the urgent calls of other rows need. The delays of
 // blockedRows are not enough if several callers retry a locked row, because each of them leaves a connection hanging per round.
 //
 // Once a write hangs, its row may have half of the pool. Beyond that, only a trial begins, which finds out whether the writes
@@ -39,20 +39,20 @@ func (r *rowShare) trialPause(poolSize int) time.Duration {
 
 // untilNextTrial returns the time after which a trial should be considered again, or at most 0 if it may begin. Once a trial
 // hangs, a lock is the likely cause. Further ones would fill any pool in the end, so they leave its last free connection to others.
-func (s *Store) untilNextTrial(r *rowShare, freeConnections int) time.Duration {
-	if r.nextTrial.After(r.firstTrial) && freeConnections <= 1 && s.gate.othersNeedThePool() {
+func (p *Pool) untilNextTrial(r *rowShare, freeConnections int) time.Duration {
+	if r.nextTrial.After(r.firstTrial) && freeConnections <= 1 && p.gate.othersNeedThePool() {
 		return minTrialPause
 	}
 	return time.Until(r.nextTrial)
 }
 
-// awaitShare returns when the write of c may start. Renewals of live grants do not wait. The caller must call leaveShare.
-func (s *Store) awaitShare(ctx context.Context, c *connection) error {
-	if c.row == "" || s.dialect.embedded {
+// awaitShare returns when the write of c may start. Urgent calls do not wait. The caller must call leaveShare.
+func (p *Pool) awaitShare(ctx context.Context, c *Conn) error {
+	if c.row == "" || p.config.Embedded {
 		return nil
 	}
 	for {
-		delay, changed := s.tryShare(c, ctx.Value(urgentKey{}) != nil)
+		delay, changed := p.tryShare(c, ctx.Value(urgentKey{}) != nil)
 		if delay <= 0 {
 			return nil
 		}
@@ -63,14 +63,14 @@ func (s *Store) awaitShare(ctx context.Context, c *connection) error {
 }
 
 // tryShare admits the write of c, or returns how long it has to wait unless the channel is closed.
-func (s *Store) tryShare(c *connection, urgent bool) (time.Duration, <-chan struct{}) {
-	s.shares.mu.Lock()
-	defer s.shares.mu.Unlock()
-	share := s.shares.rows[c.row]
+func (p *Pool) tryShare(c *Conn, urgent bool) (time.Duration, <-chan struct{}) {
+	p.shares.mu.Lock()
+	defer p.shares.mu.Unlock()
+	share := p.shares.rows[c.row]
 	if share != nil && !share.firstTrial.IsZero() && !urgent {
-		pool := s.db.Stats()
+		pool := p.db.Stats()
 		if size := pool.MaxOpenConnections; size > 0 && 2*share.writes >= size {
-			if delay := s.untilNextTrial(share, size-pool.InUse); delay > 0 {
+			if delay := p.untilNextTrial(share, size-pool.InUse); delay > 0 {
 				if share.changed == nil {
 					share.changed = make(chan struct{})
 				}
@@ -79,12 +79,12 @@ func (s *Store) tryShare(c *connection, urgent bool) (time.Duration, <-chan stru
 			share.nextTrial = time.Now().Add(share.trialPause(size))
 		}
 	}
-	s.shares.count(c)
+	p.shares.count(c)
 	return 0, nil
 }
 
 // count adds the write of c to the current share of its row, unless that includes it. r.mu must be held.
-func (r *rowShares) count(c *connection) {
+func (r *rowShares) count(c *Conn) {
 	if r.rows[c.row] == nil {
 		if r.rows == nil {
 			r.rows = map[string]*rowShare{}
@@ -98,14 +98,14 @@ func (r *rowShares) count(c *connection) {
 }
 
 // hangInShare records that the session of c has been abandoned. One that hangs in a connect does not wait for its row.
-func (s *Store) hangInShare(c *connection) {
+func (p *Pool) hangInShare(c *Conn) {
 	if c.on == nil || c.share == nil {
-		s.leaveShare(c, false)
+		p.leaveShare(c, false)
 		return
 	}
-	s.shares.mu.Lock()
-	defer s.shares.mu.Unlock()
-	s.shares.count(c)
+	p.shares.mu.Lock()
+	defer p.shares.mu.Unlock()
+	p.shares.count(c)
 	if c.share.firstTrial.IsZero() {
 		c.share.firstTrial = time.Now().Add(minHangTime)
 		c.share.nextTrial = c.share.firstTrial
@@ -114,21 +114,21 @@ func (s *Store) hangInShare(c *connection) {
 
 // leaveShare records that the session of c no longer waits for its row. If it has ended in time, the row is not locked, and the
 // writes that hang are forgotten. It is idempotent.
-func (s *Store) leaveShare(c *connection, inTime bool) {
+func (p *Pool) leaveShare(c *Conn, inTime bool) {
 	if c.share == nil {
 		return
 	}
-	s.shares.mu.Lock()
-	defer s.shares.mu.Unlock()
+	p.shares.mu.Lock()
+	defer p.shares.mu.Unlock()
 	share := c.share
 	c.share = nil
-	if share != s.shares.rows[c.row] {
+	if share != p.shares.rows[c.row] {
 		return
 	}
 	share.writes--
 	share.nextTrial = share.firstTrial
 	if share.writes == 0 || inTime && !share.firstTrial.IsZero() {
-		delete(s.shares.rows, c.row)
+		delete(p.shares.rows, c.row)
 	}
 	if share.changed != nil {
 		close(share.changed)
