@@ -1,9 +1,11 @@
 package sqlstore
 
 import (
+	"context"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -28,18 +30,33 @@ type Dialect struct {
 	// returns no row for a view or a synonym.
 	keysQuery func(schema, table, quoted string) string
 	// fallbackKeysQuery, if set, is like keysQuery. It is used if the user may not run keysQuery, or if that finds no key
-	// on MySQL.
+	// and mayMissKey is set.
 	fallbackKeysQuery func(schema, table, quoted string) string
 	// otherSchemasQueries returns queries that list the other schemas in the search path that have a table of this name.
 	// The unqualified name would refer to such a table if the current table were dropped, or if the user gained access
 	// to the schema. The first query that the user may run is used. Its second column is false for a schema whose tables
 	// it cannot see. The field is nil for databases without a search path.
 	otherSchemasQueries func(table, quoted string) []string
-	// isMissingTable reports whether err says that the table does not exist.
-	isMissingTable func(err error) bool
-	// mysqlProtocol is set for MySQL and MariaDB. Their parameters have no numbers, their writes return no row, and
-	// their sessions must go through withMySQLSession.
-	mysqlProtocol bool
+	// isMissingTable and isDenied report whether err says that the table does not exist, or that the user lacks a privilege on it.
+	isMissingTable, isDenied func(err error) bool
+	// addKey, if set, returns the statement that makes the names of t unique, where ALTER TABLE cannot.
+	addKey func(d Dialect, t *table) string
+	// A dialect has one kind of seal. sealConstraint returns the idempotent statements that add and remove a check constraint.
+	// sealTrigger returns the part of CREATE TRIGGER that follows the event.
+	sealConstraint func(t *table) (add, remove string)
+	sealTrigger    func(t *table) string
+	// batchStatements is nil if the database has no batches. channel is that of Config.Listen, or "".
+	batchStatements func(d Dialect, table, channel string) batchStatements
+	// withSession, if set, runs the sessions of Store.withSession. checkWritable, if set, returns ErrReadOnly on a read-only
+	// server that would execute a write nevertheless.
+	withSession   func(ctx context.Context, c *sqlpool.Conn, a accessMode, do func(in session) error) error
+	checkWritable func(ctx context.Context, in session) error
+
+	prunePageRows int64  // how many rows one step of pruning reads, and so about the most that it locks
+	connectAdvice string // if set, the remedy for a connect that has used up a call's time
+	unnumbered    bool   // parameters have no numbers; see expandPlaceholders
+	countsRows    bool   // a write returns the number of its rows, and none of their columns
+	mayMissKey    bool   // keysQuery overlooks some keys that fallbackKeysQuery finds
 	// embedded is set for SQLite, which has no server. The database uses this machine's clock, and replacing a
 	// connection never helps.
 	embedded bool
@@ -75,6 +92,11 @@ func (d Dialect) quoteTable(name string) string {
 		return d.quote(schema)
 	}
 	return d.quote(schema) + "." + d.quote(name)
+}
+
+// quoteBeside quotes the name of an object in the schema of t.
+func (d Dialect) quoteBeside(t *table, name string) string {
+	return d.quoteTable(strings.TrimPrefix(t.schema+"."+name, "."))
 }
 
 // prefixRange implements Dialect.prefixArgs for databases that sort names by byte. It returns the bounds of the names

@@ -21,8 +21,8 @@ func TestDialect_StatementsMatchGoldenFiles(t *testing.T) {
 		t.Run(d.String(), func(t *testing.T) {
 			got := formatStatements(statementsOf(t, d, Config{Table: "app.leases"})) + formatStatements(d.clusterStatements(d.quoteTable("app.leases"+clusterSuffix)))
 			got += "-- The statements that delete old rows\n\n" + formatStatements(d.pruneStatements(d.quoteTable("app.leases")))
-			if d.name == Postgres.name {
-				got += "-- The statements of batches\n\n" + formatStatements(newBatchStatements(d.quoteTable("app.leases"), "app.leases"))
+			if d.batchStatements != nil {
+				got += "-- The statements of batches\n\n" + formatStatements(d.batchStatements(d, d.quoteTable("app.leases"), "app.leases"))
 			}
 			path := filepath.Join("testdata", d.String()+".sql")
 			if *update {
@@ -118,11 +118,11 @@ func TestMySQL_StatementsIgnoreSessionSettings(t *testing.T) {
 }
 
 func TestExpandPlaceholders(t *testing.T) {
-	text, args := expandPlaceholders("a = ?2 AND b = ?1 OR c = ?2", []any{"one", 2})
+	text, args := MySQL.expandPlaceholders("a = ?2 AND b = ?1 OR c = ?2", []any{"one", 2})
 	if want := "a = ? AND b = ? OR c = ?"; text != want || !reflect.DeepEqual(args, []any{2, "one", 2}) {
 		t.Errorf("%q with %v, want %q with 2, one, 2", text, args, want)
 	}
-	if text, args := expandPlaceholders("SELECT 1", nil); text != "SELECT 1" || len(args) != 0 {
+	if text, args := MySQL.expandPlaceholders("SELECT 1", nil); text != "SELECT 1" || len(args) != 0 {
 		t.Errorf("%q with %v, want it unchanged", text, args)
 	}
 }
