@@ -87,7 +87,7 @@ func TestDriverGate_MuteServerLeavesRoomInThePool(t *testing.T) {
 	}
 }
 
-// The calls that hang on a mute server do not keep the store from its replacement.
+// The calls that hang on a mute server do not keep the Pool from its replacement.
 func TestDriverGate_FindsTheReplacementOfAMuteServer(t *testing.T) {
 	for _, outage := range []time.Duration{10 * time.Second, time.Minute, 5 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

@@ -35,15 +35,6 @@ func (p *Pool) ForRow(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, rowKey{}, name)
 }
 
-// lockedRow returns the row that a write may have to wait for, or "" if it is unknown.
-func (p *Pool) lockedRow(ctx context.Context) string {
-	if p.config.Embedded { // all writes need the same lock
-		return "*"
-	}
-	name, _ := ctx.Value(rowKey{}).(string)
-	return name
-}
-
 // await returns when a write of name may start. The first retry need not wait, because the earlier connection may just be
 // silent. Each further one waits twice as long, from a second on.
 func (b *blockedRows) await(ctx context.Context, name string) error {

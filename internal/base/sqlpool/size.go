@@ -41,10 +41,10 @@ type ownPool struct {
 	hanging  int // connections of abandoned calls
 }
 
-func newOwnPool(db *sql.DB) *ownPool {
+func newOwnPool(db *sql.DB, replaces bool) *ownPool {
 	db.SetMaxOpenConns(MaxConnections)
 	db.SetMaxIdleConns(QuietConnections)
-	p := &ownPool{db: db}
+	p := &ownPool{db: db, replaces: replaces}
 	p.shrink = time.AfterFunc(time.Hour, func() {
 		p.resizing.Lock()
 		defer p.resizing.Unlock()

@@ -27,7 +27,7 @@ func newMutePoolerPool(t *testing.T) *Pool {
 }
 
 // Unlike a wait for a full pool, a connect counts toward minHangTime. The outage must begin before the caller can retry.
-func TestConnection_ASlowConnectDoesNotDelayAnOutage(t *testing.T) {
+func TestPool_ASlowConnectDoesNotDelayAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newMutePoolerPool(t)
 		_ = writeWithin(p, "held", minHangTime)
@@ -40,7 +40,7 @@ func TestConnection_ASlowConnectDoesNotDelayAnOutage(t *testing.T) {
 }
 
 // A pooler accepts connections, but has no server. Each call that used the late connection of another would hang on it.
-func TestConnection_LateConnectsLeaveThePoolToUrgentCalls(t *testing.T) {
+func TestPool_LateConnectsLeaveThePoolToUrgentCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newMutePoolerPool(t)
 		_ = writeWithin(p, "first", time.Second)
