@@ -1,11 +1,9 @@
 package sqlstore
 
 import (
-	"context"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -47,16 +45,13 @@ type Dialect struct {
 	sealTrigger    func(t *table) string
 	// batchStatements is nil if the database has no batches. channel is that of Config.Listen, or "".
 	batchStatements func(d Dialect, table, channel string) batchStatements
-	// withSession, if set, runs the sessions of Store.withSession. checkWritable, if set, returns ErrReadOnly on a read-only
-	// server that would execute a write nevertheless.
-	withSession   func(ctx context.Context, c *sqlpool.Conn, a accessMode, do func(in session) error) error
-	checkWritable func(ctx context.Context, in session) error
 
-	prunePageRows int64  // how many rows one step of pruning reads, and so about the most that it locks
-	connectAdvice string // if set, the remedy for a connect that has used up a call's time
-	unnumbered    bool   // parameters have no numbers; see expandPlaceholders
-	countsRows    bool   // a write returns the number of its rows, and none of their columns
-	mayMissKey    bool   // keysQuery overlooks some keys that fallbackKeysQuery finds
+	prunePageRows   int64  // how many rows one step of pruning reads, and so about the most that it locks
+	connectAdvice   string // if set, the remedy for a connect that has used up a call's time
+	unnumbered      bool   // parameters have no numbers; see expandPlaceholders
+	countsRows      bool   // a write returns the number of its rows, and none of their columns
+	mayMissKey      bool   // keysQuery overlooks some keys that fallbackKeysQuery finds
+	hasSessionState bool   // settings of a connection decide whether a write takes effect; see mysqlState
 	// embedded is set for SQLite, which has no server. The database uses this machine's clock, and replacing a
 	// connection never helps.
 	embedded bool
