@@ -71,7 +71,7 @@ func TestHTTP_WaiterThatRepeatsKeepsItsTurn(t *testing.T) {
 				remote := c.openHTTP(1)
 				callers.Go(func() { lease.Run(c.Context(), c.nodes[0], orderJob(0), workFor(50*time.Millisecond)) })
 				time.Sleep(20 * time.Millisecond)
-				callers.Go(func() { wasteGrant(c.T, c.nodes[0], time.Second) })
+				callers.Go(func() { wasteGrants(c.T, c.nodes[0], time.Second) })
 				for _, at := range test.sentAt {
 					callers.Go(func() {
 						time.Sleep(at)

@@ -17,6 +17,18 @@ func wasteGrant(t *testing.T, s lease.Store, limit time.Duration) {
 	lease.Run(ctx, s, orderJob(0), workFor(time.Hour))
 }
 
+// wasteGrants starts an overload after limit, if the lock is held now. Enough callers for that get it just before their
+// deadlines, one after another.
+func wasteGrants(t *testing.T, s lease.Store, limit time.Duration) {
+	var callers sync.WaitGroup
+	end := time.Now().Add(limit)
+	for before := 60 * time.Millisecond; before >= 0; before -= 20 * time.Millisecond {
+		callers.Go(func() { wasteGrant(t, s, time.Until(end)-before) })
+		time.Sleep(time.Millisecond)
+	}
+	callers.Wait()
+}
+
 // Workers that use most of their limit all succeed in strict order. One stuck holder must not end that for good.
 func TestOrderCosts_PoolRecovers(t *testing.T) {
 	for name, test := range map[string]struct {
@@ -59,25 +71,30 @@ func TestOrderCosts_PoolRecovers(t *testing.T) {
 	}
 }
 
-// Each worker's wait and work add up to its limit, so it unlocks at that limit although nothing has interrupted it.
-func TestOrderCosts_PoolThatUnlocksAtItsLimit(t *testing.T) {
-	withCluster(t, 100*time.Microsecond, 100*time.Microsecond, func(c *distantCluster) {
-		var workers sync.WaitGroup
-		for _, n := range c.nodes {
-			workers.Go(func() {
-				for range 20 {
-					if err := lockAndWork(c.Context(), n, orderJob(300*time.Millisecond), workFor(101*time.Millisecond)); err != nil {
-						c.Error(err)
+// Each worker's wait and work add up to its limit, so it releases just after that although nothing has cut its work off.
+func TestOrderCosts_PoolThatFinishesAtItsLimit(t *testing.T) {
+	finishWork := func(context.Context, lease.Grant) error { time.Sleep(101 * time.Millisecond); return nil }
+	for name, run := range map[string]runFunc{"Run": lease.Run, "Lock": lockAndWork} {
+		withCluster(t, 100*time.Microsecond, 100*time.Microsecond, func(c *distantCluster) {
+			var workers sync.WaitGroup
+			for _, n := range c.nodes {
+				workers.Go(func() {
+					for range 20 {
+						ctx, cancel := context.WithTimeout(c.Context(), 300*time.Millisecond)
+						if err := run(ctx, n, orderJob(0), finishWork); err != nil {
+							c.Errorf("%s: %v", name, err)
+						}
+						cancel()
 					}
-				}
-			})
-		}
-		workers.Wait()
-	})
+				})
+			}
+			workers.Wait()
+		})
+	}
 }
 
-// Even right after a wasted grant, the first waiter keeps its turn in these cases.
-func TestOrderCosts_AfterAWastedGrant(t *testing.T) {
+// Even right after wasted grants, the first waiter keeps its turn in these cases.
+func TestOrderCosts_AfterWastedGrants(t *testing.T) {
 	for name, test := range map[string]struct{ first, second, left time.Duration }{
 		"before a patient one":       {400 * time.Millisecond, time.Minute, 35 * time.Millisecond},
 		"before one without a limit": {400 * time.Millisecond, 0, 35 * time.Millisecond},
@@ -93,7 +110,7 @@ func TestOrderCosts_AfterAWastedGrant(t *testing.T) {
 				}
 				callers.Go(func() { lease.Run(c.Context(), c.nodes[0], orderJob(0), workFor(100*time.Millisecond)) })
 				time.Sleep(50 * time.Millisecond)
-				callers.Go(func() { wasteGrant(c.T, c.nodes[0], time.Second+test.first-test.left) })
+				callers.Go(func() { wasteGrants(c.T, c.nodes[0], time.Second+test.first-test.left) })
 				time.Sleep(time.Second)
 				callers.Go(func() { wait("first", test.first) })
 				time.Sleep(test.first - test.left - 50*time.Millisecond)
