@@ -24,7 +24,7 @@ func OpenDB(driverName, dsn string, connectTimeout time.Duration) (*sql.DB, erro
 			return nil, err
 		}
 	}
-	return sql.OpenDB(timedConnector{connector, connectTimeout}), nil
+	return sql.OpenDB(timedConnector{connector, connectTimeout, make(chan driver.Conn)}), nil
 }
 
 // dsnConnector is the connector of a driver that has none.
@@ -39,10 +39,15 @@ func (c dsnConnector) Driver() driver.Driver { return c.driver }
 // Connect implements driver.Connector.
 func (c dsnConnector) Connect(context.Context) (driver.Conn, error) { return c.driver.Open(c.dsn) }
 
-// timedConnector limits the connects that have no deadline, even if the driver ignores its context.
+// lateConnectLimit is how long a connect may go on after its timeout. It covers the two minutes in which TCP tries a silent host.
+const lateConnectLimit = 3 * time.Minute
+
+// timedConnector limits the wait for connects that have no deadline, even if the driver ignores its context. The connect itself
+// goes on and can serve a later wait, because every connect may be that slow, as when the first of two hosts is silent.
 type timedConnector struct {
 	driver.Connector
 	timeout time.Duration
+	opened  chan driver.Conn // unbuffered; passes a connection to whichever call waits
 }
 
 // Connect implements driver.Connector.
@@ -50,25 +55,36 @@ func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	if _, ok := ctx.Deadline(); ok {
 		return c.Connector.Connect(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	failed := make(chan error, 1)
+	go c.offer(ctx, failed) // nobody can wait for a driver that hangs
+	wait, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	var conn driver.Conn
-	var w driverWatch
-	var connectErr error
-	err := w.await(ctx, func() error {
-		conn, connectErr = c.Connector.Connect(ctx)
-		return connectErr
-	})
-	if w.abandoned == nil {
-		return conn, err
+	select {
+	case conn := <-c.opened:
+		return conn, nil
+	case err := <-failed:
+		return nil, err
+	case <-wait.Done():
+		return nil, fmt.Errorf("connect: %w", wait.Err())
 	}
-	go func() { // nobody can wait for a driver that hangs
-		<-w.abandoned
-		if connectErr == nil {
-			_ = conn.Close()
-		}
-	}()
-	return nil, fmt.Errorf("connect: %w", err)
+}
+
+// offer connects, and closes the connection unless a call takes it within a second.
+func (c timedConnector) offer(ctx context.Context, failed chan<- error) {
+	ctx, cancel := context.WithDeadline(ctx, time.Now().Add(c.timeout).Add(lateConnectLimit))
+	defer cancel()
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		failed <- err
+		return
+	}
+	select {
+	case c.opened <- conn:
+		return
+	case <-ctx.Done():
+	case <-time.After(time.Second):
+	}
+	_ = conn.Close()
 }
 
 // Close closes the driver's connector, as sql.DB.Close would.

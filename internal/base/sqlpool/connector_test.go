@@ -37,7 +37,7 @@ func TestOpenDB_AbandonsOnlyAConnectWithoutADeadline(t *testing.T) {
 		defer db.Close()
 		d, began := db.Driver().(*deafDriver), time.Now()
 		d.closed.Store(0)
-		if err := db.Ping(); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second+driverGrace {
+		if err := db.Ping(); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
 			t.Errorf("without a deadline: error %v after %v", err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
@@ -45,8 +45,24 @@ func TestOpenDB_AbandonsOnlyAConnectWithoutADeadline(t *testing.T) {
 		if err := db.PingContext(ctx); err != nil {
 			t.Errorf("with a deadline: %v", err)
 		}
+		time.Sleep(time.Second)
 		if closed := d.closed.Load(); closed != 1 {
 			t.Errorf("%d connections were closed, want the late one", closed)
+		}
+	})
+}
+
+// Every connect outlasts the timeout if it must first give up on a silent host.
+func TestOpenDB_ALateConnectServesTheNextWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, err := OpenDB("deaf", "", 59*time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer time.Sleep(time.Hour) // for the second connect
+		defer db.Close()
+		if first, second := db.Ping(), db.Ping(); first == nil || second != nil {
+			t.Errorf("got errors %v and %v, want only the first", first, second)
 		}
 	})
 }
