@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20261231154410-e5be5fb23289
+	github.com/raftlease/raftlease v0.0.0-20261231222000-e49b1be10968
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
