@@ -25,8 +25,8 @@ type Result struct {
 	// Served is the number of requests that completed their work, as a share of those that the lock or the permits could
 	// serve if they were never free.
 	Served float64
-	// Waits has the longest wait of each replica: the time for which it had callers waiting until one of them got a grant.
-	// The wait of a single request would say little, because its limit ends it.
+	// Waits has the longest wait of each replica: the time for which it had callers waiting until one of them got a grant
+	// in time for its work. The wait of a single request would say little, because its limit ends it.
 	Waits []time.Duration
 	// WorkerWait is the longest wait of a single worker. It is short only if the callers of a replica are served in order.
 	WorkerWait time.Duration
@@ -133,7 +133,8 @@ func (r *run) call(ctx context.Context, on *replica, maxWait, hold time.Duration
 	job := lease.Job{Name: "contended", Slots: r.permits, MaxWait: maxWait, Logger: r.logger}
 	_ = lease.Run(ctx, on.store, job, func(ctx context.Context, _ lease.Grant) error {
 		waited, granted = time.Since(began), true
-		endWait(true)
+		deadline, isLimited := ctx.Deadline()
+		endWait(!isLimited || time.Until(deadline) > hold)
 		if r.holders.Add(1) > int64(r.slots()) {
 			r.overlapped.Store(true)
 		}

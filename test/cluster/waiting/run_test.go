@@ -85,6 +85,19 @@ func TestApplyLoad_MeasuresWorkersAndAStarvedReplica(t *testing.T) {
 	})
 }
 
+// Each request is granted just before its deadline, which serves its replica no better than a refusal.
+func TestApplyLoad_ALateGrantEndsNoWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		defer store.Close()
+		s := Scenario{hold: time.Second, loads: [replicas]float64{20}, limit: 5 * time.Second}
+		r, err := s.applyLoad([]lease.Store{store, store, store}, newLogger())
+		if err != nil || r.Served > 0.1 || r.Waits[0] < s.length()*9/10 {
+			t.Errorf("got %+v, %v; want almost nothing served, and a replica that always waits", r, err)
+		}
+	})
+}
+
 func TestApplyLoad_ReportsTwoHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := memstore.New(), memstore.New()
