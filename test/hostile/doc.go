@@ -3,6 +3,11 @@
 // election may occur, no node may crash, and memory must stay bounded. With -hostile.full the loads
 // have their full size, and the 99th percentile of renewal latency must stay under 500 ms.
 //
+// At full size, the holders renew 100 leases with a TTL of 5 s. They connect before the floods begin. The loads are
+// malformed Raft messages, oversized and compressed requests, stalled connections, replayed handshakes, HTTP/2 stream
+// resets (CVE-2023-44487), endless headers (CVE-2023-45288), and floods of valid calls. One further test kills the
+// leader during a flood of handshakes, and requires only that no lease is lost.
+//
 // Each of these loads has broken that bound, or has come close to it, with one mechanism disabled:
 //
 //   - Without the idle-time queue, renewals on thousands of connections cause slow renewals and lost leases.

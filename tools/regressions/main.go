@@ -1,8 +1,12 @@
 // Command regressions compares the working tree with the latest release. It runs the same seeded scenarios on both, in
 // virtual time, and fails if the working tree is significantly worse: over all scenarios, or in a single one. It has two suites:
 //
-//   - failover: lost leases and outages under network faults (package test/cluster/scenario);
-//   - waiting: the requests served and each replica's longest wait, on a lock or permits (package test/cluster/waiting).
+//   - failover: lost leases, and outages that are over a second longer, under network faults (package test/cluster/scenario);
+//   - waiting: the requests served, and the longest wait of each replica and each worker, on a lock or permits (package
+//     test/cluster/waiting). It takes two to three minutes of CPU.
+//
+// TestJudge_FailureRates simulates a rise in lost leases from 0 to 30% of the runs. The failover suite finds that 81% of
+// the time if it affects one drawn scenario, and in all 100 trials if it affects three.
 //
 // Each call draws fresh scenarios, so that the code cannot be tuned to a fixed set. The command needs the git history.
 // The last command replays one scenario:
@@ -10,6 +14,11 @@
 //	go -C tools run ./regressions
 //	go -C tools run ./regressions -only waiting
 //	go -C tools run ./regressions -only waiting -seed 51 -runs 1 -v
+//
+// To read the log of a scenario:
+//
+//	go test ./test/cluster/scenario -run TestRun_PrintsAResult -v -scenario.seed=51 -scenario.log
+//	go test ./test/cluster/waiting -run TestRun_PrintsAResult -v -waiting.seed=51 -waiting.log
 package main
 
 import (
