@@ -36,7 +36,10 @@ func openClusterAt(tb testing.TB, open func(raftlease.Config) (*raftlease.Node, 
 		n, err := open(cfg)
 		c.must(err)
 		c.configs, c.nodes = append(c.configs, cfg), append(c.nodes, n)
-		tb.Cleanup(func() { c.nodes[i].Close() })
+		tb.Cleanup(func() {
+			c.nodes[i].Close()
+			c.nodes[i] = nil // tb keeps this function, so the node would count in the heap of the next run
+		})
 	}
 	c.awaitReady()
 	return c

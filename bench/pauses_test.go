@@ -98,7 +98,7 @@ func BenchmarkTransfer(b *testing.B) {
 }
 
 // BenchmarkReopen restarts a node with 1,000,000 leases. It measures the time until Open returns, the time until
-// the node is ready, which includes an election, and the ratio of the peak heap to the live heap.
+// the node is ready, which includes an election, the live heap, and the ratio of the peak heap to that.
 func BenchmarkReopen(b *testing.B) {
 	c := openClusterAt(b, raftlease.Open, loopback.Addr(b))
 	c.fillWithLeases(1_000_000)
@@ -117,10 +117,9 @@ func BenchmarkReopen(b *testing.B) {
 		c.nodes[0] = n
 		c.awaitReady()
 		b.StopTimer()
-		peakBytes := peak()
-		runtime.GC()
-		b.ReportMetric(peakBytes/heapBytes(), "peak/live")
-		b.ReportMetric(heapBytes()/1e6, "live-MB")
+		live := settledHeapBytes()
+		b.ReportMetric(peak()/live, "peak/live")
+		b.ReportMetric(live/1e6, "live-MB")
 		b.StartTimer()
 	}
 	took.report(b)
@@ -153,6 +152,19 @@ func heapBytes() float64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
 	return float64(s[0].Value.Uint64())
+}
+
+// settledHeapBytes returns the size of the live heap once it has stopped growing. A new leader is ready before it has
+// built its state for every lease.
+func settledHeapBytes() float64 {
+	for previous := 0.0; ; time.Sleep(time.Second) {
+		runtime.GC()
+		live := heapBytes()
+		if live < 1.01*previous {
+			return live
+		}
+		previous = live
+	}
 }
 
 // watchHeap samples the heap until peak is called, which returns the largest sample.
