@@ -83,8 +83,10 @@ func TestGranter_Backlog(t *testing.T) {
 		w.log.setScript(func(state.Entry) entryFaults { return entryFaults{blockUntil: gate} })
 		for range 2 * maxBacklogBytes / (64 << 10) {
 			w.start(Request{Verb: Put, Name: "a", Owner: "x", Token: token, Data: make([]byte, 64<<10)})
+			// The first puts leave the backlog for the entries in flight. If they left it only after the last put was
+			// refused, it would end below its limit.
+			synctest.Wait()
 		}
-		synctest.Wait()
 		if n := w.leader().Usage().Backlog; n < maxBacklogBytes || n > maxBacklogBytes+1<<20 { // the last accepted put may exceed the limit
 			t.Errorf("a backlog of %d bytes, want about %d", n, maxBacklogBytes)
 		}
