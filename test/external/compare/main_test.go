@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ type childSpec struct {
 
 // report is one line that a child writes.
 type report struct {
-	What  string // ready, granted (for a probe), act (a write), or a lease.HoldEventKind
+	What  string // ready, granted (for a probe), act (a write), stalled (before a write), or a lease.HoldEventKind
 	Token uint64 `json:",omitempty"`
 	// At is the time of the event in Unix nanoseconds. For a write, it is when the worker last checked its grant
 	// successfully. All processes are on one machine.
@@ -66,6 +67,9 @@ type child struct {
 	mu              sync.Mutex
 	out             *json.Encoder
 	startContending chan struct{} // closed when a worker should start competing for the lease
+
+	stallNextWrite atomic.Bool
+	resumeWrite    chan struct{} // closed when the stalled write may proceed
 }
 
 // runChild is the main function of a child process. It executes each line of standard input as a command, and shuts
@@ -73,6 +77,7 @@ type child struct {
 func runChild(spec childSpec) error {
 	c := &child{childSpec: spec, network: newFaultyNetwork(), out: json.NewEncoder(os.Stdout), startContending: make(chan struct{})}
 	c.clock = &wallClock{offset: c.ClockOffset}
+	c.resumeWrite = make(chan struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
@@ -86,11 +91,16 @@ func runChild(spec childSpec) error {
 	return c.runWorker(ctx)
 }
 
-// execute executes a command: "contend", "cut ADDR…", "heal", "step DURATION" or "step-sqlite DURATION".
+// execute executes a command: "contend", "stall", "resume", "cut ADDR…", "heal", "step DURATION" or
+// "step-sqlite DURATION".
 func (c *child) execute(words []string) {
 	switch words[0] {
 	case "contend":
 		close(c.startContending)
+	case "stall":
+		c.stallNextWrite.Store(true)
+	case "resume":
+		close(c.resumeWrite)
 	case "cut":
 		c.network.cut(words[1:]...)
 	case "heal":

@@ -167,10 +167,14 @@ var scenarios = []scenario{
 func freezeHolder(s *testbed) {
 	s.establishHolder()
 	taken := s.b.expectNext("act")
+	stalled := s.a.expectNext("stalled")
+	s.a.send("stall")
+	stalled()
 	s.a.Freeze()
 	taken()
 	act := s.a.expectNext("act")
 	s.a.Thaw()
+	s.a.send("resume")
 	act()
 }
 

@@ -98,13 +98,20 @@ func (c *child) openDatabase() (*sql.DB, sqlstore.Dialect, error) {
 	return db, sqlstore.Postgres, nil
 }
 
-// runJob repeatedly checks the grant and writes to the resource. It waits between the check and the write, so that a
-// freeze always falls between the two.
+// runJob repeatedly checks the grant and writes to the resource. After the command "stall", it waits between the next
+// check and its write for "resume" or the end of the job, so that a freeze is sure to fall between the two.
 func (c *child) runJob(ctx context.Context, g lease.Grant) error {
 	work := time.NewTicker(writeInterval)
 	defer work.Stop()
 	for ctx.Err() == nil && g.Check() == nil {
 		checkedAt := time.Now()
+		if c.stallNextWrite.Swap(false) {
+			c.emit("stalled", g.Token, checkedAt)
+			select {
+			case <-c.resumeWrite:
+			case <-ctx.Done():
+			}
+		}
 		<-work.C
 		c.emit("act", g.Token, checkedAt)
 	}
