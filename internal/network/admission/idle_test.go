@@ -16,21 +16,6 @@ import (
 // Network input overtakes the goroutines in the queue, however many there are.
 func TestIdleQueue_YieldsToNetworkInput(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	for began := time.Now(); time.Since(began) < time.Minute; {
-		n, bypassed := countPassesBeforeInput(t)
-		if n <= 1000 {
-			return
-		}
-		if !bypassed { // on a busy machine, late polls rightly start a bypass, and the trial shows nothing
-			t.Fatalf("%d have passed, want little more than 100", n)
-		}
-	}
-	t.Fatal("the queue was bypassed in every trial")
-}
-
-// countPassesBeforeInput queues 2,000 goroutines, of which the 100th causes input. It returns how many had passed when
-// the input was read, and whether a bypass had begun.
-func countPassesBeforeInput(t *testing.T) (n int32, bypassed bool) {
 	q := NewIdleQueue()
 	defer q.Close()
 	r, w, err := os.Pipe()
@@ -50,7 +35,9 @@ func countPassesBeforeInput(t *testing.T) (n int32, bypassed bool) {
 		})
 	}
 	_, _ = r.Read(make([]byte, 1))
-	return passed.Load(), q.bypassStart.Load() != nil
+	if n := passed.Load(); n > 1000 {
+		t.Errorf("%d have passed, want little more than 100", n)
+	}
 }
 
 // The queue makes progress in a process that is never idle, and after Close.
