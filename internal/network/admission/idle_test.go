@@ -23,17 +23,23 @@ func TestIdleQueue_YieldsToNetworkInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	var all sync.WaitGroup
+	var all, started sync.WaitGroup
 	defer all.Wait()
 	var passed atomic.Int32
+	q.headLock <- struct{}{} // starting the goroutines keeps the process busy, which would start a bypass
 	for range 2000 {
+		started.Add(1)
 		all.Go(func() {
+			started.Done()
 			q.Wait()
 			if passed.Add(1) == 100 {
 				w.Close()
 			}
 		})
 	}
+	started.Wait()
+	runtime.GC()
+	<-q.headLock
 	_, _ = r.Read(make([]byte, 1))
 	if n := passed.Load(); n > 1000 {
 		t.Errorf("%d have passed, want little more than 100", n)

@@ -11,9 +11,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
+	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )
@@ -163,13 +165,25 @@ func TestLimiter_ForgetsAConnectionThatHasEnded(t *testing.T) {
 
 // A connection outlives the write deadline of its first response.
 func TestLimiter_ConnectionOutlivesWriteDeadline(t *testing.T) {
+	synctest.Test(t, testConnectionOutlivesWriteDeadline)
+}
+
+func testConnectionOutlivesWriteDeadline(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	n := &fakeService{list: func() *pb.ListResponse {
 		<-time.After(2 * timeout)
 		return &pb.ListResponse{}
 	}}
-	s := serve(t, n, timeout)
-	one := &http.Transport{MaxConnsPerHost: 1}
+	network := memnet.New()
+	ln, err := network.Host("a").Listen("a:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newServer(n, timeout)
+	s.start(t, ln)
+	one := &http.Transport{MaxConnsPerHost: 1, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return network.Host("b").Dial(ctx, addr)
+	}}
 	defer one.CloseIdleConnections()
 	for i := range 3 {
 		res, err := (&http.Client{Transport: one}).Post("http://"+s.addr+raftleasev1connect.LeaseServiceListProcedure, "application/json", strings.NewReader("{}"))
