@@ -201,7 +201,7 @@ func TestClient_InterruptedAttemptHasAnUnknownOutcome(t *testing.T) {
 
 // wantInterruptedError checks the error of a call whose context was canceled with the cause errStopTest. The error must
 // match want, which is either ErrUnavailable or ErrUnknownOutcome.
-func wantInterruptedError(t *testing.T, err, want error) {
+func wantInterruptedError(t testing.TB, err, want error) {
 	t.Helper()
 	for _, kind := range []error{lease.ErrUnavailable, lease.ErrUnknownOutcome} {
 		if errors.Is(err, kind) != (kind == want) {

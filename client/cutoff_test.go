@@ -14,11 +14,10 @@ import (
 // Case 13 (G4): a holder that is cut off from every member stops before its grant can expire.
 func TestClient_CutOff(t *testing.T) {
 	for _, attempt := range []time.Duration{50 * time.Millisecond, time.Minute} {
-		t.Run(attempt.String(), func(t *testing.T) {
-			t.Parallel()
+		runWithNetwork(t, attempt.String(), func(t *testNetwork) {
 			silent := make(chan struct{})
 			silence := sync.OnceFunc(func() { close(silent) })
-			m := startMember(t, newStore(t), func(m *member) {
+			m := startMemberOn(t, t.listen("a"), newStore(t), func(m *member) {
 				m.intercept = func(ctx context.Context, _ string) error {
 					select {
 					case <-silent:
@@ -29,7 +28,7 @@ func TestClient_CutOff(t *testing.T) {
 					}
 				}
 			})
-			c := dial(t, client.Config{AttemptTimeout: attempt}, m.addr, frozenAddr(t))
+			c := dial(t, client.Config{AttemptTimeout: attempt, Dial: t.network.Host("client").Dial}, m.addr, t.listen("paused").Addr().String())
 			leasetest.CutOff(t, c, func(lease.Grant) { silence() })
 		})
 	}

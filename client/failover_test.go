@@ -7,24 +7,12 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/loopback"
 )
-
-// frozenAddr returns an address that behaves like a paused process: the kernel accepts connections, but nothing
-// responds.
-func frozenAddr(t testing.TB) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
-	return ln.Addr().String()
-}
 
 // testContext returns a context that ends after testTimeout.
 func testContext(t testing.TB) context.Context {
@@ -37,12 +25,13 @@ func testContext(t testing.TB) context.Context {
 func TestClient_FailsOverToTheNextMember(t *testing.T) {
 	const unreachable = "198.51.100.1:7000" // the test's Dial blocks for this address
 	for name, first := range map[string]string{
-		"when one is down":           loopback.Addr(t),
-		"when one does not respond":  frozenAddr(t),
+		"when one is down":           addrOf("down"),
+		"when one does not respond":  addrOf("paused"),
 		"when one cannot be reached": unreachable,
 	} {
-		t.Run(name, func(t *testing.T) {
-			m := startMember(t, newStore(t))
+		runWithNetwork(t, name, func(t *testNetwork) {
+			t.listen("paused")
+			m := startMemberOn(t, t.listen("a"), newStore(t))
 			var dials atomic.Int64
 			c := dial(t, client.Config{AttemptTimeout: 200 * time.Millisecond, Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 				if addr == first {
@@ -52,8 +41,7 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 					<-ctx.Done()
 					return nil, ctx.Err()
 				}
-				var d net.Dialer
-				return d.DialContext(ctx, "tcp", addr)
+				return t.network.Host("client").Dial(ctx, addr)
 			}}, first, m.addr)
 			c.DisableTracking()
 			ctx := testContext(t)
@@ -84,14 +72,14 @@ func TestClient_FailsOverToTheNextMember(t *testing.T) {
 // A holder allows a fifth of its TTL for a renewal, which may be less than AttemptTimeout. Unresponsive members must
 // not use up all of that time, and must not stay first in the member list.
 func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
-	m := startMember(t, newStore(t))
 	for _, silent := range []int{1, 3} {
-		t.Run(fmt.Sprint(silent, " silent"), func(t *testing.T) {
+		runWithNetwork(t, fmt.Sprint(silent, " silent"), func(t *testNetwork) {
+			m := startMemberOn(t, t.listen("a"), newStore(t))
 			var addrs []string
-			for range silent {
-				addrs = append(addrs, frozenAddr(t))
+			for i := range silent {
+				addrs = append(addrs, t.listen(fmt.Sprint("paused", i)).Addr().String())
 			}
-			c := dial(t, client.Config{AttemptTimeout: time.Hour}, append(addrs, m.addr)...)
+			c := dial(t, client.Config{AttemptTimeout: time.Hour, Dial: t.network.Host("client").Dial}, append(addrs, m.addr)...)
 			for calls := 1; ; calls++ {
 				ctx, cancel := context.WithTimeout(bg, 400*time.Millisecond)
 				_, err := c.Acquire(ctx, "x", "a", time.Minute)
@@ -99,7 +87,7 @@ func TestClient_CallsThatAreShorterThanAnAttempt(t *testing.T) {
 				if err == nil {
 					return
 				}
-				if calls == 10 { // a busy machine may need several
+				if calls == silent {
 					t.Fatalf("%d calls, the last: %v", calls, err)
 				}
 			}
@@ -169,7 +157,7 @@ func TestClient_NotSentIsUnavailable(t *testing.T) {
 		},
 		"cut during connect": func(ctx context.Context) error { return context.DeadlineExceeded },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runWithNetwork(t, name, func(t *testNetwork) {
 			c := dial(t, client.Config{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 				return nil, connect(ctx)
 			}}, "192.0.2.1:1", "192.0.2.2:1")
@@ -200,6 +188,10 @@ func TestClient_WatchSkipsAnUnreachableMember(t *testing.T) {
 }
 
 func TestClient_BacksOffWhenAllMembersAreUnreachable(t *testing.T) {
+	synctest.Test(t, testBacksOffWhenAllMembersAreUnreachable)
+}
+
+func testBacksOffWhenAllMembersAreUnreachable(t *testing.T) {
 	var dials atomic.Int64
 	c := dial(t, client.Config{Dial: func(context.Context, string) (net.Conn, error) {
 		dials.Add(1)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -37,6 +38,23 @@ func (t *testNetwork) client(host string, addrs ...string) *client.Client {
 	return dial(t, client.Config{Dial: t.network.Host(host).Dial}, addrs...)
 }
 
+// listen listens on the address of host. Until something accepts from the listener, the host behaves like a paused
+// process: a dial succeeds, but nothing responds.
+func (t *testNetwork) listen(host string) net.Listener {
+	t.Helper()
+	ln, err := t.network.Host(host).Listen(addrOf(host))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	return ln
+}
+
+// runWithNetwork runs f as a subtest, with a network of its own.
+func runWithNetwork(t *testing.T, name string, f func(t *testNetwork)) {
+	t.Run(name, func(t *testing.T) { withNetwork(t, f) })
+}
+
 // fakeCluster is a cluster of fake members that share one store and one member list.
 type fakeCluster struct {
 	env   *testNetwork
@@ -67,11 +85,7 @@ func addrOf(host string) string { return host + ":7400" }
 // addMember starts a member on host.
 func (b *fakeCluster) addMember(host string) {
 	b.env.Helper()
-	ln, err := b.env.network.Host(host).Listen(addrOf(host))
-	if err != nil {
-		b.env.Fatal(err)
-	}
-	m := startMemberOn(b.env, ln, b.store, func(m *member) {
+	m := startMemberOn(b.env, b.env.listen(host), b.store, func(m *member) {
 		m.clusterID, m.cluster = b.id, &statusService{fakeCluster: b, id: host}
 		m.intercept = func(_ context.Context, verb string) error {
 			b.mu.Lock()

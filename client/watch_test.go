@@ -190,7 +190,9 @@ func TestClient_WatchSkipsFullMembersWhileTheOrderChanges(t *testing.T) {
 }
 
 func TestClient_WatchWithoutAMemberEndsWithItsContext(t *testing.T) {
-	ctx, cancel := context.WithTimeoutCause(bg, memberDelay, errStopTest)
-	defer cancel()
-	wantInterruptedError(t, dial(t, client.Config{}, loopback.Addr(t), loopback.Addr(t)).Watch(ctx, "", 0, nil), lease.ErrUnavailable)
+	withNetwork(t, func(t *testNetwork) {
+		ctx, cancel := context.WithTimeoutCause(bg, memberDelay, errStopTest)
+		defer cancel()
+		wantInterruptedError(t, t.client("client", addrOf("a"), addrOf("b")).Watch(ctx, "", 0, nil), lease.ErrUnavailable)
+	})
 }

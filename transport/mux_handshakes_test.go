@@ -7,8 +7,17 @@ import (
 	"net"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 )
+
+// listenerNetwork is a network that listens with a given listener.
+type listenerNetwork struct {
+	Network
+	listener net.Listener
+}
+
+func (n listenerNetwork) Listen(string) (net.Listener, error) { return n.listener, nil }
 
 // hostConn is a connection from a host that records whether it was closed.
 type hostConn struct {
@@ -40,24 +49,35 @@ func TestMux_FloodEvictsItsOwnHandshakes(t *testing.T) {
 }
 
 func TestMux_HelloTimeout(t *testing.T) {
-	checkNoLeaks(t)
-	m := listen(t, Config{HelloTimeout: 20 * time.Millisecond})
-	joinCluster(t, m, "b", nil)
+	// Each case has a connection to a new Mux, in virtual time.
+	run := func(name string, test func(t *testing.T, m *Mux, c net.Conn)) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ln := newChanListener(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7400})
+				m := listen(t, Config{Network: listenerNetwork{listener: ln}, HelloTimeout: 20 * time.Millisecond})
+				joinCluster(t, m, "b", nil)
+				c, server := net.Pipe()
+				defer c.Close()
+				ln.put(server)
+				test(t, m, c)
+			})
+		})
+	}
 	for what, begin := range map[string][]byte{
 		"silent":              nil,
 		"half of a hello":     appendHello([]byte{raftMagic}, hello{"c1", "a", "b"})[:4],
 		"only the first byte": {raftMagic},
 	} {
-		t.Run(what, func(t *testing.T) {
-			c := connect(t, m)
-			mustWrite(t, c, begin)
+		run(what, func(t *testing.T, m *Mux, c net.Conn) {
+			if begin != nil { // unlike TCP, a pipe delivers an empty write
+				mustWrite(t, c, begin)
+			}
 			io.Copy(io.Discard, c) // returns when the Mux has closed the connection
 			eventually(t, "end of the handshake", func() bool { return m.handshakeCount() == 0 })
 		})
 	}
 	// A connection that has identified its protocol has no deadline.
-	t.Run("not a raft connection after its handshake", func(t *testing.T) {
-		c := connect(t, m)
+	run("not a raft connection after its handshake", func(t *testing.T, m *Mux, c net.Conn) {
 		mustWrite(t, c, appendHello([]byte{raftMagic}, hello{"c1", "a", "b"}))
 		mustReadReply(t, c)
 		c.SetReadDeadline(time.Now().Add(5 * m.cfg.HelloTimeout))
@@ -66,8 +86,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 			t.Errorf("got %v, want silence", err)
 		}
 	})
-	t.Run("not HTTP", func(t *testing.T) {
-		c := connect(t, m)
+	run("not HTTP", func(t *testing.T, m *Mux, c net.Conn) {
 		mustWrite(t, c, []byte("G"))
 		s, err := m.HTTP().Accept()
 		if err != nil {
@@ -80,9 +99,7 @@ func TestMux_HelloTimeout(t *testing.T) {
 			n, err := io.ReadFull(s, b)
 			got <- fmt.Sprint(string(b[:n]), err)
 		}()
-		timer := time.NewTimer(5 * m.cfg.HelloTimeout)
-		defer timer.Stop()
-		<-timer.C
+		time.Sleep(5 * m.cfg.HelloTimeout)
 		mustWrite(t, c, []byte("ET"))
 		if b := await(t, "request", got); b != "GET<nil>" {
 			t.Errorf("got %s, want GET", b)
