@@ -17,14 +17,14 @@ func wasteGrant(t *testing.T, s lease.Store, limit time.Duration) {
 	lease.Run(ctx, s, orderJob(0), workFor(time.Hour))
 }
 
-// wasteGrants starts an overload after limit, if the lock is held now. Enough callers for that get it just before their
-// deadlines, one after another.
+// wasteGrants starts an overload after limit, if the lock is held now. Three callers get it in turn, and work until their
+// deadlines. A fourth would still be the oldest waiter in the overload, and decide how much time the others need.
 func wasteGrants(t *testing.T, s lease.Store, limit time.Duration) {
 	var callers sync.WaitGroup
 	end := time.Now().Add(limit)
-	for before := 60 * time.Millisecond; before >= 0; before -= 20 * time.Millisecond {
+	for before := 40 * time.Millisecond; before >= 0; before -= 20 * time.Millisecond {
 		callers.Go(func() { wasteGrant(t, s, time.Until(end)-before) })
-		time.Sleep(time.Millisecond)
+		time.Sleep(25 * time.Millisecond) // callers within one round trip reach the queue in any order
 	}
 	callers.Wait()
 }
