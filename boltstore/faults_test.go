@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -215,6 +216,9 @@ func TestOpen_TruncatedOrMissingFileIsRefused(t *testing.T) {
 }
 
 func TestStore_FileIsDeletedWhileOpen(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not delete an open file")
+	}
 	dir, failed := t.TempDir(), make(chan error, 1)
 	s, err := raftstore.Open(New().In(raftstore.Directory(dir)), raftstore.Options{OnFailure: func(err error) { failed <- err }})
 	must(t, err, os.Remove(filepath.Join(dir, boltFile)))

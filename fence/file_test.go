@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -48,6 +50,9 @@ func TestFile_RemembersMarks(t *testing.T) {
 
 // G7: processes that use the same file share their marks.
 func TestFile_SeveralProcesses(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("a File has no lock on Windows")
+	}
 	path := filepath.Join(t.TempDir(), "marks")
 	a, b := openFile(t, path), openFile(t, path)
 	assertRaise(t, a, "x", 7, 7)
@@ -90,7 +95,7 @@ func TestFile_RejectsCorruptFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), path) {
+		if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), strconv.Quote(path)) {
 			t.Errorf("%q: got %v, want an error that names the file", text, err)
 		}
 		if kept, _ := os.ReadFile(path); string(kept) != text {

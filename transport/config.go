@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/raftlease/raftlease/internal/base/errno"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -85,7 +86,7 @@ func insecureError(addr string) error {
 // IP.
 func openListener(c Config) (net.Listener, error) {
 	ln, err := c.Network.Listen(c.Addr)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errno.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("listen on %q: %w: stop the process that uses this address, or listen on another one", c.Addr, err)
 	}
 	if err != nil {

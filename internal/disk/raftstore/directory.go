@@ -12,6 +12,7 @@ import (
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/raftlease/raftlease/internal/base/errno"
 	"github.com/raftlease/raftlease/internal/base/fsync"
 )
 
@@ -118,11 +119,11 @@ func withOperatorAdvice(err error) error {
 	switch {
 	case errors.Is(err, ErrVersion), errors.Is(err, ErrDirectory):
 		return err
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+	case errors.Is(err, fs.ErrPermission), errno.Is(err, syscall.EROFS):
 		advice = cmp.Or(chownAdvice(err), "make it writable for this process, or choose another directory")
-	case errors.Is(err, syscall.ENOTDIR):
+	case errno.Is(err, syscall.ENOTDIR):
 		advice = "choose a path that is a directory or can be created as one"
-	case errors.Is(err, syscall.ENOSPC):
+	case errno.Is(err, syscall.ENOSPC):
 		advice = "free up space on this file system"
 	case errors.Is(err, ErrDamaged):
 		return withDamageAdvice(err)

@@ -3,9 +3,11 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -19,8 +21,8 @@ import (
 func TestDirectory_UncreatablePathIsRefused(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	must(t, os.WriteFile(file, nil, 0o600))
-	checkOpenFails(t, Directory(file), "not a directory", "choose a path")
-	checkOpenFails(t, Directory(filepath.Join(file, "below")), "not a directory", "choose a path")
+	checkOpenFails(t, Directory(file), syscall.ENOTDIR.Error(), "choose a path")
+	checkOpenFails(t, Directory(filepath.Join(file, "below")), syscall.ENOTDIR.Error(), "choose a path")
 }
 
 // G8: an error from opening a directory names the next step. The test constructs the errors, because root may write
@@ -180,6 +182,9 @@ func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 
 // bbolt maps its file into memory, so reading past the truncated end faults and would crash the process.
 func TestDirectory_TableTruncatedWhileOpen(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not truncate a mapped file")
+	}
 	dir, _ := populatedDir(t)
 	s := mustOpen(t, Directory(dir), Options{})
 	must(t, os.Truncate(filepath.Join(dir, dbFile), 4096))
@@ -198,4 +203,21 @@ func TestDirectory_RelativePathSurvivesChdir(t *testing.T) {
 	must(t, v.Check())
 	must(t, v.Append("1", []byte("state")))
 	must(t, v.Close())
+}
+
+// A snapshot can become obsolete while a slow follower is still receiving it.
+func TestVolume_RemovesAFileThatIsBeingRead(t *testing.T) {
+	v, _, err := Directory(t.TempDir()).Open(Records{})
+	must(t, err)
+	defer v.Close()
+	must(t, v.Append("file", []byte("one ")))
+	must(t, v.Append("file", []byte("two")))
+	r, err := v.Read("file")
+	must(t, err)
+	removeErr := v.Remove("file")
+	content, err := io.ReadAll(r)
+	must(t, errors.Join(removeErr, err, r.Close()))
+	if left, err := v.Files(); string(content) != "one two" || len(left) > 0 || err != nil {
+		t.Errorf("read %q, and %q is left: %v", content, left, err)
+	}
 }

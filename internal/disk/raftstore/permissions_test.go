@@ -4,10 +4,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 )
 
 func TestDirectory_IsPrivate(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no permission bits")
+	}
 	dir := filepath.Join(t.TempDir(), "data")
 	expect := func(when string, want map[string]fs.FileMode) {
 		t.Helper()

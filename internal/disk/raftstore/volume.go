@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -69,10 +70,11 @@ func (v *volume) appendTo(f *os.File, data []byte) (oldSize int64, err error) {
 	return oldSize, errors.Join(err, f.Truncate(newSize))
 }
 
-// openForAppend opens or creates a snapshot file. It recreates the snapshot directory if only that was deleted.
+// openForAppend opens or creates a snapshot file. It recreates the snapshot directory if only that was deleted. The
+// caller seeks to the end, because Windows cannot truncate a file that was opened with O_APPEND.
 func (v *volume) openForAppend(name string) (*os.File, error) {
 	open := func() (*os.File, error) {
-		return os.OpenFile(filepath.Join(v.snapshotPath, name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		return os.OpenFile(filepath.Join(v.snapshotPath, name), os.O_CREATE|os.O_WRONLY, 0o600)
 	}
 	f, err := open()
 	if errors.Is(err, fs.ErrNotExist) && v.Check() == nil {
@@ -86,6 +88,9 @@ func (v *volume) openForAppend(name string) (*os.File, error) {
 
 // Read implements Volume.
 func (v *volume) Read(name string) (io.ReadCloser, error) {
+	if runtime.GOOS == "windows" { // with os.Open, a snapshot could not be removed while it is being sent to a follower
+		return os.OpenInRoot(v.snapshotPath, name)
+	}
 	return os.Open(filepath.Join(v.snapshotPath, name))
 }
 
