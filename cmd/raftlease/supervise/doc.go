@@ -32,8 +32,13 @@
 //
 // # Other systems
 //
-// A single process acts as the keeper. The program has its own process group, so it cannot read from
-// a terminal. It is stopped as a group, and keeps running if the supervisor is killed.
+// A single process acts as the keeper, and the program keeps running if that process is frozen.
+//
+// On macOS and other Unix systems, the program has its own process group, so it cannot read from a
+// terminal. It is stopped as a group, and keeps running if the keeper is killed. Ctrl-Z is ignored.
+//
+// On Windows, the program and its descendants are in a job object. Every signal kills them all at
+// once, and so does the death of the keeper.
 package supervise
 
 import "os"

@@ -21,6 +21,7 @@ func SplitWithNote(int, func([]byte)) (*Keeper, error) {
 	k := &Keeper{signals: make(chan os.Signal, 16)}
 	signal.Notify(k.signals, forwardedSignals...)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed stderr must not end this process
+	preventSuspension()
 	return k, nil
 }
 
@@ -36,17 +37,17 @@ func (k *Keeper) KillIn(time.Duration) (cancel func(), err error) { return func(
 // Job is a running program with its process group.
 type Job struct {
 	cmd   *exec.Cmd
+	group *group
 	ended atomic.Bool // Wait has returned, so the group ID may be reused
 }
 
-// Start starts cmd, in its own process group if the system has process groups.
+// Start starts cmd, in its own process group or, on Windows, job object.
 func (k *Keeper) Start(cmd *exec.Cmd) (*Job, error) {
-	cmd.SysProcAttr = Attributes()
-	cmd, err := startOrUseShell(cmd)
+	cmd, g, err := startGroup(cmd)
 	if err != nil {
 		return nil, err
 	}
-	return &Job{cmd: cmd}, nil
+	return &Job{cmd: cmd, group: g}, nil
 }
 
 // StartApart starts cmd as one of several concurrent programs. On this system it is the same as
@@ -76,8 +77,8 @@ func (j *Job) Shutdown(s os.Signal, grace time.Duration) error {
 	return j.Signal(s)
 }
 
-// Signal sends s to the program's process group. On a system without signals it kills the program.
-func (j *Job) Signal(s os.Signal) error { return signalGroup(j.cmd.Process, s) }
+// Signal sends s to the program's process group. On Windows it kills the program and its descendants.
+func (j *Job) Signal(s os.Signal) error { return j.group.signal(s) }
 
 // KillIn does nothing: the kernel timer exists only on Linux.
 func (j *Job) KillIn(time.Duration) {}
@@ -90,7 +91,8 @@ func (j *Job) Close() {}
 // reportError if the program exited by itself and left processes behind.
 func (j *Job) Wait(reportError func(error)) int {
 	_ = j.cmd.Wait() // ProcessState has the result
-	if killGroup(j.cmd.Process) && j.cmd.ProcessState.Exited() {
+	leftovers := j.group.close()
+	if leftovers && j.cmd.ProcessState.Exited() {
 		reportError(errLeftoversKilled)
 	}
 	j.ended.Store(true)

@@ -55,9 +55,13 @@ the program exits by itself are killed before the lease is released, and named o
 The same happens when this command is killed. Processes of another user cannot be
 killed: use "sudo raftlease run", not "raftlease run … sudo".
 
-The above applies to Linux. On other systems the program has its own process group, so
-it cannot read from a terminal. It is stopped as a group, and keeps running if this
-command is killed.
+The above applies to Linux. On macOS and other Unix systems, the program has its own
+process group, so it cannot read from a terminal, and Ctrl-Z is ignored. It is stopped as
+a group, and keeps running if this command is killed or frozen, as by SIGSTOP.
+
+On Windows, the program and all its descendants are killed at once, without --grace,
+whenever Linux would stop them. That includes Ctrl-C and a kill of this command. They
+keep running if this command is frozen, as by a debugger.
 
 Work that a server does for the program, such as a statement sent by psql, is not
 stopped with it, and can go on beside the next run.
