@@ -47,11 +47,11 @@ func (d *director) backUpStores(ctx context.Context) error {
 // backUpNode copies a node's data directory. It freezes the node meanwhile, so the copy is like a snapshot of its disk.
 func (d *director) backUpNode(id string) error {
 	node, dir := d.clusterGroup.members[id].cmd.Process, d.nodeDir(id)
-	if err := node.Signal(freezeSignal); err != nil {
+	if err := freeze(node); err != nil {
 		return err
 	}
 	err := os.CopyFS(dir+backupSuffix, os.DirFS(dir))
-	return errors.Join(err, node.Signal(resumeSignal))
+	return errors.Join(err, resume(node))
 }
 
 // restoreDirectory replaces the data directory of a stopped node with its backup.

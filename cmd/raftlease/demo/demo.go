@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -36,9 +35,6 @@ var ErrBroken = errors.New("a guarantee was violated")
 //
 // Run starts the current executable with the argument [Command], which must call [Child].
 func Run(ctx context.Context, cfg Config) (err error) {
-	if freezeSignal == nil {
-		return fmt.Errorf("the demo freezes processes with SIGSTOP, which %s does not support; run it on Linux or another Unix system", runtime.GOOS)
-	}
 	dir, err := os.MkdirTemp("", "raftlease-demo-")
 	if err != nil {
 		return err

@@ -59,16 +59,23 @@ type director struct {
 	failure       error  // an unexpected failure of a child or of the resource
 }
 
-// listen opens the port of a node.
-func (d *director) listen(id string) error {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return fmt.Errorf("listen for node %s: %w", id, err)
+// choosePorts gives each node a different free port, and keeps the ports open if the nodes can inherit them.
+func (d *director) choosePorts() error {
+	for _, id := range nodeIDs {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return fmt.Errorf("listen for node %s: %w", id, err)
+		}
+		defer ln.Close()
+		d.peers[id] = ln.Addr().String()
+		if inheritsListener {
+			d.listeners[id], err = ln.(*net.TCPListener).File()
+		}
+		if err != nil {
+			return err
+		}
 	}
-	defer ln.Close()
-	d.peers[id] = ln.Addr().String()
-	d.listeners[id], err = ln.(*net.TCPListener).File()
-	return err
+	return nil
 }
 
 // startNode starts a node on its data directory.
@@ -76,7 +83,7 @@ func (d *director) startNode(id string) error {
 	return d.launch(d.clusterGroup, childConfig{ID: id, Dir: d.nodeDir(id), Peers: d.peers}, d.listeners[id])
 }
 
-// killNode sends SIGKILL to a node, and returns its process.
+// killNode kills a node, and returns its process.
 func (d *director) killNode(id string) *process {
 	node := d.clusterGroup.members[id]
 	node.killed = true

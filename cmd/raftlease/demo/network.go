@@ -21,9 +21,13 @@ type partitionableNetwork struct {
 }
 
 // Listen returns the listener that the director created. The director keeps it open, so that no other process
-// gets the port while the node is dead.
-func (n *partitionableNetwork) Listen(string) (net.Listener, error) {
-	ln, err := net.FileListener(os.NewFile(listenerFD, "listener"))
+// gets the port while the node is dead. A node that cannot inherit a listener opens its own.
+func (n *partitionableNetwork) Listen(addr string) (ln net.Listener, err error) {
+	if inheritsListener {
+		ln, err = net.FileListener(os.NewFile(listenerFD, "listener"))
+	} else {
+		ln, err = n.machine.Listen(addr)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -32,7 +33,7 @@ type childReport struct {
 	report
 }
 
-// launch starts a child in group g. listener is nil unless the child runs a node. The child's reports go to the
+// launch starts a child in group g. listener is nil unless the child inherits one. The child's reports go to the
 // director, followed by a reportExited.
 func (d *director) launch(g *workerGroup, p childConfig, listener *os.File) error {
 	exe, err := os.Executable()
@@ -43,7 +44,7 @@ func (d *director) launch(g *workerGroup, p childConfig, listener *os.File) erro
 	c.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "RAFTLEASE_") // these variables would set flags
 	})
-	c.cmd.SysProcAttr = d.processAttributes
+	c.cmd.SysProcAttr = cmp.Or(d.processAttributes, defaultAttributes)
 	c.cmd.Stderr = &c.log
 	if listener != nil {
 		c.cmd.ExtraFiles = []*os.File{listener}

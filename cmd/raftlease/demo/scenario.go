@@ -16,10 +16,8 @@ const eventPause = 1200 * time.Millisecond
 
 // startAll starts the three nodes and the SQL workers, and waits until a node holds the lease.
 func (d *director) startAll(ctx context.Context) error {
-	for _, id := range nodeIDs {
-		if err := d.listen(id); err != nil {
-			return err
-		}
+	if err := d.choosePorts(); err != nil {
+		return err
 	}
 	for _, id := range nodeIDs {
 		if err := d.startNode(id); err != nil {
@@ -45,10 +43,13 @@ func (d *director) waitUntilStable(ctx context.Context) error {
 
 // runCrash kills the leader while it holds the lease.
 func (d *director) runCrash(ctx context.Context) error {
-	d.narrator.printHeading(1, "Crash: the leader is killed while it holds the lease",
-		"SIGKILL ends the node and its worker. The lease is not released, so it has to expire.",
-		"The demo keeps the dead node's port open, so the others need a second of silence to detect the crash.",
-		"Normally the port refuses connections, and a new leader serves after about 45 ms.")
+	lines := []string{killMethod + " ends the node and its worker. The lease is not released, so it has to expire."}
+	if inheritsListener {
+		lines = append(lines,
+			"The demo keeps the dead node's port open, so the others need a second of silence to detect the crash.",
+			"Normally the port refuses connections, and a new leader serves after about 45 ms.")
+	}
+	d.narrator.printHeading(1, "Crash: the leader is killed while it holds the lease", lines...)
 	before, err := d.prepareScenario(ctx, true)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (d *director) runCrash(ctx context.Context) error {
 // runFreeze freezes the holder for longer than the TTL, both on the cluster and on the SQL table.
 func (d *director) runFreeze(ctx context.Context) error {
 	d.narrator.printHeading(2, "Freeze: the holder is paused for longer than the TTL",
-		"SIGSTOP pauses it, as a debugger or heavy swapping could. For comparison, workers x and y use a SQL table.")
+		freezeMethod+" pauses it, as a debugger or heavy swapping could. For comparison, workers x and y use a SQL table.")
 	before, err := d.prepareScenario(ctx, false)
 	if err != nil {
 		return err
@@ -221,7 +222,7 @@ func (d *director) waitForTakeover(ctx context.Context, g *workerGroup, scenario
 // freezeHolder freezes the holder of t.
 func (d *director) freezeHolder(g *workerGroup, t tenure, text string) error {
 	d.pageProxy.markUnavailable(t.node)
-	if err := g.members[t.node].cmd.Process.Signal(freezeSignal); err != nil {
+	if err := freeze(g.members[t.node].cmd.Process); err != nil {
 		return fmt.Errorf("freeze node %s: %w", t.node, err)
 	}
 	d.narrator.announce("frozen", t.node, t.token, "%s", text)
@@ -232,7 +233,7 @@ func (d *director) freezeHolder(g *workerGroup, t tenure, text string) error {
 // holder write with its stale token.
 func (d *director) resumeHolder(ctx context.Context, g *workerGroup, t tenure) error {
 	holder, resumedAt := g.members[t.node], now()
-	if err := holder.cmd.Process.Signal(resumeSignal); err != nil {
+	if err := resume(holder.cmd.Process); err != nil {
 		return fmt.Errorf("resume node %s: %w", t.node, err)
 	}
 	d.pageProxy.markAvailable(t.node)
