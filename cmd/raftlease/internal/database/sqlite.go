@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,6 +74,9 @@ func sqlitePath(path string) (_ string, err error) {
 	}
 	if strings.HasPrefix(path, "//") {
 		path = "/" + strings.TrimLeft(path, "/")
+	}
+	if rest := strings.TrimPrefix(path, "/"); filepath.VolumeName(rest) != "" { // as in file:///C:/leases.db
+		path = rest
 	}
 	switch name, rest, inHome := strings.Cut(path, "/"); {
 	case path == "":
