@@ -34,6 +34,8 @@ type Config struct {
 	NodeIDsCertified func() bool
 	// Credentials returns the current state of the certificate and the access rules. Nil means that there are none.
 	Credentials func() Credentials
+	// LeaderlessAdvice is added to the warning that no leader is known. It is usually empty.
+	LeaderlessAdvice string
 	// Join is the address of a member whose cluster this node joins. If it is set, Cluster is the zero value.
 	Join string
 }

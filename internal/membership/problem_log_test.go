@@ -46,12 +46,26 @@ func TestProblemLog_AStalledDiskIsNoMissingLeader(t *testing.T) {
 		var log strings.Builder
 		l, began := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true})), time.Now()
 		for ; time.Since(began) < time.Minute; time.Sleep(time.Second) {
-			l.observeLeader(time.Since(began), time.Since(began) <= 15*time.Second)
+			l.observeLeader(time.Since(began), time.Since(began) <= 15*time.Second, "")
 		}
 		if got, want := log.String(), "[WARN]  no leader is known, so no lease is granted or renewed: for=26s\n"; got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}
 	})
+}
+
+func TestProblemLog_AdvisesOnlyWithoutALeader(t *testing.T) {
+	var log strings.Builder
+	synctest.Test(t, func(t *testing.T) {
+		l := newProblemLog(hclog.New(&hclog.LoggerOptions{Output: &log, DisableTime: true}))
+		for _, missingFor := range []time.Duration{0, time.Second, time.Minute, 0} {
+			l.observeLeader(missingFor, false, "advice")
+		}
+	})
+	want := "[WARN]  no leader is known, so no lease is granted or renewed; advice: for=1m0s\n[INFO]  a leader is known again: after=1m0s\n"
+	if got := log.String(); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
 }
 
 func TestProblemLog_WarnsOfStarvationHourly(t *testing.T) {
