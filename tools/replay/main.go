@@ -17,7 +17,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -110,15 +109,15 @@ func checkRepeatable(binary string, seed uint64, first string) error {
 
 // build compiles the tests with the deterministic runtime, and returns the path of the binary.
 func build(dir string) (string, error) {
-	root, err := exec.Command("go", "env", "GOROOT").Output()
+	root, err := selectToolchain(dir)
 	if err != nil {
-		return "", fmt.Errorf("go env: %w", err)
+		return "", err
 	}
 	repository, err := filepath.Abs("..") // the working directory is tools/
 	if err != nil {
 		return "", err
 	}
-	all := append(resolvePatches(filepath.Join(strings.TrimSpace(string(root)), "src"), runtimePatches), resolvePatches(repository, virtualHolders)...)
+	all := append(resolvePatches(filepath.Join(root, "src"), runtimePatches), resolvePatches(repository, virtualHolders)...)
 	binary, err := overlay.BuildTests(context.Background(), dir, "test/cluster", "", all)
 	if err != nil {
 		return "", fmt.Errorf("patch the runtime of Go 1.26: %w", err)

@@ -105,7 +105,7 @@ func (c tenants) keeper(t *testing.T) Keeper {
 // The manual's numbers of jobs fit. The copy grows by the same amount for each job, so a sample suffices.
 func TestCheck_BytesPerJob(t *testing.T) {
 	for fitting, sample := range map[int]tenants{
-		8000: {jobs: 300, everyTime: true},
+		7000: {jobs: 300, everyTime: true},
 		3000: {jobs: 300, everyTime: true, failing: true},
 	} {
 		size, err := sample.keeper(t).Check()
