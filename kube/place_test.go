@@ -3,6 +3,7 @@ package kube
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 )
 
 func TestPlace_OfADirectory(t *testing.T) {
+	shownDir, _ := filepath.Abs(dataDir) // differs on Windows
 	mounts := func(volumes []object, containers ...[]object) func(_, spec, _ object) {
 		return func(_, spec, _ object) {
 			all := []object{}
@@ -44,9 +46,9 @@ func TestPlace_OfADirectory(t *testing.T) {
 		"both have the same":                     {mounts(both, []object{at("v", dataDir)}, []object{at("v", dataDir)}), "pod/a/UID/v"},
 		"an ephemeral volume":                    {mounts([]object{{"name": "v", "ephemeral": object{}}}, []object{at("v", dataDir)}), "pod/a/UID/v"},
 
-		"both have another one": {mounts(both, []object{at("v", dataDir)}, []object{at("w", dataDir)}), "different volumes at " + dataDir},
-		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + dataDir + ", so it would lose its data and its vote"},
-		"a volume whose path only begins like it": {mounts(both, []object{at("v", "/var/lib/raft")}), "no volume at " + dataDir},
+		"both have another one": {mounts(both, []object{at("v", dataDir)}, []object{at("w", dataDir)}), "different volumes at " + shownDir},
+		"none":                  {mounts(both, []object{at("v", "/x")}), "no volume at " + shownDir + ", so it would lose its data and its vote"},
+		"a volume whose path only begins like it": {mounts(both, []object{at("v", "/var/lib/raft")}), "no volume at " + shownDir},
 		"a volume in memory":                      {mounts([]object{{"name": "v", "emptyDir": object{"medium": "Memory"}}}, []object{at("v", dataDir)}), "remove medium: Memory"},
 		"a path of the host":                      {mounts([]object{{"name": "v", "hostPath": object{"path": "/x"}}}, []object{at("v", dataDir)}), "mount an emptyDir or a persistentVolumeClaim there"},
 		"a path that depends on the environment":  {mounts(both, []object{at("w", dataDir, "subPathExpr", "$(POD_NAME)")}), "subPathExpr"},

@@ -128,8 +128,11 @@ func (d dataVolume) deletedWithPod() bool {
 // findMount returns the innermost mount that contains dir, and the path of dir within its volume.
 func (c container) findMount(dir string) (innermost mount, subPath string) {
 	for _, m := range c.VolumeMounts {
-		at := strings.TrimSuffix(path.Clean(m.MountPath), "/")
-		rest, below := strings.CutPrefix(dir, at)
+		at := path.Clean(m.MountPath)
+		if full, err := filepath.Abs(at); err == nil && path.IsAbs(at) { // on Windows, dir has a drive letter
+			at = filepath.ToSlash(full)
+		}
+		rest, below := strings.CutPrefix(dir, strings.TrimSuffix(at, "/"))
 		if below && (rest == "" || rest[0] == '/') && len(m.MountPath) > len(innermost.MountPath) {
 			innermost, subPath = m, strings.Trim(path.Join("/", m.SubPath, rest), "/")
 		}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/internal/base/errno"
 )
 
 func TestListen_Errors(t *testing.T) {
@@ -16,7 +18,7 @@ func TestListen_Errors(t *testing.T) {
 	busy := m.Addr().String()
 	t.Run("a port that is taken", func(t *testing.T) {
 		_, err := Listen(Config{Addr: busy})
-		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), busy) || !strings.Contains(err.Error(), "listen on another one") {
+		if !errno.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), busy) || !strings.Contains(err.Error(), "listen on another one") {
 			t.Errorf("got %v, want address in use with %s and what to do", err, busy)
 		}
 	})

@@ -239,7 +239,7 @@ func readRepoFiles(t testing.TB, suffix string) map[string]string {
 			return nil
 		}
 		b, err := os.ReadFile(path)
-		files[path] = string(b)
+		files[filepath.ToSlash(path)] = string(b)
 		return err
 	})
 	if err != nil {

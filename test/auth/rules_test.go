@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -336,7 +337,7 @@ func TestConfig_Rules(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "rules")
 	cfg := raftlease.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Cluster: raftlease.Alone(), Secret: secure.New(), Rules: path}
-	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "Rules is ") || !strings.Contains(err.Error(), "no such file") {
+	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "Rules is ") || !strings.Contains(err.Error(), syscall.ENOENT.Error()) {
 		t.Errorf("got %v", err)
 	}
 	if err := os.WriteFile(path, []byte(testRules), 0o600); err != nil {

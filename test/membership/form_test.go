@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -173,7 +174,7 @@ func TestOpen_RejectsUnusableConfig(t *testing.T) {
 		defer ln.Close()
 		cfg := valid(t)
 		cfg.Listen = ln.Addr().String()
-		assertOpenFails(t, cfg, cfg.Listen, "address already in use", "listen on another")
+		assertOpenFails(t, cfg, cfg.Listen, "bind: ", "listen on another")
 	})
 	t.Run("a directory in use", func(t *testing.T) {
 		cfg := valid(t)
@@ -196,7 +197,7 @@ func TestOpen_RejectsUnusableConfig(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg.Dir = filepath.Join(file, "dir")
-		assertOpenFails(t, cfg, raftlease.ErrDisk, cfg.Dir, "not a directory")
+		assertOpenFails(t, cfg, raftlease.ErrDisk, cfg.Dir, syscall.ENOTDIR.Error())
 	})
 	t.Run("a file that is not a database", func(t *testing.T) {
 		cfg := valid(t)

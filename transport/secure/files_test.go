@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -75,6 +76,7 @@ func TestFiles_Reloads(t *testing.T) {
 		}
 	})
 	t.Run("when the mode of the key is fixed", func(t *testing.T) {
+		skipWithoutPermissionBits(t)
 		first.writeFiles(dir, first.config(serverName))
 		if err := os.Chmod(key, 0o644); err != nil {
 			t.Fatal(err)
@@ -91,6 +93,7 @@ func TestFiles_Reloads(t *testing.T) {
 		}
 	})
 	t.Run("not with a world-writable CA file", func(t *testing.T) {
+		skipWithoutPermissionBits(t)
 		if err := os.Chmod(ca, 0o666); err != nil {
 			t.Fatal(err)
 		}
@@ -107,6 +110,12 @@ func TestFiles_Reloads(t *testing.T) {
 	})
 }
 
+func skipWithoutPermissionBits(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no permission bits")
+	}
+}
+
 func TestReadPrivate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := ReadPrivate(path); !errors.Is(err, os.ErrNotExist) {
@@ -119,7 +128,7 @@ func TestReadPrivate(t *testing.T) {
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ReadPrivate(path); (err == nil) != ok {
+		if _, err := ReadPrivate(path); (err == nil) != (ok || runtime.GOOS == "windows") { // Windows has no permission bits
 			t.Errorf("mode %v: got %v", mode, err)
 		}
 	}

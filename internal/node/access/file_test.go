@@ -3,7 +3,9 @@ package access
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -91,14 +93,16 @@ func TestFile_Reload(t *testing.T) {
 	write("a holds z", 0o644)
 	checkReload("an invalid rule", true, "y", "line 1")
 	checkReload("the same invalid rule", false, "y", "line 1")
-	write("a hold z", 0o666)
-	checkReload("a world-writable file", true, "y", "chmod o-w")
+	if runtime.GOOS != "windows" { // which has no permission bits
+		write("a hold z", 0o666)
+		checkReload("a world-writable file", true, "y", "chmod o-w")
+	}
 	write("a hold y", 0o644)
 	checkReload("the previous rules", true, "y", "")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	checkReload("a deleted file", true, "y", "no such file")
+	checkReload("a deleted file", true, "y", syscall.ENOENT.Error())
 	if err := os.Mkdir(path, 0o755); err != nil {
 		t.Fatal(err)
 	}
