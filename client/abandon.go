@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/leases/unanswered"
 	"github.com/raftlease/raftlease/lease"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
@@ -13,32 +14,59 @@ import (
 // has given up an acquire.
 const abandonCloseDelay = 250 * time.Millisecond
 
-// callAcquire is Client.call for an acquire of names whose attempts all carry callID. If the outcome is unknown, it
-// abandons the acquire in the background.
-func (c *Client) callAcquire(ctx context.Context, spec callSpec, names []string, owner string, callID uint64, send sender) error {
+// callAcquire is Client.call for an acquire. A successful send must fill grants. If an attempt may still be executed, the
+// call is abandoned in the background: at once if it fails, and otherwise by callRelease.
+func (c *Client) callAcquire(ctx context.Context, spec callSpec, call unanswered.Call, grants []lease.Grant, send sender) error {
 	ctx, end, err := c.beginCall(ctx, spec)
 	if err != nil {
 		return err
 	}
 	defer end()
-	err = c.retry(ctx, spec, send, attempt{})
-	if errors.Is(err, lease.ErrUnknownOutcome) {
-		requests := make([]*pb.ReleaseRequest, len(names))
-		for i, name := range names {
-			requests[i] = &pb.ReleaseRequest{Name: name, Owner: owner, CallId: callID}
+	mayExecuteLate := false
+	err = c.retry(ctx, spec, func(ctx context.Context, m *member) error {
+		err := send(ctx, m)
+		outcome, _ := classifyError(err)
+		mayExecuteLate = mayExecuteLate || outcome == outcomeUnknown
+		return err
+	}, attempt{})
+	switch {
+	case err == nil && mayExecuteLate:
+		tokens := make([]uint64, len(grants))
+		for i, g := range grants {
+			tokens[i] = g.Token
 		}
-		c.callsInFlight.Go(func() { c.abandon(requests) })
+		c.unanswered.Add(call, tokens)
+	case mayExecuteLate, errors.Is(err, lease.ErrUnknownOutcome):
+		c.callsInFlight.Go(func() { c.abandon(call) })
 	}
 	return err
 }
 
-// abandon asks the leader to end the grants of an acquire that has failed. Only the leader knows whether another call of
+// callRelease is Client.call for the release of g. It abandons the unanswered calls whose last grant that was. After an
+// error it abandons none, because the caller may keep using g (G3).
+func (c *Client) callRelease(ctx context.Context, spec callSpec, g lease.Grant, send sender) error {
+	ctx, end, err := c.beginCall(ctx, spec)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if err := c.retry(ctx, spec, send, attempt{}); err != nil {
+		return err
+	}
+	for _, call := range c.unanswered.NoteRelease(g.Name, g.Owner, g.Token) {
+		c.callsInFlight.Go(func() { c.abandon(call) })
+	}
+	return nil
+}
+
+// abandon asks the leader to end the grants of an acquire that is over. Only the leader knows whether another call of
 // the same owner relies on such a grant; internal/leases/granter/abandon.go has the argument. A request names no token,
 // so a member that does not know call IDs rejects it. After any failure, the grants are left to expire.
-func (c *Client) abandon(requests []*pb.ReleaseRequest) {
+func (c *Client) abandon(call unanswered.Call) {
 	ctx, cancel := context.WithTimeout(c.abandonCtx, 2*c.attemptTimeout) // long enough to pass a member that hangs
 	defer cancel()
-	for _, req := range requests {
+	for _, name := range call.Names {
+		req := &pb.ReleaseRequest{Name: name, Owner: call.Owner, CallId: call.ID}
 		spec := callSpec{operation: "abandon acquire of lease", name: req.Name, class: classAbandon}
 		err := c.retry(ctx, spec, func(ctx context.Context, m *member) error {
 			_, err := m.lease.Release(ctx, req)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/base/renewal"
+	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/leases/unanswered"
 	"github.com/raftlease/raftlease/internal/network/dnscache"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/rpc"
@@ -40,6 +42,7 @@ type Client struct {
 
 	abandonCtx     context.Context // ends at most abandonCloseDelay after ctx
 	cancelAbandons context.CancelFunc
+	unanswered     unanswered.Calls
 
 	writerID uint64        // identifies this client in its puts
 	putCount atomic.Uint64 // number of Put calls so far
@@ -80,7 +83,7 @@ func Open(cfg Config) (*Client, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Client{
 		limits:         cfg.Limits,
-		attemptTimeout: cfg.AttemptTimeout,
+		attemptTimeout: min(cfg.AttemptTimeout, wait.Longest),
 		resolve:        resolve,
 		dnsCache:       dnsCache,
 		credentials:    credentials,
@@ -107,7 +110,7 @@ func Open(cfg Config) (*Client, error) {
 // Close cancels the calls in flight, waits for them to return and closes all connections. Those calls
 // and all later ones return [lease.ErrClosed]. The error of a call that may have taken effect also
 // matches [lease.ErrUnknownOutcome]. Close does not release grants: they last until their deadlines.
-// It waits up to 250 ms for the requests that end the grants of canceled acquires; see [Client.AcquireWait].
+// It waits up to 250 ms for the requests that end the grants of canceled or unanswered acquires; see [Client.AcquireWait].
 //
 // Close is idempotent and always returns nil. It must not be called from the callback of
 // [Client.Watch].

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// Longest is ten years. A setting that is meant as "never" is reduced to it, so that its sums and small multiples do not overflow.
+const Longest = 3650 * 24 * time.Hour
+
 // Sleep waits for d or until ctx ends. It returns false if ctx has ended.
 func Sleep(ctx context.Context, d time.Duration) bool { return SleepOrWake(ctx, d, nil) }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -56,4 +57,15 @@ func startClient(w *world, m *machine) func() {
 		p.cancel()
 	})
 	return noop
+}
+
+// bindClient makes the first call of a connecting client, which binds it to the cluster that responds.
+func (w *world) bindClient(p *process) error {
+	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
+	defer cancel()
+	_, err := p.client.List(ctx, "")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.connectingClients--
+	return err
 }

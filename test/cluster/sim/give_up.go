@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -37,19 +36,13 @@ func giveUpWaiting(w *world, m *machine) func() {
 	}
 	race := giveUpRace{
 		holder: w.newHolder(holder, prefix+".holder"), waiter: w.newHolder(waiter, prefix+".waiter"), twin: w.newHolder(twin, prefix+".waiter"),
-		stableLeader: w.expectsStableLeader() && !slices.ContainsFunc(w.opts.Faults, func(k string) bool { return leaderChangingFaults[k] }),
+		stableLeader: w.keepsOneLeader(),
 	}
 	w.goroutines.Go(func() {
 		if c := waiter.client; c != nil {
 			defer waiter.cancel()
 			defer c.Close()
-			ctx, cancel := context.WithTimeout(waiter.ctx, time.Second)
-			_, err := c.List(ctx, "") // binds the client to the cluster that responds
-			cancel()
-			w.mu.Lock()
-			w.connectingClients--
-			w.mu.Unlock()
-			if err != nil {
+			if err := w.bindClient(waiter); err != nil {
 				return
 			}
 		}

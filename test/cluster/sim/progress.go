@@ -160,3 +160,8 @@ func (w *world) awaitMembershipSettled(ctx context.Context) error {
 		}
 	}
 }
+
+// keepsOneLeader reports whether the run has no election at all, not even a requested one.
+func (w *world) keepsOneLeader() bool {
+	return w.expectsStableLeader() && !slices.ContainsFunc(w.opts.Faults, func(k string) bool { return leaderChangingFaults[k] })
+}

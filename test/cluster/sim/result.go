@@ -18,6 +18,8 @@ type Result struct {
 	Holds              int
 	Operations         int
 	LeasesLost         int // leases that steady holders lost while their process was running
+	LateAcquires       int // acquires with a delayed first attempt, whose grants were released
+	OrphanedGrants     int // grants that those attempts have left, which no caller has
 	Installs           Installs
 	Violations         []error
 	Trace              []string // the faults and the cluster's events, in order

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +21,7 @@ func handOverToLastWaiter(w *world, _ *machine) func() {
 	name := fmt.Sprintf("handover-%d", w.nameCounter)
 	h := w.newHolder(holder, name+".holder")
 	// A new leader does not know the handover's target until the request is repeated there.
-	stable := w.expectsStableLeader() && !slices.ContainsFunc(w.opts.Faults, func(k string) bool { return leaderChangingFaults[k] })
+	stable := w.keepsOneLeader()
 	w.goroutines.Go(func() {
 		ctx, cancel := context.WithTimeout(holder.ctx, 20*time.Second)
 		defer cancel()
