@@ -28,6 +28,7 @@ auth_type = any
 pool_mode = transaction
 default_pool_size = %d
 max_client_conn = 500
+server_login_retry = 1
 log_connections = 0
 log_disconnections = 0
 `, postgres.Dir, postgresUser, s.Dir, poolSize), 0o644)

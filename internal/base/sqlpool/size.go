@@ -30,6 +30,7 @@ const (
 type ownPool struct {
 	db     *sql.DB
 	shrink *time.Timer
+	refill refiller
 
 	// resizing keeps the pool from growing while it shrinks. SetMaxIdleConns closes the excess connections without a lock,
 	// from the array that also holds the idle ones. With a higher limit, a returning connection would take the place of one of

@@ -1,10 +1,12 @@
 package sqltest
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/servers"
 )
@@ -42,4 +44,35 @@ func TestPooler_ErrorNamesTheSetting(t *testing.T) {
 	}
 	must(t, try("pgx", " default_query_exec_mode=exec"))
 	must(t, try("postgres", " binary_parameters=yes"))
+}
+
+// The pooler has the manual's server_login_retry. With the default, it would refuse renewals for longer than the TTL.
+func TestPooler_LeaseSurvivesARestart(t *testing.T) {
+	skipIfShort(t)
+	postgres := startPrivateServer(t, func() (*servers.Server, error) { return servers.Postgres() })
+	pooler := startPrivateServer(t, func() (*servers.Server, error) { return servers.PgBouncer(postgres, 2) })
+	s, err := sqlstore.Connect(bg, "pgx", pooler.DSN)
+	must(t, err)
+	defer s.Close()
+	g, err := s.Acquire(bg, "job", "a", lease.DefaultTTL)
+	must(t, err)
+	renew := func() error {
+		ctx, cancel := context.WithTimeout(bg, 500*time.Millisecond)
+		defer cancel()
+		_, err := s.Renew(ctx, g, g.TTL)
+		return err
+	}
+	must(t, postgres.Stop())
+	for range 2 { // at least one of them makes the pooler try a login
+		if err := renew(); err == nil {
+			t.Fatal("a renewal succeeded without a server")
+		}
+	}
+	must(t, postgres.Start())
+	for err := renew(); err != nil; err = renew() {
+		if g.Remaining() <= 0 {
+			t.Fatalf("the lease is lost: %v", err)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
 }
