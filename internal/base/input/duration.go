@@ -14,9 +14,9 @@ var (
 	bareNumber   = regexp.MustCompile(`^[+-]?[\d.]+$`)
 	// commaBetweenParts matches the comma in "1 day, 12 hours", which cannot be part of a number.
 	commaBetweenParts = regexp.MustCompile(`(\pL),[\s\pZ]+`)
-	// ambiguousCapitalM matches a trailing M, which means minutes in some tools and months in others. An M that follows
-	// hours can only mean minutes, and does not match.
-	ambiguousCapitalM = regexp.MustCompile(`^[^hH]*[\d.]\s*M$`)
+	// ambiguousCapitalM matches an M, which means minutes in some tools and months in others. An M that follows hours or
+	// precedes seconds can only mean minutes, and does not match.
+	ambiguousCapitalM = regexp.MustCompile(`^[^hH]*[\d.]\s*M($|\s*[\d.]+\s*(?i:[wdh]|min|m($|\PL)))`)
 )
 
 // durationUnits lists the accepted spellings of each unit, and expresses the unit as a multiple of one that
@@ -41,7 +41,10 @@ var (
 	errInvalidDuration = errors.New("want a duration in ms, s, m, h, d or w, such as 30s, 1h30m or 7d")
 	errNoUnit          = errors.New("want a unit after the number, such as 30s, 500ms or 5m")
 	errDecimalComma    = errors.New("want a decimal point and no comma, such as 1.5s or 1500ms")
-	errCapitalM        = errors.New("want m for minutes or d for days, such as 5m or 30d: M could also mean months")
+
+	// ErrCapitalM and ErrList report text that has more than one meaning.
+	ErrCapitalM = errors.New("want m for minutes or d for days, such as 5m or 30d: M could also mean months")
+	ErrList     = errors.New("want one duration and not a list, with its largest unit first, such as 5m or 1h 30m")
 
 	// ErrTooLong reports a duration that is spelled correctly, but overflows.
 	ErrTooLong = errors.New("want a duration of less than 292 years")
@@ -49,13 +52,13 @@ var (
 
 // Duration parses everything that time.ParseDuration does, and also days of 24 hours, weeks, spelled-out units
 // in any case, spaces ("1 hour 30 min", "1 day, 12 hours") and ISO 8601 ("PT30S"). It rejects ambiguous input:
-// a number other than 0 without a unit, any other comma, and months.
+// a number other than 0 without a unit, any other comma, a list ("1m, 5m"), and months.
 func Duration(text string) (time.Duration, error) {
 	text = Value(text)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	text = commaBetweenParts.ReplaceAllString(text, "$1 ")
+	text = strings.Join(strings.Fields(commaBetweenParts.ReplaceAllString(text, "$1 ")), " ")
 	switch iso := isoDuration.FindStringSubmatch(text); {
 	case iso != nil:
 		text = iso[1] + iso[2]
@@ -64,17 +67,19 @@ func Duration(text string) (time.Duration, error) {
 	case strings.Contains(text, ","):
 		return 0, errDecimalComma
 	case ambiguousCapitalM.MatchString(text):
-		return 0, errCapitalM
+		return 0, ErrCapitalM
 	}
 	text, negative := strings.CutPrefix(text, "-")
-	total, err := sumDurationParts(strings.Join(strings.Fields(strings.ToLower(text)), " "))
+	total, err := sumDurationParts(strings.TrimSpace(strings.ToLower(text)))
 	if negative {
 		total = -total
 	}
 	return total, err
 }
 
+// sumDurationParts adds up the parts of text. A part after a space needs a smaller unit, or text is a list.
 func sumDurationParts(text string) (total time.Duration, err error) {
+	var unitBeforeSpace time.Duration // of the previous part; 0 if no space follows that
 	for {
 		part := durationPart.FindStringSubmatch(text)
 		if part == nil {
@@ -87,6 +92,14 @@ func sumDurationParts(text string) (total time.Duration, err error) {
 		total += d
 		if total < 0 {
 			return 0, ErrTooLong
+		}
+		unit, _ := parseInUnit("1", part[2]) // the name is valid
+		if unitBeforeSpace > 0 && unit >= unitBeforeSpace {
+			return 0, ErrList
+		}
+		unitBeforeSpace = 0
+		if strings.HasSuffix(part[0], " ") {
+			unitBeforeSpace = unit
 		}
 		text = text[len(part[0]):]
 		if text == "" {

@@ -29,7 +29,7 @@ var (
 	numericWeekday  = regexp.MustCompile(`(?:^|[,-])[1-7]`)
 	everyValue      = regexp.MustCompile(`(?:^|,)[*?](?:/1)?(?:,|$)`)
 	wildcardStep    = regexp.MustCompile(`^(?:\*|0)/(\d+)$`)
-	minutesOrMonths = regexp.MustCompile(`^@every\s+\d+\s*M$`)
+	minutesOrMonths = regexp.MustCompile(`^@every\s+\d+\s*M($|\s*\d+\s*[wdhWDH])`)
 )
 
 // withSeconds returns the six fields of an expression, or nil if it has neither five nor six.

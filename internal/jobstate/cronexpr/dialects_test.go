@@ -45,6 +45,7 @@ func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 		"0 0 12 ? * 2-6":   "Sunday in Quartz",
 		"*/90 * * * *":     "use @every",
 		"0 0/48 * * *":     "use @every",
+		"@every 1M 15d":    "M means minutes",
 		"@every 1M":        "M means minutes",
 		"0 4 1,15 * MON":   "",
 		"0 4 */2 * *":      "",

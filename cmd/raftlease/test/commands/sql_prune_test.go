@@ -83,7 +83,8 @@ func TestCommand_SQLPruneDryRun(t *testing.T) {
 func TestCommand_SQLPruneSuggestsOnlyAgesThatItAccepts(t *testing.T) {
 	prune := append(clitest.SQLiteFlags(t), "sql", "prune", "--older-than")
 	duration := regexp.MustCompile(`\d[\w.]*`)
-	for _, bad := range []string{"30", "30s", "1,5h", "6M", "6 months", "-1d"} {
+	clitest.Run(t, nil, append(prune, "1M 15d")...).Want(t, cli.ExitUsage, "M could also mean months")
+	for _, bad := range []string{"30", "30s", "1,5h", "6M", "6 months", "1d, 7d", "-1d"} {
 		_, allowed, _ := strings.Cut(clitest.Run(t, nil, append(prune, bad)...).Want(t, cli.ExitUsage, "such as").Err, "want")
 		for _, age := range duration.FindAllString(allowed, -1) {
 			clitest.Run(t, nil, append(prune, age)...).Want(t, cli.ExitOK)

@@ -15,6 +15,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -81,7 +82,7 @@ A service does the same in the background if it sets sqlstore.Config.Retention.`
 
 func normalizeAge(value string) (string, error) {
 	age, err := input.Duration(value)
-	if err != nil && !errors.Is(err, input.ErrTooLong) {
+	if err != nil && !errors.Is(err, input.ErrTooLong) && !errors.Is(err, input.ErrCapitalM) && !errors.Is(err, input.ErrList) {
 		return "", errors.New("want " + allowedAges)
 	}
 	return age.String(), err
@@ -100,7 +101,7 @@ func pruneTable(ctx context.Context, c *cli.Invocation, pruner rowdata.Pruner, o
 	// The store retries a locked database until the context ends, so each step gets a time limit.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := c.Timeout + rowdata.MaxPrunePause
+	limit := min(c.Timeout, wait.Longest) + rowdata.MaxPrunePause
 	stalled := time.AfterFunc(limit, func() { cancel(fmt.Errorf("timed out after %v", c.Timeout)) })
 	defer stalled.Stop()
 	pass, verb := pruner.Prune, "Deleted"
