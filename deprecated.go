@@ -60,9 +60,6 @@ func (c Config) effectiveCluster() Cluster {
 }
 
 func (c Config) checkDeprecatedFields(f *lease.Faults) {
-	if c.Advertise != "" {
-		checkAddress(f, "Advertise", c.Advertise, false)
-	}
 	if c.Join != "" {
 		checkAddress(f, "Join", c.Join, false)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/membership"
 	"github.com/raftlease/raftlease/internal/node/backup"
@@ -88,6 +89,9 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 	}
 	return snapshotInfo(b), nil
 }
+
+// maxRestoreWait keeps the wait for old leases from overflowing, which would skip it.
+const maxRestoreWait = wait.Longest
 
 // RestoreSnapshot creates a data directory from a backup. dir must be missing or empty. The node that
 // is opened on dir starts a new cluster, which the other nodes join. The new cluster has the backup's
@@ -189,6 +193,9 @@ func withStoppedNode(dir string, f func(*raftstore.Store, backup.Backup) error) 
 
 func checkGrantDelay(wait time.Duration, b backup.Backup) error {
 	var f lease.Faults
+	if wait > maxRestoreWait {
+		f.Add("wait", wait, "the longest TTL in use, and at most 10 years")
+	}
 	if wait <= 0 || wait < b.State.LongestTTL() {
 		f.Add("wait", wait, fmt.Sprintf("the longest TTL in use, so that all old leases expire first (the longest known is %v)", b.State.LongestTTL()))
 	}

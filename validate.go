@@ -27,6 +27,9 @@ func (c Config) Validate() error {
 		f.Add("Listen", c.Listen, `a loopback address such as 127.0.0.1:7400; for any other, set Secret ("raftlease secret" `+
 			`prints one) or TLS, or Insecure if the whole network is trusted`)
 	}
+	if c.Advertise != "" {
+		checkAddress(&f, "Advertise", c.Advertise, false)
+	}
 	c.checkDeprecatedFields(&f)
 	c.checkCluster(&f)
 	if _, err := secure.Choose(true, c.Secret, c.TLS, nil); err != nil {

@@ -17,8 +17,9 @@ type Config struct {
 	Listen         string // the address at which this node listens; its host may be a wildcard
 	Dir            string // the data directory, which is passed to the registry
 	Cluster        cluster.Cluster
-	Voters         int   // the maximum number of voters; used only with a registry
-	MaxFormatLevel Level // the newest format level that this build reads
+	Voters         int    // the maximum number of voters; used only with a registry
+	Timing         string // the name of the node's timing, which is only compared with that of the other members
+	MaxFormatLevel Level  // the newest format level that this build reads
 	// Ephemeral means that the data directory ends with the process, whatever the registry knows.
 	Ephemeral bool
 	Data      DataKeeper

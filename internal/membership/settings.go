@@ -14,10 +14,11 @@ import (
 type Settings struct {
 	Voters int    // the maximum number of voters; 0 without a registry
 	Rules  string // see Credentials.Rules
+	Timing string // see Config.Timing; empty if the member does not report it
 }
 
 func (c *Config) settings() Settings {
-	s := Settings{Rules: c.Credentials().Rules}
+	s := Settings{Rules: c.Credentials().Rules, Timing: c.Timing}
 	if c.hasRegistry() {
 		s.Voters = c.Voters
 	}
@@ -95,6 +96,8 @@ func compareSettings(a, b ProbeResponse) error {
 		return mismatch("the voter limit", a.Settings.Voters, b.Settings.Voters)
 	case a.Settings.Rules != b.Settings.Rules:
 		return mismatch("the access rules", orNone(a.Settings.Rules), orNone(b.Settings.Rules))
+	case a.Settings.Timing != b.Settings.Timing && a.Settings.Timing != "" && b.Settings.Timing != "":
+		return mismatch("the timing", a.Settings.Timing, b.Settings.Timing)
 	}
 	return nil
 }

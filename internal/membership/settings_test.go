@@ -6,7 +6,7 @@ import (
 )
 
 func TestCompareSettings(t *testing.T) {
-	own := ProbeResponse{From: Server{Node: "a"}, Settings: &Settings{Voters: 3, Rules: "1f"}}
+	own := ProbeResponse{From: Server{Node: "a"}, Settings: &Settings{Voters: 3, Rules: "1f", Timing: "fast"}}
 	for _, c := range []struct {
 		other ProbeResponse
 		want  string
@@ -14,6 +14,8 @@ func TestCompareSettings(t *testing.T) {
 		{ProbeResponse{Settings: &Settings{Voters: 3, Rules: "1f"}}, "<nil>"},
 		{ProbeResponse{}, "<nil>"}, // an earlier version
 		{ProbeResponse{FounderAddresses: []string{"b:1", "c:1"}}, `node "b" has the founders b:1,c:1, but node "a" has none`},
+		{ProbeResponse{Settings: &Settings{Voters: 3, Rules: "1f", Timing: "fast"}}, "<nil>"},
+		{ProbeResponse{Settings: &Settings{Voters: 3, Rules: "1f", Timing: "default"}}, `node "b" has the timing default, but node "a" has fast`},
 		{ProbeResponse{Settings: &Settings{Voters: 1, Rules: "1f"}}, `node "b" has the voter limit 1, but node "a" has 3`},
 		{ProbeResponse{Settings: &Settings{Voters: 3}}, `node "b" has the access rules none, but node "a" has 1f`},
 	} {

@@ -66,8 +66,8 @@ func (w *waitStatus) describeUnreachable(addresses []string) string {
 	if !anyLasting {
 		return ""
 	}
-	text := fmt.Sprintf("cannot reach %s: start the node there; if it is running, open its port in the firewall, and %s, such as %s",
-		strings.Join(failures, ", "), listenAdvice, w.cfg.withPort(""))
+	text := fmt.Sprintf("cannot reach %s: start the node there; if it is running, open its port in the firewall, and %s, such as %s; %s",
+		strings.Join(failures, ", "), listenAdvice, w.cfg.withPort(""), advertiseAdvice)
 	if anyRemote && isLoopback(w.cfg.Listen) {
 		text += fmt.Sprintf("; this node's own address is %s, which no other host can reach", w.cfg.Listen)
 	}

@@ -15,6 +15,9 @@ import (
 // listenAdvice is the remedy for a node that advertises an address which its peers cannot reach.
 const listenAdvice = "set --listen (Config.Listen) to an address that the other nodes can reach"
 
+// advertiseAdvice is the remedy if the node cannot listen on such an address.
+const advertiseAdvice = "behind NAT or a published port, a node needs --advertise (Config.Advertise) with its public address"
+
 // goneCommand is the command with which an operator declares a disk lost.
 const goneCommand = "raftlease cluster gone"
 
@@ -90,7 +93,7 @@ func (w *waitStatus) explainAdmission(waits bool, address string) bool {
 	var err error
 	if waits {
 		err = fmt.Errorf("the leader responds, but has not added this node, which advertises %s: "+
-			"open the network path from the leader to that address, or %s", address, listenAdvice)
+			"open the network path from the leader to that address, or %s; %s", address, listenAdvice, advertiseAdvice)
 	}
 	w.unadmitted.observe(err)
 	if w.unadmitted.duration() < silenceLimit {
@@ -110,7 +113,7 @@ func (w *waitStatus) advice(ctx context.Context, places []string) string {
 		return "check the credentials"
 	}
 	places = slices.DeleteFunc(places, func(place string) bool { return place == "" })
-	const start = "start them, or restore the network path to them; if they are running, " + listenAdvice
+	const start = "start them, or restore the network path to them; if they are running, " + listenAdvice + "; " + advertiseAdvice
 	switch registry := w.cfg.Cluster.Registry().(type) {
 	case cluster.Adviser:
 		if w.adviceThrottle.allow() {

@@ -15,8 +15,8 @@ import (
 
 func checkNamesAddress(t *testing.T, reason, address string) {
 	t.Helper()
-	if !strings.Contains(reason, address) || !strings.Contains(reason, "--listen") {
-		t.Errorf("the node waits because %q, want %s and --listen in that", reason, address)
+	if !strings.Contains(reason, address) || !strings.Contains(reason, "--listen") || !strings.Contains(reason, "--advertise") {
+		t.Errorf("the node waits because %q, want %s, --listen and --advertise in that", reason, address)
 	}
 }
 

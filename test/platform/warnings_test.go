@@ -67,6 +67,7 @@ func TestVotes_LeaderWithAWrongSetting(t *testing.T) {
 		"founders":                        {founders, onlyItself, "founders"},
 		"founders in place of a registry": {registry, onlyItself, "founders"},
 		"number of voters":                {registry, func(one *pod) { one.cfg.Voters = 1 }, "voter limit"},
+		"timing":                          {registry, func(one *pod) { one.cfg.Timing = raftlease.TimingFast }, "timing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			onPlatform(t, func(t *testing.T, p *platform) {

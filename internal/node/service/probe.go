@@ -59,7 +59,7 @@ func (p *Peers) Hello(ctx context.Context, address string, probe membership.Prob
 		FormatLevel: membership.Level(a.Uses), SameMembers: a.SameMembers,
 	}
 	if a.Settings != nil {
-		g.Settings = &membership.Settings{Voters: int(a.Settings.Voters), Rules: a.Settings.Rules}
+		g.Settings = &membership.Settings{Voters: int(a.Settings.Voters), Rules: a.Settings.Rules, Timing: a.Settings.Timing}
 	}
 	for _, w := range a.Warnings {
 		g.Warnings = append(g.Warnings, cluster.Warning{Kind: w.Kind, Node: w.Node, Text: w.Text})
@@ -92,7 +92,7 @@ func respondToProbe(ctx context.Context, m *membership.Membership, req *pb.Hello
 		From: serverToProto(g.From), ClusterId: g.Cluster, Addresses: g.FounderAddresses, Founders: g.FounderIDs, Follows: g.Predecessors, Joins: g.Joining,
 		Leads: g.IsLeader, Term: g.Term, Process: g.ProcessID, Callers: g.Callers, Caller: g.SeenAddress, Standby: g.Standby, Led: g.KnowsLeader,
 		Uses: uint32(g.FormatLevel), SameMembers: g.SameMembers, Warnings: warningsToProto(g.Warnings),
-		Settings: &pb.Settings{Voters: uint32(g.Settings.Voters), Rules: g.Settings.Rules},
+		Settings: &pb.Settings{Voters: uint32(g.Settings.Voters), Rules: g.Settings.Rules, Timing: g.Settings.Timing},
 	}
 	for _, o := range g.Outages {
 		res.Outages = append(res.Outages, &pb.Outage{Disk: o.ServerID, Silent: int64(o.SilentFor), Problem: o.Problem})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -58,6 +59,7 @@ func TestImport_ContinuesAnotherStore(t *testing.T) {
 		if err := s.Import(bg, from, ttl-1); !errors.Is(err, lease.ErrInvalid) {
 			t.Errorf("a wait below a TTL: error %v, want lease.ErrInvalid", err)
 		}
+		wantErrorText(t, s.Import(bg, from, math.MaxInt64), "at most 10 years")
 		must(t, s.Import(bg, from, ttl))
 		if got, want := export(t, s).Records, sampleContents().Records; !reflect.DeepEqual(got, want) {
 			t.Errorf("the table has %.300v, want %.300v", fmt.Sprint(got), fmt.Sprint(want))

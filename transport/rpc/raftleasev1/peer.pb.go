@@ -7,11 +7,12 @@
 package raftleasev1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -489,6 +490,7 @@ type Settings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Voters        uint32                 `protobuf:"varint,1,opt,name=voters,proto3" json:"voters,omitempty"` // the maximum number of voters; 0 without a registry
 	Rules         string                 `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`    // fingerprint of the access rules in force; empty if there are none
+	Timing        string                 `protobuf:"bytes,3,opt,name=timing,proto3" json:"timing,omitempty"`  // "default" or "fast"; empty from a version that does not report it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -533,6 +535,13 @@ func (x *Settings) GetVoters() uint32 {
 func (x *Settings) GetRules() string {
 	if x != nil {
 		return x.Rules
+	}
+	return ""
+}
+
+func (x *Settings) GetTiming() string {
+	if x != nil {
+		return x.Timing
 	}
 	return ""
 }
@@ -1464,10 +1473,11 @@ const file_raftlease_v1_peer_proto_rawDesc = "" +
 	"\fsame_members\x18\x10 \x01(\bR\vsameMembers\x122\n" +
 	"\bsettings\x18\x11 \x01(\v2\x16.raftlease.v1.SettingsR\bsettings\x121\n" +
 	"\bwarnings\x18\x12 \x03(\v2\x15.raftlease.v1.WarningR\bwarnings\x12.\n" +
-	"\aoutages\x18\x13 \x03(\v2\x14.raftlease.v1.OutageR\aoutages\"8\n" +
+	"\aoutages\x18\x13 \x03(\v2\x14.raftlease.v1.OutageR\aoutages\"P\n" +
 	"\bSettings\x12\x16\n" +
 	"\x06voters\x18\x01 \x01(\rR\x06voters\x12\x14\n" +
-	"\x05rules\x18\x02 \x01(\tR\x05rules\"N\n" +
+	"\x05rules\x18\x02 \x01(\tR\x05rules\x12\x16\n" +
+	"\x06timing\x18\x03 \x01(\tR\x06timing\"N\n" +
 	"\x06Outage\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x16\n" +
 	"\x06silent\x18\x02 \x01(\x03R\x06silent\x12\x18\n" +

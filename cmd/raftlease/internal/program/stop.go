@@ -22,7 +22,7 @@ type supervisedProgram interface {
 // MarginFor returns the time to reserve for stopping a program before its lease expires. It is the value for both
 // lease.Job.Margin and Program.Margin.
 func MarginFor(ttl, gracePeriod time.Duration) time.Duration {
-	return min(max(gracePeriod*3/2, ttl/10), ttl/3)
+	return min(max(min(gracePeriod, ttl)*3/2, ttl/10), ttl/3)
 }
 
 // waitForExit returns the program's exit code. It stops the program when ctx ends or MaxRunTime is exceeded.

@@ -120,3 +120,9 @@ func TestProgram_KillTimerAllowsForSlew(t *testing.T) {
 		}
 	}
 }
+
+func TestMarginFor_EndlessGracePeriod(t *testing.T) {
+	if got := MarginFor(30*time.Second, 999_999*time.Hour); got != 10*time.Second {
+		t.Errorf("the margin is %v, want a third of the TTL", got)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -64,7 +65,7 @@ seconds.`,
 				return cli.UsageError(fmt.Errorf("--cluster is %q, want DATABASE#NAME: this command applies only to a cluster whose record is in a database", clusterFlag))
 			}
 			for _, place := range places {
-				ctx, cancel := cli.WithTimeout(ctx, c.Timeout+livenessCheckTime)
+				ctx, cancel := cli.WithTimeout(ctx, min(c.Timeout, wait.Longest)+livenessCheckTime)
 				err := declarer.DeclareGone(ctx, place)
 				cancel()
 				if err != nil {

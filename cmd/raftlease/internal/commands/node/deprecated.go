@@ -16,12 +16,11 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/database"
 )
 
-// addDeprecatedNodeFlags adds --peers, --join and --advertise as hidden flags. The node logs that they are deprecated.
+// addDeprecatedNodeFlags adds --peers and --join as hidden flags. The node logs that they are deprecated.
 func addDeprecatedNodeFlags(flags *pflag.FlagSet, cfg *raftlease.Config) {
 	flags.Var((*peersFlag)(&cfg.Peers), "peers", "deprecated: use --cluster founders:host:port,…")
 	flags.StringVar(&cfg.Join, "join", "", "deprecated: use the same --cluster as the other nodes")
-	flags.StringVar(&cfg.Advertise, "advertise", "", "deprecated: a node learns its own address")
-	for _, name := range []string{"peers", "join", "advertise"} {
+	for _, name := range []string{"peers", "join"} {
 		cli.BindEnvVariables(flags, name)
 		flags.Lookup(name).Hidden = true
 	}
