@@ -72,7 +72,8 @@ func (o *overload) isLate(c timeLimits, now time.Time) bool {
 }
 
 // chooseCaller returns the idle caller to serve next, or nil if none is idle. That is the oldest. If it is late, its turn
-// goes to an old caller that is not, or else to the youngest, which has the best chance.
+// goes to an old caller that is not, or else to the youngest, which has the best chance. Always serving the youngest
+// would break a healthy queue whose waits are long.
 //
 // Only a caller that resembles the oldest can take its turn. More patient ones would otherwise get every turn, and no
 // work would ever correct an estimate that is too high.

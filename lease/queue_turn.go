@@ -36,6 +36,9 @@ func timingFor(watches bool, roundTrip time.Duration) turnTiming {
 
 // turns decides when a waitQueue pauses. The process that releases a lease, or runs the leader, hears of that first, so
 // other processes would never find the lease free. Its methods read no clock and do no I/O.
+//
+// Reserving the next permit would need no pause, but would block that permit when its waiter dies. Workers that never
+// wait for each other form no queue, so they can keep their leases if they ask again without a break.
 type turns struct {
 	streak      streak
 	lastRelease time.Time

@@ -22,7 +22,11 @@ import (
 //
 // If a renewal has no response after Job.callTimeout, the renewer sends a second one, because the first may be stuck on
 // a dead connection. It does not cancel the first, because in a CPU-starved process every renewal is slow and the first
-// may still succeed.
+// may still succeed. A refusal ends the tenure at once. After any other error the old deadline stands, and the renewer
+// retries until then.
+//
+// Jobs of one process with the same TTL renew on shared ticks, so their renewals share messages and quorum checks. On a
+// Node or Client a renewal needs no goroutine. On any other store, including a wrapper of those, it takes one.
 type renewer struct {
 	ctx     context.Context // carries the values for renewals; never canceled
 	starter renewal.Starter[Grant]
@@ -216,8 +220,9 @@ func (r *renewer) handleResponse(attempt *async.Task, g Grant, err error) {
 	}
 }
 
-// clockCheckInterval returns the interval between checks for a jump of the holder's clock. With the default TTL it is
-// one second, so that the process wakes only once for this check and for a node's periodic work.
+// clockCheckInterval returns the interval between checks for a jump of the holder's clock, which are needed because
+// timers stop during a suspend. With the default TTL it is one second, so that the process wakes only once for this
+// check and for a node's periodic work.
 func (r *renewer) clockCheckInterval() time.Duration { return min(r.job.TTL/15, time.Second) }
 
 // remainingAtNextRenewal returns the time that should be left on a new grant when its renewal starts. The renewal is

@@ -97,6 +97,8 @@ func (s Shards) Validate() error {
 // other stores it moves within a quarter of the TTL. The shards of a crashed replica move when
 // their leases expire. When ctx ends, f keeps running under its lease for a short time, so that the
 // other replicas can start waiting for the shard: 0.15 s on a Watcher, and up to 0.5 s otherwise.
+// A closing node ends its jobs without that delay, so stop Spread first. During a rollout to fewer
+// shards, a shard that is missing from the new list may pause for about two seconds per new replica.
 func Spread(ctx context.Context, store Store, job Job, shards Shards, f func(ctx context.Context, shard string, g Grant) error) error {
 	if f == nil {
 		panic("lease: Spread: the function is nil")

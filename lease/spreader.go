@@ -226,7 +226,8 @@ func (s *spreader) replan(ctx context.Context) time.Duration {
 }
 
 // mayMoveShards reports whether this replica may acquire and release shards. It must hold its presence lease and have a
-// complete view, and the other replicas must have had time to start or to return after an outage.
+// complete view, and the other replicas must have had time to start or to return after an outage. Otherwise the first
+// replica would take every shard.
 func (s *spreader) mayMoveShards(nextReplan *replanTimer) bool {
 	me, ok := s.view.presences[s.presenceLease]
 	if !s.holdsPresenceLease || !s.view.synced || !ok || !nextReplan.elapsedOrSchedule(s.view.recoveredAt, s.startupDelay) {
@@ -248,7 +249,7 @@ func (s *spreader) buildPlan(nextReplan *replanTimer) shardPlan {
 	p := shardPlan{shards: s.shards, holders: s.view.holders, moveAllAtOnce: s.listInterval > 0}
 	var unhealthy map[string]bool
 	p.failedOwners, unhealthy = s.failures.activePenalties(nextReplan)
-	var newest presence // during a rollout, the newest replica has the new shard list
+	var newest presence // in a rollout it has the new shard list; preferring that list avoids moves between old replicas
 	for _, r := range s.view.presences {
 		if r.presenceToken > newest.presenceToken {
 			newest = r

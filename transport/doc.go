@@ -24,6 +24,8 @@
 // intended server. A server is one data directory, identified by its server ID. The connection reaches
 // Raft or the link only if both ends agree on all three. Otherwise the dialer gets a [HandshakeError]
 // with a [Refusal] code. A connection that does not complete its handshake in time is closed.
+// hashicorp/raft checks none of these IDs, so a reassigned address could otherwise mix the logs of two
+// clusters.
 //
 // # Security
 //

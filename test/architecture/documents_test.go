@@ -208,7 +208,7 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	for path, text := range readRepoFiles(t, ".md") {
 		for i, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
-			if path == readmePath && i < readmeProgramBlocks {
+			if path == readmePath && i == 0 {
 				continue // TestReadme_ProgramSurvivesALostLease runs it
 			}
 			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {

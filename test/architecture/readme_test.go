@@ -19,24 +19,20 @@ import (
 
 const readmePath = repoRoot + "/README.md"
 
-// readmeProgramBlocks is the number of Go blocks at the start of the README that together are one program.
-const readmeProgramBlocks = 2
-
 var (
 	laptopSettings     = regexp.MustCompile("On a laptop, use `([^`]+)`")
 	productionSettings = regexp.MustCompile(`(?s)Dir: .*Founders\([^)]*\)`)
 	moduleCommand      = regexp.MustCompile(`(?m)^    go mod .*`)
 )
 
-// readReadme returns the README, and the two parts of its program.
-func readReadme(t *testing.T) (page, imports, program string) {
+// readReadme returns the README, and its program.
+func readReadme(t *testing.T) (page, program string) {
 	t.Helper()
 	text, err := os.ReadFile(readmePath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := goBlock.FindAllStringSubmatch(string(text), readmeProgramBlocks)
-	return string(text), blocks[0][1], blocks[1][1]
+	return string(text), goBlock.FindStringSubmatch(string(text))[1]
 }
 
 // A service that follows the README in its order has all packages in its own directory, which is all that Docker sees.
@@ -45,16 +41,16 @@ func TestReadme_ServiceNeedsNoClone(t *testing.T) {
 		t.Skip("slow: copies the dependencies, and needs a shell")
 	}
 	t.Parallel()
-	page, imports, _ := readReadme(t)
+	page, program := readReadme(t)
 	root, err := filepath.Abs(repoRoot)
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := `ln -s "$CLONE" raftlease; mkdir service; cd service; go mod init service; echo "$IMPORTS" >main.go` + "\n" +
+	script := `ln -s "$CLONE" raftlease; mkdir service; cd service; go mod init service; printf %s "$PROGRAM" >main.go` + "\n" +
 		strings.Join(moduleCommand.FindAllString(page, -1), "\n") + "\n" +
 		"rm ../raftlease; GOPROXY=off go list -deps . >/dev/null"
 	cmd := exec.Command("sh", "-ec", script)
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "GOWORK=off", "CLONE="+root, "IMPORTS="+imports)
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "GOWORK=off", "CLONE="+root, "PROGRAM="+program)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s\n%v\n%s", script, err, out)
 	}
@@ -67,8 +63,7 @@ func TestReadme_ProgramSurvivesALostLease(t *testing.T) {
 		t.Skip("slow: builds a program, and sends it signals")
 	}
 	t.Parallel()
-	page, imports, program := readReadme(t)
-	source := imports + program
+	page, source := readReadme(t)
 	s := newServiceFrom(t, source)
 	s.runGo("build", "-o", os.DevNull, ".")
 

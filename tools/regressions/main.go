@@ -5,6 +5,7 @@
 //   - waiting: the requests served, and the longest wait of each replica and each worker, on a lock or permits (package
 //     test/cluster/waiting). It takes two to three minutes of CPU.
 //
+// The judge is a paired permutation test. Equal builds fail a suite at most 1% of the time.
 // TestJudge_FailureRates simulates a rise in lost leases from 0 to 30% of the runs. The failover suite finds that 81% of
 // the time if it affects one drawn scenario, and in all 100 trials if it affects three.
 //

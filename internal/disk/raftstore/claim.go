@@ -28,6 +28,9 @@ const (
 // than that before it starts raft. It need not wait if Close has removed the claim record, or if that record names the
 // lock that the new process now holds. The new process replaces the record only after the wait, so a restart cannot
 // shorten the wait.
+//
+// This assumes that a disk accepts writes from one host at a time. A virtual machine that was paused with all of its
+// clocks keeps confirming until its next write fails.
 type claim struct {
 	clock     clock.Holder
 	notBefore time.Time // when the previous process's claim expires; zero if there is no such claim

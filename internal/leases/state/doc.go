@@ -13,7 +13,8 @@
 //   - A command takes effect only in the term that decided it (rule 13). The exception is Epoch,
 //     which reports the term.
 //   - Every command has a result. One that exceeds the limits is [Rejected] and has no effect. An
-//     entry or snapshot that cannot be decoded is a [*FormatError], and none of it is applied (G8).
+//     entry or snapshot that cannot be decoded is a [*FormatError], and none of it is applied (G8). The
+//     node then stops, because skipping an entry would make the replicas diverge.
 //
 // The state contains no times. Package granter decides how long a grant lasts, by proposing Expire.
 //

@@ -63,7 +63,8 @@ stderr. --timeout limits each statement. It is safe to interrupt and to repeat. 
 needs the DELETE privilege. A sealed table is not changed.
 
 In --older-than, m means minutes; write six months as 180d. --dry-run only reads the
-table, so it does not notice a seal or a missing DELETE privilege.
+table, so it does not notice a seal or a missing DELETE privilege. Like every command, it
+switches a SQLite file to WAL mode.
 
 A service does the same in the background if it sets sqlstore.Config.Retention.`,
 		Example: `  raftlease sql prune --older-than 24h --store postgres://app@db/app --dry-run
@@ -75,7 +76,7 @@ A service does the same in the background if it sets sqlstore.Config.Retention.`
 	}
 	cmd.Flags().DurationVar(&o.age, "older-than", 0, "delete rows that have not changed for this long; at least 1m (required)")
 	cli.SetNormalizer(cmd.Flags().Lookup("older-than"), normalizeAge)
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "count the rows that would be deleted, and change nothing")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "count the rows that would be deleted, and delete none")
 	c.SetAdvisers(cmd, adviseOnPrune)
 	return cmd
 }
