@@ -76,6 +76,7 @@ func waitForLock(s lease.Waiter) func(context.Context) error {
 }
 
 func TestAbandon_GrantInFlightIsEnded(t *testing.T) {
+	t.Parallel()
 	withSlowResponses(t, func(t *testing.T, leader *raftlease.Node, caller lease.FullStore) {
 		for _, acquire := range []func(context.Context) error{
 			waitForLock(caller),
@@ -98,6 +99,7 @@ func TestAbandon_GrantInFlightIsEnded(t *testing.T) {
 
 // G3: the same owner has the grant through another node.
 func TestAbandon_SparesTheGrantOfAnotherCall(t *testing.T) {
+	t.Parallel()
 	withSlowResponses(t, func(t *testing.T, leader *raftlease.Node, caller lease.FullStore) {
 		for _, meanwhile := range []func(){
 			func() { nodetest.Acquire(t, leader, "lock", "b") },
@@ -112,6 +114,7 @@ func TestAbandon_SparesTheGrantOfAnotherCall(t *testing.T) {
 
 // A program closes its client as soon as it has given up, or gives up by closing it.
 func TestAbandon_WhenTheClientCloses(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		caller := c.Client(client.Config{Addrs: []string{leader.Addr()}})
@@ -144,6 +147,7 @@ func (c lateResetConn) Write(b []byte) (int, error) {
 
 // The lease becomes free after the waiter has returned, but before its cancellation has reached the leader.
 func TestAbandon_CancellationIsOvertaken(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		caller, err := client.Open(client.Config{Addrs: []string{leader.Addr()}, Dial: func(ctx context.Context, addr string) (net.Conn, error) {

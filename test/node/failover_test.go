@@ -16,6 +16,7 @@ import (
 // G3, G5: a leader that closes transfers leadership. Calls in flight at the other nodes succeed, and no grant is
 // lost.
 func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		others := []*raftlease.Node{}
@@ -74,6 +75,7 @@ func TestNode_CloseIsInvisibleToTheOthers(t *testing.T) {
 // Renewals are served from memory: ten thousand add no log entry. An election does add one, so the test retries if
 // the term changes.
 func TestNode_RenewalsWriteNothing(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		var grants []lease.Grant
 		for i := range 100 {
@@ -129,6 +131,7 @@ func renewAll(t *testing.T, grants []lease.Grant, times int, nodes ...*raftlease
 
 // Under load one log entry carries many commands.
 func TestNode_PacksCommands(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
 		leader, follower := c.Leader(), c.Follower()
@@ -157,6 +160,7 @@ func TestNode_PacksCommands(t *testing.T) {
 
 // G1, G2, G5: every acknowledged write survives a restart of all nodes, and tokens keep increasing.
 func TestNode_KeepsGrantsOverARestart(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
 		held := nodetest.Acquire(t, c.Nodes["a"], "held", "holder")
@@ -186,6 +190,7 @@ func TestNode_KeepsGrantsOverARestart(t *testing.T) {
 // G3: a process that closes and reopens its node may still use its earlier grants, so no other owner gets them before
 // their TTL has passed.
 func TestNode_ReopenKeepsEarlierGrants(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
 		n := c.Follower()
@@ -217,6 +222,7 @@ func TestNode_ReopenKeepsEarlierGrants(t *testing.T) {
 
 // G6: without a majority, calls fail as not executed or with an unknown outcome, and never as refused.
 func TestNode_WithoutAMajority(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		leader := c.Leader()
 		g := nodetest.Acquire(t, leader, "job", "owner")
@@ -245,6 +251,7 @@ func TestNode_WithoutAMajority(t *testing.T) {
 }
 
 func TestNode_Transfer(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := nodetest.Context(t)
 		for _, to := range []string{"a", "b", "c", "c"} {

@@ -17,6 +17,7 @@ import (
 // the leader's side has passed its own deadline. Real nodes, raft and disks run on an in-memory network, in virtual
 // time.
 func TestNode_LeaderCutOff(t *testing.T) {
+	t.Parallel()
 	for _, cut := range []struct {
 		what         string
 		toIt, fromIt bool
@@ -68,6 +69,7 @@ func TestNode_LeaderCutOff(t *testing.T) {
 
 // Case 13 (G4): the holder's node is cut off from all others.
 func TestNode_CutOff(t *testing.T) {
+	t.Parallel()
 	for _, where := range []string{"the leader", "a follower"} {
 		t.Run(where, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -96,6 +98,7 @@ func TestNode_CutOff(t *testing.T) {
 // In a rolling restart, the next node may stop as soon as the previous one is ready, and the cluster keeps granting
 // leases.
 func TestNode_ReadyAllowsTheNextRestart(t *testing.T) {
+	t.Parallel()
 	for _, down := range []time.Duration{time.Second, 11 * time.Second, time.Minute} {
 		t.Run("after "+down.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -140,6 +143,7 @@ func TestNode_ReadyAllowsTheNextRestart(t *testing.T) {
 
 // A partitioned member cannot grant anything, so a client whose acquire waits at that member fails over to another.
 func TestClient_WaitsAtAMemberThatIsCutOff(t *testing.T) {
+	t.Parallel()
 	for _, leads := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			network := memnet.New()

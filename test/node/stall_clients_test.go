@@ -40,6 +40,7 @@ var localReads = map[string]func(context.Context, *client.Client) (string, error
 
 // Local reads move on from a stalled node while the cluster grants, and still need no majority.
 func TestStall_LocalReads(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		stalled []string
 		owner   string
@@ -77,6 +78,7 @@ func TestStall_LocalReads(t *testing.T) {
 // A client reaches the cluster only through a balancer of connections, which first leads to the node that stalls.
 // It knows nothing of the stall, and then chooses each node in turn. With many jobs, the client renews on a link.
 func TestStall_ClientBehindABalancerKeepsItsLeases(t *testing.T) {
+	t.Parallel()
 	for _, stalled := range []string{"a", "b"} {
 		for _, jobs := range []int{1, 40} {
 			t.Run(fmt.Sprintf("node %s, %d jobs", stalled, jobs), func(t *testing.T) {
@@ -119,6 +121,7 @@ func TestStall_ClientBehindABalancerKeepsItsLeases(t *testing.T) {
 
 // A new connection to a member's own address would reach the same member.
 func TestStall_DirectClientKeepsItsConnections(t *testing.T) {
+	t.Parallel()
 	inStallCluster(t, nodetest.ABC, nil, func(t *testing.T, c stallCluster) {
 		c.stall(nodetest.ABC...)
 		c.startWrite()

@@ -139,6 +139,7 @@ func assertWithdrawn(t *testing.T, n *raftlease.Node) {
 
 // The voters do not wait for the silence of a stalled leader, which passes over a voter that has stalled too.
 func TestStall_AnotherNodeLeadsAtOnce(t *testing.T) {
+	t.Parallel()
 	inStallCluster(t, []string{"a", "b", "c", "d", "e"}, nil, func(t *testing.T, c stallCluster) {
 		c.stall("a", "b")
 		began := time.Now()
@@ -151,6 +152,7 @@ func TestStall_AnotherNodeLeadsAtOnce(t *testing.T) {
 
 // The first write to stall is the term of an election that needs this node.
 func TestStall_DuringAVote(t *testing.T) {
+	t.Parallel()
 	for _, stalled := range [][]string{{"b"}, {"c"}, {"b", "c"}} {
 		inStallCluster(t, nodetest.ABC, nil, func(t *testing.T, c stallCluster) {
 			resume := c.stall(stalled...)
@@ -163,6 +165,7 @@ func TestStall_DuringAVote(t *testing.T) {
 }
 
 func TestStall_NodeStopsAtItsLimit(t *testing.T) {
+	t.Parallel()
 	for timeout, limit := range map[time.Duration]time.Duration{0: time.Minute, 4 * time.Second: 4 * time.Second, 9 * time.Second: 9 * time.Second} {
 		inStallCluster(t, nodetest.ABC, func(cfg *raftlease.Config) { cfg.DiskTimeout = timeout }, func(t *testing.T, c stallCluster) {
 			c.stall("a")
@@ -179,6 +182,7 @@ func TestStall_NodeStopsAtItsLimit(t *testing.T) {
 }
 
 func TestStall_CloseDoesNotWaitForTheDisk(t *testing.T) {
+	t.Parallel()
 	// The watchdog notices Close at its next tick. Then the server and the store each have their usual timeout.
 	const limit = 100*time.Millisecond + time.Second + withdrawalTime
 	for _, id := range []string{"a", "b"} {
@@ -197,6 +201,7 @@ func TestStall_CloseDoesNotWaitForTheDisk(t *testing.T) {
 
 // A node with nothing to store goes on renewing, even as the leader. It withdraws with the first entry.
 func TestStall_IdleNodeKeepsItsLeases(t *testing.T) {
+	t.Parallel()
 	inStallCluster(t, nodetest.ABC, nil, func(t *testing.T, c stallCluster) {
 		n := c.Nodes["a"]
 		g := nodetest.Acquire(t, n, "held", "owner")
@@ -216,6 +221,7 @@ func TestStall_IdleNodeKeepsItsLeases(t *testing.T) {
 
 // The watches and calls of a client move to another member.
 func TestStall_ClientsMoveOn(t *testing.T) {
+	t.Parallel()
 	inStallCluster(t, nodetest.ABC, nil, func(t *testing.T, c stallCluster) {
 		cfg := client.Config{Addrs: []string{c.Peers["a"]}}
 		watcher, waiter := c.Client(cfg), c.Client(cfg)
@@ -248,6 +254,7 @@ func TestStall_ClientsMoveOn(t *testing.T) {
 
 // A stalled voter loses its vote to a standby, as a stopped one does.
 func TestStall_VoteMovesToAStandby(t *testing.T) {
+	t.Parallel()
 	registry := clustertest.NewMemory(1)
 	recorded := func(cfg *raftlease.Config) { cfg.Cluster = cluster.Recorded(registry.Start(cfg.ID)) }
 	inStallCluster(t, []string{"a", "b", "c", "d"}, recorded, func(t *testing.T, c stallCluster) {

@@ -109,6 +109,7 @@ func newFormatsOnDisk(t *testing.T, n *raftlease.Node) (together, notes bool) {
 // G8: a cluster is partly upgraded, rolled back, and then fully upgraded, while a lease is held. The node that was
 // just replaced is made the leader. No disk has the new format until every member can read it.
 func TestUpgrade_AndBack(t *testing.T) {
+	t.Parallel()
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		deployBuild(c, oldBuild, nodetest.ABC...)
 		held, err := c.Nodes["a"].Acquire(nodetest.Context(t), "held", "owner", time.Hour)
@@ -147,6 +148,7 @@ func TestUpgrade_AndBack(t *testing.T) {
 // A member with an older build blocks the new format level until it is removed. That holds even if it has no vote, is
 // down, and was never seen by the running processes.
 func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		deployBuild(c, oldBuild, "d")
 		for _, n := range c.Nodes {
@@ -166,6 +168,7 @@ func TestUpgrade_WaitsForAMemberThatIsDown(t *testing.T) {
 
 // If all members run the same build, a member that has been down since the start does not block the new format level.
 func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		for _, n := range c.Nodes {
 			c.Close(n)
@@ -177,6 +180,7 @@ func TestUpgrade_EqualBuildsWithAMemberDown(t *testing.T) {
 
 // Once a level is in use, an older build refuses to start, and does not affect the others.
 func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
+	t.Parallel()
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		refused := func(id, who string) {
 			t.Helper()
@@ -203,6 +207,7 @@ func TestUpgrade_KeepsAnOlderBuildOut(t *testing.T) {
 // A joining node learns of the leader before its log lists any member. A call at that moment must not activate a
 // level that the members cannot read.
 func TestUpgrade_ANewerNodeJoins(t *testing.T) {
+	t.Parallel()
 	nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
 		deployBuild(c, oldBuild, nodetest.ABC...)
 		deployBuild(c, newBuild, "a")
