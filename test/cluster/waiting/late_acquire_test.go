@@ -16,38 +16,45 @@ import (
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
-// lateBy is the delay of a first attempt. Its caller has made a second attempt long before.
-const lateBy = 10 * time.Second
+// lateBy is the longest delay of a first attempt. A follower needs some seconds to give up a connection.
+const lateBy = 6 * time.Second
 
-var slowPath = memnet.Link{Delay: func() time.Duration { return lateBy }}
-
-// withLateAttempt calls f with stores whose next request is executed late, after a retry has been answered.
+// withLateAttempt calls f with stores whose next request arrives late, after a retry has been answered.
 func withLateAttempt(t *testing.T, f func(t *testing.T, store lease.FullStore, leader *raftlease.Node)) {
 	for name, earlierCalls := range map[string]int{"a quiet client": 2, "a busy client": 40} { // a busy one uses a link
 		t.Run(name, func(t *testing.T) {
 			nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-				member := c.Follower()
-				store := c.Client(client.Config{Addrs: []string{member.Addr()}, AttemptTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)})
+				network := &stallingNetwork{Network: c.Network.Host("client"), delay: 500 * time.Millisecond}
+				store, err := client.Open(client.Config{
+					Addrs: []string{c.Follower().Addr()}, AttemptTimeout: 200 * time.Millisecond, Dial: network.Dial, Logger: slog.New(slog.DiscardHandler),
+				})
+				requireNoError(t, err)
 				defer store.Close()
 				for range earlierCalls {
 					_, err := store.Acquire(t.Context(), "warm-up", "me", time.Second)
 					requireNoError(t, err)
 				}
 				time.Sleep(2 * time.Second)
-				c.Network.SetLink("client", member.ID(), slowPath)
+				network.stalled.Store(true)
 				f(t, store, c.Leader())
 			})
 		})
 	}
 	t.Run("a follower", func(t *testing.T) {
 		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-			follower, leader := c.Follower(), c.Leader()
-			_, err := follower.AcquireAll(t.Context(), []string{"warm-up"}, "me", time.Second)
+			cfg := c.Config(c.Follower().ID())
+			c.Close(c.Nodes[cfg.ID])
+			on := c.Host(cfg)
+			network := &stallingNetwork{Network: on.Network, delay: lateBy}
+			on.Network = network
+			follower, err := raftlease.OpenOn(cfg, on)
 			requireNoError(t, err)
-			time.Sleep(2100 * time.Millisecond)
-			c.Network.SetLink(follower.ID(), leader.ID(), slowPath) // stalls the connection, which the follower replaces
-			time.AfterFunc(time.Millisecond, func() { c.Network.SetLink(follower.ID(), leader.ID(), memnet.Link{}) })
-			f(t, follower, leader)
+			defer follower.Close()
+			time.Sleep(2 * time.Second)
+			_, err = follower.AcquireAll(t.Context(), []string{"warm-up"}, "me", time.Second)
+			requireNoError(t, err)
+			network.stalled.Store(true)
+			f(t, follower, c.Leader())
 		})
 	})
 }
@@ -85,23 +92,19 @@ func TestLateAcquire_AfterTheRelease(t *testing.T) {
 
 func TestLateAcquire_AfterARefusal(t *testing.T) {
 	withLateAttempt(t, func(t *testing.T, store lease.FullStore, leader *raftlease.Node) {
-		released := make(chan error, 1)
-		time.AfterFunc(10*time.Millisecond, func() {
-			g, err := leader.Acquire(t.Context(), "key/a", "other", time.Hour)
-			time.Sleep(lateBy - time.Second)
-			released <- errors.Join(err, leader.Release(t.Context(), g))
-		})
+		g, err := leader.Acquire(t.Context(), "key/a", "other", time.Hour)
+		requireNoError(t, err)
 		if _, err := store.Acquire(t.Context(), "key/a", "me", time.Hour); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("got %v, want a refusal", err)
 		}
-		requireNoError(t, <-released)
+		requireNoError(t, leader.Release(t.Context(), g))
 		assertHeldLater(t, leader)
 	})
 }
 
 // G3: the release of one grant ends no other grant of the call.
 func TestLateAcquire_OfSeveralNames(t *testing.T) {
-	for _, gap := range []time.Duration{time.Second, 2 * lateBy} { // the attempt arrives after both releases, or between them
+	for _, gap := range []time.Duration{100 * time.Millisecond, 2 * lateBy} { // the attempt arrives after both releases, or between them
 		withLateAttempt(t, func(t *testing.T, store lease.FullStore, leader *raftlease.Node) {
 			grants, err := store.AcquireAll(t.Context(), []string{"key/a", "key/b"}, "me", time.Hour)
 			requireNoError(t, err)
