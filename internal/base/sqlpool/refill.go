@@ -13,8 +13,8 @@ const refillTimeout = 10 * time.Second
 // refiller opens an idle connection for calls that have less time than a connect takes, as when the first of two hosts
 // is silent. Each of their own connects ends with its caller, so they would fail for ever.
 //
-// Only an owned pool has one: a connect without a response could take the last place in a shared pool. The zero value is
-// ready to use.
+// Only an owned pool uses it: a connect without a response could take the last place in a shared pool. An embedded
+// database has no host to skip, and its connect can wait for a lock without regard to its context. The zero value is ready to use.
 type refiller struct {
 	mu      sync.Mutex
 	cancel  context.CancelFunc // of the connect in flight, or nil

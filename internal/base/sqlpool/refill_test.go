@@ -70,13 +70,13 @@ func TestRefill_ServesCallsThatAreShorterThanAConnect(t *testing.T) {
 }
 
 func TestRefill_MakesOneConnectInAnOwnedPoolUntilClose(t *testing.T) {
-	for owned, want := range map[bool]int64{true: 1, false: 0} {
+	for c, want := range map[*Config]int64{{Owned: true}: 1, {}: 0, {Owned: true, Embedded: true}: 0} {
 		synctest.Test(t, func(t *testing.T) {
-			p, s := newSlowPool(t, Config{Owned: owned}, 0, time.Hour)
+			p, s := newSlowPool(t, *c, 0, time.Hour)
 			countServed(p, 300*time.Millisecond)
 			synctest.Wait()
 			if got := s.connecting.Load(); got != want {
-				t.Errorf("owned=%v: %d connects have no caller, want %d", owned, got, want)
+				t.Errorf("%+v: %d connects have no caller, want %d", *c, got, want)
 			}
 			began := time.Now()
 			p.Close()
