@@ -49,3 +49,13 @@ func TestAcquire_RejectsAGrantLiteralAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestAcquire_ReleasesAGrantLiteral(t *testing.T) {
+	store := memstore.New()
+	defer store.Close()
+	g, _ := store.Acquire(t.Context(), "a", "me", time.Hour)
+	_, lockErr := lease.Lock(t.Context(), literalStore{store, lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}}, lease.Job{Name: "a"})
+	if r, err := store.Get(t.Context(), "a"); !errors.Is(err, lease.ErrNotFound) || !errors.Is(lockErr, lease.ErrInvalid) {
+		t.Errorf("Lock returned %v, and left %+v", lockErr, r)
+	}
+}
