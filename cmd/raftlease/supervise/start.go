@@ -3,12 +3,20 @@ package supervise
 import (
 	"errors"
 	"os/exec"
+	"runtime"
 	"syscall"
 	"time"
 )
 
 // errLeftoversKilled is reported when a program exits while processes that it started are still running.
-var errLeftoversKilled = errors.New(`killed the background processes that the program left behind (to let them finish, end the script with "wait")`)
+var errLeftoversKilled = errors.New("killed the background processes that the program left behind (to let them finish, " + waitAdvice() + ")")
+
+func waitAdvice() string {
+	if runtime.GOOS == "windows" {
+		return `use "start /wait"`
+	}
+	return `end the script with "wait"`
+}
 
 // RunFor runs cmd without supervision and waits for it to exit. After limit it kills the process,
 // but not its descendants. The error is that of [exec.Cmd.Run].
