@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20270101021058-bd0d776803cd
+	github.com/raftlease/raftlease v0.0.0-20270101154037-8a3088bfa5be
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
