@@ -24,6 +24,8 @@ type Membership struct {
 	reconciler   *reconciler
 	departure    *departure
 	warnings     *warningReporter
+
+	wrongAddress condition // see findWrongAddress; used only by the goroutine that runs the rounds
 }
 
 // New returns the membership of the node whose data directory is cfg.Store.

@@ -82,11 +82,3 @@ func TestProblemLog_WarnsOfStarvationHourly(t *testing.T) {
 		}
 	})
 }
-
-func TestUsesUnlistedPort(t *testing.T) {
-	for founders, want := range map[string]bool{"": false, "a:17400 b:7400": false, "10.0.0.1:17400": true} {
-		if got := usesUnlistedPort("10.0.0.1:7400", strings.Fields(founders)); got != want {
-			t.Errorf("with the founders %q: got %v, want %v", founders, got, want)
-		}
-	}
-}

@@ -125,6 +125,7 @@ func (m *Membership) runRound(ctx context.Context, r *replica.Replica) (more boo
 	m.explainOutage(ctx, r, responses)
 	leads, awaitsVoter := r.Serves(), m.reconciler.isWaitingForVoter(responses)
 	m.warnings.observe(m.local.describe(), responses)
+	m.wrongAddress.observe(findWrongAddress(m.cfg.Cluster.Founders(), m.roster.voters(), responses))
 	if !leads {
 		m.recordKeeper.clearWriteFailure()
 	}

@@ -73,3 +73,16 @@ func (w *waitStatus) describeUnreachable(addresses []string) string {
 	}
 	return text
 }
+
+// findWrongAddress returns an error if a voter has responded at a founder's address, but not at the one that it
+// advertises. It then counts as up, although Raft cannot reach it.
+func findWrongAddress(founders []string, voters []Member, responses map[string]ProbeResponse) error {
+	for _, s := range voters {
+		for _, listed := range founders {
+			if responses[listed].From.ID == s.ID && responses[s.Address].From.ID != s.ID {
+				return fmt.Errorf("node %q responds at %s, but advertises %s", s.Node, listed, s.Address)
+			}
+		}
+	}
+	return nil
+}

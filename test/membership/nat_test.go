@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -70,6 +71,31 @@ func TestAdvertise_FoundersBehindNATSurviveARollingRestart(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAdvertise_PeersLogThatItIsNeeded(t *testing.T) {
+	for advertise, want := range map[string]bool{"": true, "a" + publishedPort: false} {
+		var log strings.Builder
+		nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+			c.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			startBehindNAT(c, nodetest.ABC...)
+			c.Close(c.Nodes["a"])
+			time.Sleep(20 * time.Second) // an ordinary outage gets no such advice
+			cfg := natConfig(c, "a")
+			cfg.Advertise = advertise
+			n, err := openBehindNAT(c, cfg, "a")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer n.Close()
+			time.Sleep(20 * time.Second)
+		})
+		for _, text := range []string{"--advertise", "responds at a:17400, but advertises a:7400"} {
+			if strings.Contains(log.String(), text) != want {
+				t.Errorf("with Advertise %q, want %q in the log: %v\n%s", advertise, text, want, &log)
+			}
+		}
+	}
 }
 
 // The directory of a running node is copied, and the copy starts on another host or on the same one. A copy with the
