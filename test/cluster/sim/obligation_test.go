@@ -132,3 +132,19 @@ func TestObligation_InAPartialPartition(t *testing.T) {
 		}
 	})
 }
+
+// After a reset, followers give a leader some round trips to connect again. If it is distant, that takes longer than the
+// bound for a LAN, however close they are to each other.
+func TestAvailability_WhenADistantLeaderResetsAndFallsSilent(t *testing.T) {
+	runFailoverScript(t, func(_ *testing.T, w *world, leader *machine, followers []*machine) {
+		w.step(func() {
+			leader.networkDelay.Store(int64(maxDistance))
+			w.stop(followers[0], true)
+		})
+		w.step(func() { w.restartAsync(followers[0]) }) // it has never measured a short round trip
+		w.step(func() {
+			w.isolate(leader)
+			w.stop(leader, true)
+		})
+	})
+}
