@@ -11,6 +11,7 @@ import (
 	"github.com/raftlease/raftlease/test/cluster/relay"
 	"github.com/raftlease/raftlease/test/external/rig"
 	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/poll"
 )
 
 const (
@@ -87,12 +88,16 @@ func startProxy(t *testing.T, network, target string) *proxy {
 	return p
 }
 
-// listen starts a new relay for the connections that arrive from now on.
+// listen starts a new relay for the connections that arrive from now on. It waits for the port, because a replica
+// that another trial is starting has a copy of the closed listener between its fork and its exec.
 func (p *proxy) listen() {
-	listener, err := net.Listen("tcp", p.addr)
-	rig.Must(p.t, err)
-	p.listener, p.traffic = listener, &relay.Direction{}
-	p.relay = relay.Start(listener, p.dial, p.traffic, p.traffic)
+	var err error
+	poll.Every(time.Millisecond, 10*time.Second)(p.t, "the proxy's port is free", func() bool {
+		p.listener, err = net.Listen("tcp", p.addr)
+		return err == nil
+	}, func() { p.t.Log(err) })
+	p.traffic = &relay.Direction{}
+	p.relay = relay.Start(p.listener, p.dial, p.traffic, p.traffic)
 	p.t.Cleanup(p.relay.Close)
 }
 
