@@ -67,6 +67,35 @@ func (c *crashLoop) noteFailure() {
 
 func (c *crashLoop) delaysReplication() bool { return c.failures >= 4 && c.recent.active() }
 
+// maxDialTime is the transport's timeout for a dial with its largest extension.
+const maxDialTime = 22 * time.Second
+
+// formerAddress is an address that a machine has passed to another, and that its peers may still be dialing. world.mu
+// guards it.
+type formerAddress struct {
+	owner  *machine
+	recent busyPeriod
+}
+
+func (f *formerAddress) passTo(owner *machine) {
+	f.owner = owner
+	f.recent.extend(maxRepairDelay + maxDialTime)
+}
+
+// mayDialSilentAddress reports whether a node of group is cut off from the former address of another. Its dial there has
+// to time out first, which docs/design/failover.md lists as a condition of G9. The nodes must be healthy. w.mu is held.
+func (w *world) mayDialSilentAddress(group []runningNode) bool {
+	for _, moved := range group {
+		former := &w.machines[moved.status.ID].formerAddress
+		if former.recent.active() && slices.ContainsFunc(group, func(r runningNode) bool {
+			return r.process != moved.process && w.pathCondition(r.process.host, former.owner.host) == failed
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
 // path is the state of the network in one direction between two hosts.
 type path struct {
 	configuredCondition   condition            // guarded by world.mu

@@ -84,11 +84,7 @@ func changeAddresses(w *world, m *machine) func() {
 		w.assignNewAddress(m)
 	case w.coinFlip() && other != nil:
 		moved = append(moved, other)
-		m.addr, other.addr = other.addr, m.addr
-		if m.place != nil {
-			m.place.Move(strings.TrimSuffix(m.addr, port))
-			other.place.Move(strings.TrimSuffix(other.addr, port))
-		}
+		swapAddresses(m, other)
 	default:
 		moved = nil
 		for _, id := range w.machineIDs {
@@ -104,6 +100,17 @@ func changeAddresses(w *world, m *machine) func() {
 		for _, m := range moved {
 			w.restartAsync(m)
 		}
+	}
+}
+
+// swapAddresses gives each of two machines the address of the other. world.mu is held.
+func swapAddresses(a, b *machine) {
+	a.addr, b.addr = b.addr, a.addr
+	a.formerAddress.passTo(b)
+	b.formerAddress.passTo(a)
+	if a.place != nil {
+		a.place.Move(strings.TrimSuffix(a.addr, port))
+		b.place.Move(strings.TrimSuffix(b.addr, port))
 	}
 }
 

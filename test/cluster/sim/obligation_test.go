@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -146,5 +147,52 @@ func TestAvailability_WhenADistantLeaderResetsAndFallsSilent(t *testing.T) {
 			w.isolate(leader)
 			w.stop(leader, true)
 		})
+	})
+}
+
+// Both followers swap their addresses, and one is cut off. The former leader has the longest log, and is dialing the
+// silent address when the other returns. The cluster serves once that dial has timed out.
+func TestAvailability_WhenAFormerAddressIsSilent(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		stepFor := func(d time.Duration, f func()) {
+			w.mu.Lock()
+			f()
+			w.mu.Unlock()
+			time.Sleep(d)
+		}
+		var leader *machine
+		var followers []*machine
+		w.step(noop)
+		w.step(func() {
+			leader = w.leader()
+			followers = slices.DeleteFunc(w.allMachines(), func(m *machine) bool { return m == leader })
+		})
+		acquire := func(limit time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			_, err := w.processOf(leader).node().Acquire(ctx, "moved", "owner", time.Minute)
+			return err
+		}
+		for range 2 { // slow round trips extend the leader's timeouts
+			stepFor(2*time.Second, func() { followers[0].clock.suspend(900*time.Millisecond, false) })
+		}
+		stepFor(sampleInterval, func() {
+			swapAddresses(followers[0], followers[1])
+			w.stop(followers[0], true)
+			w.stop(followers[1], true)
+		})
+		if acquire(lanBound) == nil {
+			t.Fatal("a lease was granted without a majority")
+		}
+		stop := w.checkAvailability()
+		defer stop()
+		stepFor(time.Second, func() {
+			w.isolate(followers[1])
+			w.restartAsync(followers[1])
+		})
+		stepFor(0, func() { w.restartAsync(followers[0]) })
+		if err := acquire(maxDialTime + lanBound); err != nil {
+			t.Error(err)
+		}
 	})
 }
