@@ -191,7 +191,8 @@ func TestAvailability_WhenAFormerAddressIsSilent(t *testing.T) {
 			w.restartAsync(followers[1])
 		})
 		stepFor(0, func() { w.restartAsync(followers[0]) })
-		if err := acquire(maxDialTime + lanBound); err != nil {
+		// These round trips allow a dial 6.4 s. With a longer limit, the end of the probes would hide a dial that hangs.
+		if err := acquire(7 * time.Second); err != nil {
 			t.Error(err)
 		}
 	})
