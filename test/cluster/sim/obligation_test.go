@@ -197,3 +197,28 @@ func TestAvailability_WhenAFormerAddressIsSilent(t *testing.T) {
 		}
 	})
 }
+
+// A former address suspends the check only while it is silent, and only for as long as a dial to it can last.
+func TestObligation_AFormerAddressMustBeSilentAndRecent(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		var group []runningNode
+		expect := func(when string, want bool) {
+			if got := w.mayDialSilentAddress(group); got != want {
+				t.Errorf("%s: got %t, want %t", when, got, want)
+			}
+		}
+		w.step(noop)
+		lastDialEnds := time.Now().Add(maxRepairDelay + maxDialTime)
+		w.step(func() {
+			all := w.runningNodes()
+			group = all[:2]
+			moved, owner := w.machines[all[0].status.ID], w.machines[all[2].status.ID]
+			moved.formerAddress.passTo(owner)
+			expect("while the address responds", false)
+			w.isolate(owner)
+			expect("while it is silent", true)
+		})
+		time.Sleep(time.Until(lastDialEnds))
+		w.step(func() { expect("after the restart and the longest dial", false) })
+	})
+}
