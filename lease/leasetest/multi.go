@@ -107,25 +107,20 @@ func intersectingSetsNeverOverlap(e *env) {
 	const contenders, rounds = 6, 4
 	names := []string{e.leaseName("a"), e.leaseName("b"), e.leaseName("c")}
 	var sections [3]criticalSection
-	e.parallel(contenders, func(i int) {
-		owner := fmt.Sprint("owner ", i)
+	e.takeTurns("acquire contended leases", contenders, rounds, func(i int, owner string) bool {
 		one, two := i%3, (i+1+i/3)%3 // each pair in both orders
-		for range rounds {
-			e.poll("acquire contended leases", func() bool {
-				all, err := e.tryAcquireAll(e.store(i), []string{names[one], names[two]}, owner, e.longTTL)
-				if err != nil {
-					if !errors.Is(err, lease.ErrHeld) {
-						e.Errorf("%s: %v", owner, err)
-					}
-					return !errors.Is(err, lease.ErrHeld)
-				}
-				sections[one].enter(e, all[0])
-				sections[two].enter(e, all[1])
-				e.release(e.store(i), all[0].Grant)
-				e.release(e.store(i), all[1].Grant)
-				return true
-			})
+		all, err := e.tryAcquireAll(e.store(i), []string{names[one], names[two]}, owner, e.longTTL)
+		if err != nil {
+			if !errors.Is(err, lease.ErrHeld) {
+				e.Errorf("%s: %v", owner, err)
+			}
+			return !errors.Is(err, lease.ErrHeld)
 		}
+		sections[one].enter(e, all[0])
+		sections[two].enter(e, all[1])
+		e.release(e.store(i), all[0].Grant)
+		e.release(e.store(i), all[1].Grant)
+		return true
 	})
 }
 
@@ -160,29 +155,24 @@ func acquireAnyAdmitsAtMostThree(e *env) {
 	names := []string{e.leaseName("slot/1"), e.leaseName("slot/2"), e.leaseName("slot/3")}
 	var sections [3]criticalSection
 	var working atomic.Int32
-	e.parallel(contenders, func(i int) {
-		owner := fmt.Sprint("owner ", i)
-		for range rounds {
-			e.poll("acquire any of three leases", func() bool {
-				var g lease.Grant
-				err := e.callWithRetry("acquire any for "+owner, func(ctx context.Context) (err error) {
-					g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.longTTL)
-					return err
-				})
-				if err != nil {
-					if !errors.Is(err, lease.ErrHeld) {
-						e.Errorf("%s: %v", owner, err)
-					}
-					return !errors.Is(err, lease.ErrHeld)
-				}
-				if n := working.Add(1); int(n) > len(names) {
-					e.Errorf("%d owners hold one of three leases at once (G1)", n)
-				}
-				sections[slices.Index(names, g.Name)].enter(e, timedGrant{Grant: g})
-				working.Add(-1)
-				e.release(e.store(i), g)
-				return true
-			})
+	e.takeTurns("acquire any of three leases", contenders, rounds, func(i int, owner string) bool {
+		var g lease.Grant
+		err := e.callWithRetry("acquire any for "+owner, func(ctx context.Context) (err error) {
+			g, err = lease.AcquireAny(ctx, e.store(i), names, owner, e.longTTL)
+			return err
+		})
+		if err != nil {
+			if !errors.Is(err, lease.ErrHeld) {
+				e.Errorf("%s: %v", owner, err)
+			}
+			return !errors.Is(err, lease.ErrHeld)
 		}
+		if n := working.Add(1); int(n) > len(names) {
+			e.Errorf("%d owners hold one of three leases at once (G1)", n)
+		}
+		sections[slices.Index(names, g.Name)].enter(e, timedGrant{Grant: g})
+		working.Add(-1)
+		e.release(e.store(i), g)
+		return true
 	})
 }
