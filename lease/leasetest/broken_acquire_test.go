@@ -226,6 +226,15 @@ var acquireMutants = []mutant{
 	{"measures a renewal's deadline from the response", "G4 a renewal's deadline is measured from before the request is sent", measureFromResponse},
 	{"has two winners", "G1 of 64 contenders one wins", acquireNonAtomically},
 	{"lets contenders overlap", "G1 contenders that take turns never overlap", acquireNonAtomically},
+	{"delays a refusal until the call times out", "G1 contenders that take turns never overlap", func(s *memstore.Store) hooks {
+		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+			g, err := s.Acquire(ctx, name, owner, ttl)
+			if errors.Is(err, lease.ErrHeld) {
+				<-ctx.Done()
+			}
+			return g, err
+		}}
+	}},
 	{"forgets names when it has many", "G1 many names are held at once", func(s *memstore.Store) hooks {
 		return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
 			if all, err := s.List(ctx, ""); err == nil && len(all) > 100 {
