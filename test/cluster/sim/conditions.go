@@ -82,6 +82,18 @@ func (f *formerAddress) passTo(owner *machine) {
 	f.recent.extend(maxRepairDelay + maxDialTime)
 }
 
+// forgetFormerAddresses ends the effect of former addresses once all members are connected and know each other's present
+// addresses. No dial is then blocked, and no later one goes to a former address. w.mu is held.
+func (w *world) forgetFormerAddresses(all []runningNode) {
+	memberMissing := slices.ContainsFunc(all, func(r runningNode) bool { return len(r.status.Members) != len(all) })
+	if memberMissing || w.worstPathWithin(all) != healthy {
+		return
+	}
+	for _, r := range all {
+		w.machines[r.status.ID].formerAddress = formerAddress{}
+	}
+}
+
 // mayDialSilentAddress reports whether a node of group is cut off from the former address of another. Its dial there has
 // to time out first, which docs/design/failover.md lists as a condition of G9. The nodes must be healthy. w.mu is held.
 func (w *world) mayDialSilentAddress(group []runningNode) bool {

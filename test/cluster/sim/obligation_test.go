@@ -222,3 +222,27 @@ func TestObligation_AFormerAddressMustBeSilentAndRecent(t *testing.T) {
 		w.step(func() { expect("after the restart and the longest dial", false) })
 	})
 }
+
+// Once all members have met at their new addresses, the bound applies to the next failure.
+func TestObligation_ForgetsAFormerAddressOnceAllMembersHaveMet(t *testing.T) {
+	for _, met := range []bool{false, true} {
+		runScript(t, 3, func(t *testing.T, w *world) {
+			w.step(noop)
+			w.mu.Lock()
+			all := w.runningNodes()
+			moved, owner := w.machines[all[0].status.ID], w.machines[all[2].status.ID]
+			moved.formerAddress.passTo(owner)
+			if !met {
+				w.isolate(owner)
+			}
+			w.mu.Unlock()
+			w.currentObligation(&availabilityCheck{})
+			w.step(func() {
+				w.isolate(owner)
+				if got := w.mayDialSilentAddress(all[:2]); got == met {
+					t.Errorf("members have met: %t, check is suspended: %t", met, got)
+				}
+			})
+		})
+	}
+}
