@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 // countedConn decrements a count of open connections when it is closed.
@@ -25,10 +26,18 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
+// interceptedBreak is a cluster service that passes Break to the member's intercept hook.
+type interceptedBreak struct{ *member }
+
+func (m interceptedBreak) Break(ctx context.Context, _ *pb.BreakRequest) (*pb.BreakResponse, error) {
+	return nil, m.intercept(ctx, "break")
+}
+
 func TestClient_CloseEndsEveryCall(t *testing.T) {
 	var open atomic.Int64
 	arrived := make(chan string, 16)
 	m := startMember(t, newStore(t), holdSomeGrant(t), func(m *member) {
+		m.cluster = interceptedBreak{m}
 		m.intercept = func(ctx context.Context, verb string) error {
 			arrived <- verb
 			if verb != "wait" && verb != "watch" {
@@ -45,6 +54,10 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 		}
 		return conn, err
 	}}, m.addr)
+	// Connect first. Otherwise net/http dials for each call, and Close cancels a spare dial without waiting for it.
+	if _, err := c.Status(bg, ""); err != nil {
+		t.Fatal(err)
+	}
 	all := append([]clientCall{{"watch", true, func(ctx context.Context, c *client.Client) error {
 		return c.Watch(ctx, "", 0, func(lease.Event) error { return nil })
 	}}, {"break", false, func(ctx context.Context, c *client.Client) error {
@@ -56,7 +69,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 		results[i] = make(chan error, 1)
 		go func() { results[i] <- v.call(bg, c) }()
 	}
-	for range len(all) - 1 { // the break call never reaches the intercept hook
+	for range all {
 		<-arrived
 	}
 	var closing sync.WaitGroup
@@ -69,9 +82,6 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 	}
 	closing.Wait()
 	for i, v := range all {
-		if v.name == "break" {
-			continue // the break call may have failed before Close was called
-		}
 		err := <-results[i]
 		if !errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("%s: %v, want ErrClosed", v.name, err)
@@ -85,7 +95,7 @@ func TestClient_CloseEndsEveryCall(t *testing.T) {
 	}
 	for _, v := range all {
 		err := v.call(bg, c)
-		if !errors.Is(err, lease.ErrClosed) && v.name != "break" || errors.Is(err, lease.ErrUnknownOutcome) {
+		if !errors.Is(err, lease.ErrClosed) || errors.Is(err, lease.ErrUnknownOutcome) {
 			t.Errorf("%s on a closed client: %v, want ErrClosed", v.name, err)
 		}
 	}
