@@ -3,7 +3,7 @@ module github.com/raftlease/raftlease/integration/clientgo
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20270101160514-39052877ef37
+	github.com/raftlease/raftlease v0.0.0-20270101235315-406356e7e651
 	k8s.io/apimachinery v0.37.4
 	k8s.io/client-go v0.37.4
 )
