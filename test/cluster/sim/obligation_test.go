@@ -246,3 +246,19 @@ func TestObligation_ForgetsAFormerAddressOnceAllMembersHaveMet(t *testing.T) {
 		})
 	}
 }
+
+// A member that is down may still dial the former address when it returns.
+func TestObligation_KeepsAFormerAddressWhileAMemberIsDown(t *testing.T) {
+	runScript(t, 3, func(t *testing.T, w *world) {
+		w.step(noop)
+		w.step(func() {
+			all := w.runningNodes()
+			former := &w.machines[all[0].status.ID].formerAddress
+			former.passTo(w.machines[all[1].status.ID])
+			w.forgetFormerAddresses(all[:2])
+			if !former.recent.active() {
+				t.Error("the address was forgotten when only two of three members had met")
+			}
+		})
+	})
+}
