@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -87,7 +88,7 @@ func (w *shardWatch) handle(e lease.Event) {
 		}
 	}
 	name := e.Record.Name
-	prefix := name[:max(strings.LastIndex(name, "/shard/"), strings.LastIndex(name, "/replica/"))+1]
+	prefix := shardedJobPrefix(name)
 	switch {
 	case prefix == "" || e.Kind == lease.EventData || e.Kind == lease.EventExtended:
 		return
@@ -106,6 +107,17 @@ func (w *shardWatch) handle(e lease.Event) {
 	if s := w.subscribers[prefix]; s != nil && w.synced && strings.HasPrefix(prefix, w.prefix) {
 		_ = s.deliver(e)
 	}
+}
+
+// shardedJobPrefix returns the prefix of the job that a shard or a presence lease belongs to, and "" for any other lease.
+func shardedJobPrefix(name string) string {
+	if job, ok := leasename.ParseShard(name); ok {
+		return job + "/"
+	}
+	if p, ok := leasename.ParsePresence(name); ok {
+		return p.Job + "/"
+	}
+	return ""
 }
 
 // fail ends the subscribers' watches, because the runner's has ended with err.

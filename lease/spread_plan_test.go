@@ -111,3 +111,15 @@ func BenchmarkPlan(b *testing.B) {
 		p.assign()
 	}
 }
+
+// Any client can acquire leases with the names of presence leases, so one owner may appear several times.
+func TestShardPlan_OwnerThatIsPresentTwice(t *testing.T) {
+	twice := replica{owner: "a", weight: 1, keepsShardCount: true}
+	p := shardPlan{
+		shards: []string{"0"}, holders: map[string]shardHolder{"0": {"a", 1}},
+		replicas: []replica{twice, twice, {owner: "b", weight: 1}},
+	}
+	if got := p.assign(); got["0"] != "a" {
+		t.Errorf("got %v, want the shard to stay with a", got)
+	}
+}

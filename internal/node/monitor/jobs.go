@@ -1,9 +1,9 @@
 package monitor
 
 import (
-	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
 	"github.com/raftlease/raftlease/internal/leases/granter"
@@ -18,7 +18,7 @@ func (o *Monitor) Jobs() []jobrecord.Status {
 	view, _ := o.cfg.View()
 	hasJobs := false
 	for l := range view.All("") {
-		hasJobs = strings.HasSuffix(l.Name, jobrecord.Suffix)
+		_, hasJobs = leasename.ParseRecord(l.Name)
 		if hasJobs {
 			break
 		}
