@@ -23,7 +23,7 @@ func TestRemoveIfLeader_RequestsAnotherPass(t *testing.T) {
 		leader, follower := nodetest.Parts(c.Leader()).Members, c.Follower()
 		c.Close(follower)
 		time.Sleep(10 * time.Second)
-		serverID := leader.FindServerID(t.Context(), follower.ID())
+		serverID := nodetest.Parts(follower).Members.ServerID()
 		if got := leader.SilentMembers(); !slices.Equal(got, []string{serverID}) {
 			t.Errorf("the silent members are %v, want %s", got, serverID)
 		}
