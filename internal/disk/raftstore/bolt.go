@@ -86,6 +86,9 @@ func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), r
 			return err
 		}
 	}
+	if err := flushFile(b.path); err != nil { // as in openTable, but first, because raft-boltdb commits when it opens
+		return err
+	}
 	b.store, err = open(b.path)
 	if err != nil {
 		return err
@@ -109,6 +112,15 @@ func (b *boltVolume) openForWriting(open func(path string) (BoltStore, error), r
 	}
 	prefetchFile(b.table.file)
 	return b.volume.Write(commit)
+}
+
+// flushFile makes the writes of earlier processes to the file at path durable.
+func flushFile(path string) error {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(flush(f), f.Close())
 }
 
 // createBoltFile creates the file at path with an empty vote. The file gets its name only then, so that isOwnBoltFile

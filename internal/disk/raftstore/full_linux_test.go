@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -97,5 +98,26 @@ func TestDirectory_AppendLeavesSpaceForRecords(t *testing.T) {
 			must(t, v.Write(Records{fmt.Sprint(round, step): make([]byte, snapshotChunkSize/4)}))
 		}
 		must(t, v.Remove("snapshot"))
+	}
+}
+
+// The backup of a discarded state is kept only if a snapshot of the same size still fits. The node starts in any case.
+func TestDiscarded_LeavesSpaceForASnapshot(t *testing.T) {
+	state := strings.Repeat("x", 8<<20)
+	for size, want := range map[string][]string{"6m": nil, "14m": nil, "24m": {state}} {
+		d := Directory(mountTmpfs(t, size))
+		markMember(t, d, false)
+		o, log := backupOptions(state, nil)
+		s := mustOpen(t, d, o)
+		checkDiscarded(t, d, want...)
+		if strings.Contains(log.String(), syscall.ENOSPC.Error()) != (want == nil) {
+			t.Errorf("%s: unexpected log %q", size, log)
+		}
+		must(t, s.Logs.StoreLog(entry(1)))
+		if size != "6m" {
+			sink := createSink(t, s, 1)
+			_, err := sink.Write([]byte(state))
+			must(t, err, sink.Close())
+		}
 	}
 }

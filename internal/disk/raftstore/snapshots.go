@@ -234,7 +234,7 @@ func (r *verifyingReader) Read(p []byte) (int, error) {
 		return 0, errStopping
 	}
 	n, err := r.ReadCloser.Read(p)
-	r.store.watchdog.snapshotBytesRead.Add(int64(n))
+	r.store.watchdog.progressBytes.Add(int64(n))
 	r.bytesRemaining -= int64(n)
 	r.sum = crc32.Update(r.sum, castagnoli, p[:n])
 	switch {
