@@ -85,11 +85,13 @@ func (m *Membership) disableDirectory(saved bool) error {
 		})
 	}
 	leaderless := m.local.currentReplica() == nil || m.local.timeWithoutLeader() >= voteHandoverTimeout
+	mark := m.ids.markForReset
 	if !saved && (voter || id.Member && leaderless) {
 		m.cfg.Logger.Error("discarding this data directory, which may have the last copy of the lease data, "+
 			"so that the next cluster can form without an operator", "dir", m.cfg.Dir)
+		mark = m.ids.markForBackupAndReset
 	}
-	if err := m.ids.markForReset(errors.New("its data directory is ephemeral")); !errors.Is(err, ErrRemoved) {
+	if err := mark(errors.New("its data directory is ephemeral")); !errors.Is(err, ErrRemoved) {
 		return err
 	}
 	return nil
