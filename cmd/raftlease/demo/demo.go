@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 )
 
 // idleReportInterval is how often the job's writes are reported after the scenarios.
@@ -20,7 +22,7 @@ type Config struct {
 	Once  bool         // return after the checks, instead of running the job until ctx ends
 	JSON  bool         // write JSON lines instead of text
 	Color bool         // use ANSI colours
-	Out   io.Writer    // receives the narration
+	Out   io.Writer    // receives the narration, which is wrapped to the width of a terminal
 	Page  net.Listener // serves the status page; nil disables it
 
 	Attributes *syscall.SysProcAttr // applied to the child processes, so that they exit with this one
@@ -40,7 +42,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	narration := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, start: now()}
+	narration := &narrator{out: cfg.Out, json: cfg.JSON, color: cfg.Color, columns: cli.TerminalColumns(cfg.Out), start: now()}
 	d := &director{
 		dir: dir, narrator: narration, processAttributes: cfg.Attributes, peers: map[string]string{}, listeners: map[string]*os.File{},
 		reports: make(chan childReport, 4096), clusterGroup: newGroup(true), sqlGroup: newGroup(false), pageProxy: newPageProxy(),

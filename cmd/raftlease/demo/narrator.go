@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
 // outputEvent is one line of the demo's output.
@@ -29,6 +31,7 @@ type narrator struct {
 	out      io.Writer
 	json     bool
 	color    bool
+	columns  int // the terminal's width, or math.MaxInt for a pipe
 	start    time.Duration
 	scenario int
 	err      error // the first write error
@@ -60,6 +63,20 @@ func (n *narrator) colorize(text, color string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
+// wrap breaks s between words to fit the terminal. s starts in the column indent, and so do its further lines.
+func (n *narrator) wrap(indent int, s string) string {
+	const minWidth = 20 // below this, a line would have one word
+	return strings.Join(text.WrapLine("", s, "", max(n.columns-indent, minWidth)), "\n"+strings.Repeat(" ", indent))
+}
+
+// wrapSentences gives each sentence a line if all fit, and otherwise wraps them as one paragraph.
+func (n *narrator) wrapSentences(indent int, sentences ...string) string {
+	if slices.ContainsFunc(sentences, func(s string) bool { return indent+len(s) > n.columns }) {
+		return n.wrap(indent, strings.Join(sentences, " "))
+	}
+	return strings.Join(sentences, "\n"+strings.Repeat(" ", indent))
+}
+
 // printLine prints the event l if the output is JSON, and prints text otherwise.
 func (n *narrator) printLine(l outputEvent, text string) {
 	if n.json {
@@ -81,11 +98,12 @@ func (n *narrator) printOpening(dir, page string) {
 	if page != "" {
 		pageLine = "Status page: " + n.colorize(page, bold) + "\n"
 	}
+	introduction := n.wrapSentences(0,
+		fmt.Sprintf("Nodes a, b and c are separate processes that compete for one lease with a TTL of %v.", ttl),
+		fmt.Sprintf("The holder runs a job that writes to a shared resource every %v, with its fencing token.", writeInterval))
 	n.printLine(outputEvent{Event: "opening", Page: page, Text: fmt.Sprintf("three nodes on loopback, TTL %v, data in %s", ttl, dir)},
-		n.colorize("raftlease demo", bold)+
-			fmt.Sprintf("\nNodes a, b and c are separate processes that compete for one lease with a TTL of %v.\n", ttl)+
-			fmt.Sprintf("The holder runs a job that writes to a shared resource every %v, with its fencing token.\n", writeInterval)+pageLine+
-			n.colorize("Data is in "+dir+" and is deleted on exit. Press Ctrl-C to stop.", dim)+"\n\n"+
+		n.colorize("raftlease demo", bold)+"\n"+introduction+"\n"+pageLine+
+			n.colorize(n.wrap(0, "Data is in "+dir+" and is deleted on exit. Press Ctrl-C to stop."), dim)+"\n\n"+
 			n.colorize("    time  node             token  event", dim))
 }
 
@@ -94,7 +112,7 @@ func (n *narrator) printHeading(scenario int, title string, why ...string) {
 	n.flushWriteCount()
 	n.scenario = scenario
 	n.printLine(outputEvent{Event: "act", Text: title},
-		n.colorize(fmt.Sprintf("\n%d. %s", scenario, title), bold)+"\n"+n.colorize("   "+strings.Join(why, "\n   "), dim))
+		n.colorize(fmt.Sprintf("\n%d. %s", scenario, n.wrap(3, title)), bold)+"\n"+n.colorize("   "+n.wrapSentences(3, why...), dim))
 }
 
 // announce prints one event. node may be empty, and token may be zero.
@@ -106,12 +124,13 @@ func (n *narrator) announce(event, node string, token uint64, format string, arg
 }
 
 func (n *narrator) printEvent(l outputEvent) {
+	const textColumn = 34 // after the time, the node and the token
 	token := ""
 	if l.Token != 0 {
 		token = fmt.Sprint(l.Token)
 	}
 	n.printLine(l, fmt.Sprintf("%s  %s  %16s  %s", n.colorize(fmt.Sprintf("%8.3f", (now()-n.start).Seconds()), dim),
-		n.colorize(fmt.Sprintf("%4s", l.Node), nodeColors[l.Node]), token, n.colorize(l.Text, eventColors[l.Event])))
+		n.colorize(fmt.Sprintf("%4s", l.Node), nodeColors[l.Node]), token, n.colorize(n.wrap(textColumn, l.Text), eventColors[l.Event])))
 }
 
 // countWrite counts an accepted write. The count is printed before the cluster's next event.
@@ -149,6 +168,8 @@ func (n *narrator) printChecks(checks []checkResult) {
 	for _, c := range checks {
 		nameWidth, width = max(nameWidth, len(c.Guarantee)), max(width, len(c.Description))
 	}
+	indent := len("  PASS  ") + nameWidth + 2
+	evidenceBelow := slices.ContainsFunc(checks, func(c checkResult) bool { return indent+width+2+len(c.Evidence) > n.columns })
 	var all strings.Builder
 	all.WriteString(n.colorize("\nChecks", bold) + n.colorize(" (docs/design/overview.md defines the numbered guarantees)", dim) + "\n")
 	for _, c := range checks {
@@ -156,7 +177,12 @@ func (n *narrator) printChecks(checks []checkResult) {
 		if !c.Passed {
 			mark = n.colorize("FAIL", "1;"+red)
 		}
-		fmt.Fprintf(&all, "  %s  %-*s  %-*s  %s\n", mark, nameWidth, c.Guarantee, width, c.Description, n.colorize(c.Evidence, dim))
+		fmt.Fprintf(&all, "  %s  %-*s  ", mark, nameWidth, c.Guarantee)
+		if evidenceBelow {
+			fmt.Fprintf(&all, "%s\n%*s%s\n", n.wrap(indent, c.Description), indent+2, "", n.colorize(n.wrap(indent+2, c.Evidence), dim))
+		} else {
+			fmt.Fprintf(&all, "%-*s  %s\n", width, c.Description, n.colorize(c.Evidence, dim))
+		}
 	}
 	n.printLine(outputEvent{Event: "verdict", Checks: checks, Held: &passed, Text: text}, all.String()+"\n"+n.colorize(text, "1;"+color))
 }
