@@ -2,6 +2,7 @@ package compare
 
 import (
 	"database/sql"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,7 +55,7 @@ func startCluster(t testing.TB, registryDSN string) (s *testbed, addrs []string)
 	}
 	c.n1, c.n2, c.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
 	s.awaitReady(c.n1, c.n2, c.n3)
-	cl, err := client.Open(client.Config{Addrs: addrs})
+	cl, err := client.Open(client.Config{Addrs: addrs, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
 	t.Cleanup(func() { cl.Close() })
 	c.client = cl

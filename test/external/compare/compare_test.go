@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/guides/choosing-a-store.md")
@@ -19,8 +21,7 @@ func TestTradeOff(t *testing.T) {
 }
 
 // TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/guides/choosing-a-store.md states, and prints
-// the measurements as that document's table. Holders must overlap on the SQL store exactly where the document says so,
-// and never on the Raft store (G1, G3, G4).
+// the measurements as that document's table. Holders must overlap exactly where the document says so (G1, G3, G4).
 func TestCompare(t *testing.T) {
 	// These subtests mostly wait, and measure no time, so they run beside the others.
 	var nightly sync.WaitGroup
@@ -99,17 +100,24 @@ func (x script) runOn(s *testbed) outcome {
 // check compares the outcome of a script with its expectations.
 func (x script) check(t testing.TB, o outcome) {
 	t.Helper()
-	if got := o.overlap > 0; got != x.wantOverlap {
-		t.Errorf("two holders for %v, want an overlap: %v", o.overlap, x.wantOverlap)
+	if o.overlap > 0 && !x.wantOverlap {
+		t.Errorf("two holders for %v, want no overlap", o.overlap)
+	}
+	if o.overlap == 0 && x.wantOverlap { // on a busy machine, the first grant can expire before the store is back
+		timing.Errorf(t, "no overlap, want two holders")
 	}
 	if o.overlap > ttl {
 		t.Errorf("two holders for %v, want at most the ttl, %v", o.overlap, ttl)
 	}
 	if got := o.staleWrites(); got != x.wantStale {
-		t.Errorf("%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.wantStale)
+		report := timing.Errorf // whether a write is late depends on real time, but what the fence does with it does not
+		if got == staleAccepted || o.overlap > 0 && got == staleRejected {
+			report = testing.TB.Errorf
+		}
+		report(t, "%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.wantStale)
 	}
 	switch {
-	case x.wantOverlap && len(o.violations) == 0:
+	case o.overlap > 0 && len(o.violations) == 0:
 		t.Error("the oracle finds no overlap")
 	case !x.wantOverlap:
 		for _, violation := range o.violations {

@@ -56,6 +56,8 @@ func TestDocument_ReadmeMatchesScenarios(t *testing.T) {
 	must(t, err)
 	describe := func(x script) string {
 		switch {
+		case x.wantStale == staleAccepted:
+			return "**two holders with the same token**; fencing rejects neither"
 		case x.wantOverlap:
 			return "**two holders**; fencing rejects one"
 		case x.wantStale == staleRejected:

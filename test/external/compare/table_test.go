@@ -20,7 +20,7 @@ func printTable(rows [][]string) {
 	for _, row := range slices.Insert(omitRepeatedFaults(rows), 0, tableHeader) {
 		fmt.Fprintln(w, strings.ReplaceAll(strings.Join(row, "\t"), "**", ""))
 	}
-	fmt.Fprintln(w, "\nOn Raft, the old backup replaces the data of one node. docs/guides/choosing-a-store.md explains the results.")
+	fmt.Fprintln(w, "\nA stale write is accepted if both holders have the same token. docs/guides/choosing-a-store.md explains the results.")
 	w.Flush()
 }
 

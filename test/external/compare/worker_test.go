@@ -120,13 +120,15 @@ func (c *child) runJob(ctx context.Context, g lease.Grant) error {
 
 func (c *child) onHoldEvent(e lease.HoldEvent) { c.emit(string(e.Kind), e.Grant.Token, time.Now()) }
 
+func probeName(worker string) string { return "probe of " + worker }
+
 // probe repeatedly acquires an uncontended lease, and reports each success.
 func (c *child) probe(ctx context.Context, s lease.Store) {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		try, cancel := context.WithTimeout(ctx, probeTimeout)
-		if g, err := s.Acquire(try, "probe of "+c.ID, c.ID, c.TTL); err == nil {
+		if g, err := s.Acquire(try, probeName(c.ID), c.ID, c.TTL); err == nil {
 			c.emit("granted", g.Token, time.Now())
 		}
 		cancel()
