@@ -38,6 +38,7 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 			check(t, err)
 			defer store.Close()
 			t.Run("lock per key", func(t *testing.T) { testLockPerKey(t, store) })
+			t.Run("two keys", func(t *testing.T) { testTwoKeys(t, store) })
 			t.Run("find the leader", func(t *testing.T) { testFindLeader(t, store) })
 			if !testing.Short() { // waits for a renewal
 				t.Run("lost lease", func(t *testing.T) { testLostLease(t, store) })
@@ -50,6 +51,20 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 				t.Errorf("got leases %v and error %v, want all released", records, err)
 			}
 		})
+	}
+}
+
+// Transfers in both directions hold both accounts, and lock them in the same order.
+func testTwoKeys(t *testing.T, store raftlease.LeaseStore) {
+	for _, accounts := range [][2]string{{"ann", "shop"}, {"shop", "ann"}} {
+		var locked []string
+		check(t, lockAccounts(t.Context(), store, accounts[0], accounts[1], func(_ context.Context, a, b lease.Grant) error {
+			locked = []string{a.Name, b.Name}
+			return errors.Join(a.Check(), b.Check())
+		}))
+		if !slices.Equal(locked, []string{"ann", "shop"}) {
+			t.Errorf("transfer %v locked %v, want ann and then shop", accounts, locked)
+		}
 	}
 }
 

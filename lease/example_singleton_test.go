@@ -1,0 +1,29 @@
+package lease_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+// The calls identify a lease by its name and owner, and report a refusal as false.
+func ExampleNewSingleton() {
+	store := memstore.New() // or a node, a client or the SQL store
+	defer store.Close()
+	ctx, leases := context.Background(), lease.NewSingleton(store)
+
+	fmt.Println(leases.TryAcquire(ctx, "report", "web-1", time.Minute))
+	fmt.Println(leases.TryAcquire(ctx, "report", "web-2", time.Minute))
+	if err := leases.Release(ctx, "report", "web-1"); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(leases.Renew(ctx, "report", "web-1", time.Minute))
+	// Output:
+	// true <nil>
+	// false <nil>
+	// false <nil>
+}
