@@ -35,7 +35,7 @@ func (s *Store) FailOnStall() { s.watchdog.failsOnStall.Store(true) }
 // errTimeout, and the time since the write began.
 func (w *writeWatchdog) awaitLateWrite(operation string, kind writeKind) (waited time.Duration, err error) {
 	for waited = w.timeout; waited < longTimeoutFactor*w.timeout; waited += w.timeout / ticksPerTimeout {
-		stalled := kind == awaitedWrite || w.pendingWrites.Load() > 1
+		stalled := kind != claimWrite || w.pendingWrites.Load() > 1
 		if stalled && w.failsOnStall.Load() {
 			break
 		}

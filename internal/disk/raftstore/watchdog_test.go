@@ -87,6 +87,37 @@ func TestStore_FailedWriteStopsAllWrites(t *testing.T) {
 	})
 }
 
+// slowError delays the goroutine that formats it, so that all others run first.
+type slowError struct{}
+
+func (slowError) Error() string {
+	time.Sleep(time.Millisecond)
+	return "input/output error"
+}
+
+// After a failed write the disk's content is unknown, so a write that was already queued must not start either.
+func TestWatchdog_FailedWriteStopsQueuedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWriteWatchdog(Options{WriteTimeout: time.Minute})
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() {
+			_ = w.write("append", func() error {
+				time.Sleep(time.Second)
+				return slowError{}
+			})
+		})
+		synctest.Wait()
+		err := w.write("vote", func() error {
+			t.Error("the queued write has started")
+			return nil
+		})
+		if !errors.Is(err, ErrDisk) || !errors.Is(err, slowError{}) {
+			t.Errorf("got %v, want %v with the error of the first write", err, ErrDisk)
+		}
+	})
+}
+
 // A process that was paused for a minute during a write sees only one tick, because a ticker buffers at most one. The
 // write then completes and must not count as late.
 func TestWaitTicks_PauseCountsAsOneTick(t *testing.T) {
