@@ -74,7 +74,9 @@ function look() {
 setInterval(look, 1000)
 // The first message lists all leases, so it gets more time than the 10 s in which the server must write it.
 const isSilent = () => S.heard > connected ? performance.now() - S.heard > 6e3 : performance.now() - connected > 15e3
-setInterval(() => { if (isSilent() && stream.readyState === EventSource.OPEN) reconnect() }, 2e3)
+setInterval(() => { if (isSilent() && stream.readyState !== EventSource.CLOSED) reconnect() }, 2e3)
 addEventListener('online', connect)
+// A hidden page does not draw, so its tab must not go on saying that all is well.
+document.addEventListener('visibilitychange', () => { if (document.hidden) drawTab('none', S.self || 'raftlease') })
 connect()
 wake()

@@ -44,7 +44,7 @@ function oneLease(l) {
   const line = l.line.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span class=ow>${ownerText(w)}</span>`).join('')
   const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${esc(holder(h.owner))}</b>` +
     `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
-  const command = `raftlease handover ${l.name} --to ${l.line[0] || 'OWNER'}`
+  const command = `raftlease handover --to ${shellWord(l.line[0] || 'OWNER')} ${shellName(l.name)}`
   return `<div class=top><h2>${esc(l.name)}</h2>${closeButton}</div>` +
     (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
     `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +

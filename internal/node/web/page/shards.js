@@ -5,6 +5,17 @@ const replicaOf = owner => owner.slice(0, owner.lastIndexOf('/'))
 let spreadByJob = new Map // by job and replica, how many shards the replica holds
 const shardsHeldSince = new Map // by job, when its oldest live grant began
 
+// spreadOf returns the job that has a lease as its shard, or ''. Package jobs numbers its shards. Other callers of Spread
+// choose any names, so both parts of the lease's name can contain /shard/.
+function spreadOf(name) {
+  if (S.internal.has(name) || S.jobs.has(name)) return ''
+  for (let i = name.lastIndexOf('/shard/'); i > 0; i = name.lastIndexOf('/shard/', i - 1)) {
+    const job = name.slice(0, i)
+    if (spreadByJob.has(job) && (!S.jobs.has(job) || jobOf(name) === job)) return job
+  }
+  return ''
+}
+
 function countShards() {
   spreadByJob = new Map
   shardsHeldSince.clear()
@@ -13,7 +24,7 @@ function countShards() {
     if (name) spreadByJob.set(name, (spreadByJob.get(name) || new Map).set(replicaOf(l.owner), 0))
   }
   for (const l of spreadByJob.size ? S.order : []) {
-    const name = l.name.slice(0, max(0, l.name.indexOf('/shard/'))), held = l.owner && spreadByJob.get(name)
+    const name = l.owner && spreadOf(l.name), held = spreadByJob.get(name)
     if (!held) continue
     held.set(replicaOf(l.owner), (held.get(replicaOf(l.owner)) || 0) + 1)
     shardsHeldSince.set(name, min(l.a, shardsHeldSince.get(name) ?? l.a))
