@@ -180,6 +180,32 @@ func TestTransport_FailureReturnsWhenTheFollowerDoes(t *testing.T) {
 	}
 }
 
+// failedDiskPeer is a follower that cannot store entries.
+type failedDiskPeer struct{ Transport }
+
+func (failedDiskPeer) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse) error {
+	*res = raft.AppendEntriesResponse{Term: req.Term}
+	return nil
+}
+
+// Rule 30: raft backs off only for the first few appends that a follower cannot store. A pause follows each later one.
+func TestTransport_LimitsTheBackoffForAFailedDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		trans := startLeader(t)
+		defer func() { _ = trans.raft.Shutdown().Error() }()
+		trans.Transport = failedDiskPeer{}
+		req := &raft.AppendEntriesRequest{Term: trans.raft.CurrentTerm(), Entries: []*raft.Log{{Index: 1, Term: 1}}}
+		for i := range 3 * maxReportedFailures {
+			var res raft.AppendEntriesResponse
+			began, limited := time.Now(), i >= maxReportedFailures
+			err := trans.AppendEntries("n1", "n1", req, &res)
+			if took := time.Since(began); err != nil || res.Success || res.NoRetryBackoff != limited || (took > 0) != limited {
+				t.Errorf("append %d: got %+v and %v after %v", i, res, err, took)
+			}
+		}
+	})
+}
+
 // sizeLimitedPeer is a follower behind a path that drops large packets until a certain time. Pings pass.
 type sizeLimitedPeer struct {
 	Transport
