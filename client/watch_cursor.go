@@ -48,7 +48,7 @@ func (p *watchCursor) advance(e lease.Event) []lease.Event {
 	}
 	p.seenAtLastIndex++
 	p.seenAnyEvent = true
-	if e.Kind == "" { // a kind from a newer version is counted, but not reported
+	if e.Kind == "" { // a member's position, or a kind from a newer version, is counted, but not reported
 		return nil
 	}
 	return []lease.Event{e}
