@@ -4,8 +4,29 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
+
+// A crash loop suspends the availability check only if a snapshot has failed in it.
+func TestCrashLoop_ExcusesOnlyFailedSnapshots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var loop crashLoop
+		for _, kind := range []writeKind{writeSnapshot, writeLog, writeVote} {
+			d := &disk{writeLatency: func() time.Duration { return 0 }}
+			d.image = &diskImage{disk: d}
+			d.setFault(func(writeKind) (time.Duration, error) { return 0, errIO })
+			for range 8 {
+				_ = d.image.awaitWrite(kind)
+				loop.noteFailure(d.takeSnapshotFault())
+			}
+			if got := loop.delaysReplication(); got != (kind == writeSnapshot) {
+				t.Errorf("failed writes of kind %q suspend the check: %t", kind, got)
+			}
+			time.Sleep(loop.recent.remaining())
+		}
+	})
+}
 
 // Extending the period by a short delay must not undo a concurrent extension by a long delay. Otherwise the
 // availability check would apply its bound to a path that is still slow.

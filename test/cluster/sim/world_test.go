@@ -3,6 +3,7 @@ package sim
 import (
 	"strings"
 	"testing"
+	"testing/cryptotest"
 	"testing/synctest"
 	"time"
 
@@ -21,6 +22,7 @@ func runScript(t *testing.T, nodes int, script func(*testing.T, *world)) {
 func runScriptWith(t *testing.T, o Options, script func(*testing.T, *world)) {
 	t.Helper()
 	o.Seed, o.Faults = 1, []string{"crash"}
+	cryptotest.SetGlobalRandom(t, o.Seed) // lets tools/replay repeat every event
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(o)
 		w.registry, w.opts.Workers = clustertest.NewMemory(1), 0
