@@ -42,7 +42,9 @@ type Event struct {
 	Outcome string // for Released and HandedOver: succeeded, failed, interrupted or empty
 
 	Node           string
+	Server         string // the server ID of Node, because members can share a node ID
 	PreviousLeader string
+	PreviousServer string // the server ID of PreviousLeader
 	Term           uint64
 	LeaderlessFor  time.Duration
 }

@@ -31,9 +31,12 @@ type update struct {
 
 type member struct {
 	ID      string `json:"id"`
+	Server  string `json:"server"` // identifies the member, which may share its ID
 	Address string `json:"addr"`
 	Voter   bool   `json:"voter"`
 	Up      bool   `json:"up"`
+	Leader  bool   `json:"leader,omitempty"`
+	Self    bool   `json:"self,omitempty"`
 }
 
 type event struct {
@@ -52,18 +55,24 @@ type event struct {
 	Gap     int64        `json:"gap,omitempty"`
 
 	Outcome string `json:"outcome,omitempty"`
+
+	Server    string `json:"server,omitempty"` // this and the next field are the server IDs of ID and Was
+	WasServer string `json:"wasServer,omitempty"`
 }
 
 func newUpdate(s cluster.Status, events []history.Event) update {
 	u := update{Now: time.Now().UnixMilli(), State: s.State, Waiting: s.Waiting, Leader: s.Leader, Term: s.Term, Members: []member{}, Warnings: s.Warnings}
 	for _, m := range s.Members {
-		u.Members = append(u.Members, member{ID: m.ID, Address: m.Address, Voter: m.Voter, Up: m.Up()})
+		u.Members = append(u.Members, member{
+			ID: m.ID, Server: m.Server, Address: m.Address, Voter: m.Voter, Up: m.Up(), Leader: m.Leader, Self: m.ID == s.ID && m.Address == s.Address,
+		})
 	}
-	slices.SortFunc(u.Members, func(a, b member) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(u.Members, func(a, b member) int { return strings.Compare(a.ID, b.ID) })
 	for _, e := range events {
 		u.Events = append(u.Events, event{
 			Index: e.Index, At: e.At.UnixMilli(), Kind: e.Kind, Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL.Milliseconds(),
 			Held: e.Held.Milliseconds(), Waiters: e.Waiters, ID: e.Node, Was: e.PreviousLeader, Term: e.Term, Gap: e.LeaderlessFor.Milliseconds(), Outcome: e.Outcome,
+			Server: e.Server, WasServer: e.PreviousServer,
 		})
 	}
 	return u
