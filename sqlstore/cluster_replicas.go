@@ -157,6 +157,9 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 	for _, v := range slices.Concat(record.Voters...) {
 		voters = append(voters, v.Place)
 	}
+	if len(voters) == 0 {
+		return fmt.Errorf("cluster %q has no voter in table %s; check its name, and the Table of the service (--service-table)", r.name, r.table.quoted)
+	}
 	slices.Sort(voters)
 	if !slices.Contains(voters, place) {
 		return fmt.Errorf("cluster %q has no voter at %q; its voters are at %s", r.name, place, strings.Join(slices.Compact(voters), ", "))

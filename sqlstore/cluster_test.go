@@ -1,12 +1,16 @@
 package sqlstore
 
 import (
+	"database/sql"
 	"database/sql/driver"
+	"errors"
+	"fmt"
 	"reflect"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // Replicas of all releases share the row, so the keys of the record must not change.
@@ -32,5 +36,16 @@ func TestCluster_StoredRecord(t *testing.T) {
 	}
 	if got, err := registry.Load(bg); !reflect.DeepEqual(got, record) || err != nil {
 		t.Errorf("%+v, error %v, want %+v", got, err, record)
+	}
+}
+
+// raftlease.Open prints the registry in its error, and a tool may call it without Validate.
+func TestCluster_ReportsAnInvalidTable(t *testing.T) {
+	registry := Config{Table: "my-leases"}.Cluster(new(sql.DB), Postgres, "orders").Registry()
+	if got, want := fmt.Sprint(registry), Postgres.String()+":orders"; got != want {
+		t.Fatalf("the registry prints as %q, want %q", got, want)
+	}
+	if _, err := registry.Load(bg); !errors.Is(err, lease.ErrInvalid) {
+		t.Errorf("Load: %v, want %v", err, lease.ErrInvalid)
 	}
 }

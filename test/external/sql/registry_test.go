@@ -1,6 +1,7 @@
 package sqltest
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/raftlease/raftlease/cluster"
@@ -73,4 +74,21 @@ func TestCluster_FollowerDoesNotListReplicas(t *testing.T) {
 	if got := find(leader); len(got) != 2 {
 		t.Errorf("the leader finds %q, want both", got)
 	}
+}
+
+// A running replica must not create a dropped table, because the application's restore would then fail.
+func TestCluster_ExplainsADroppedTable(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, d database) {
+		d.table = uniqueTable()
+		running := d.registry(t)
+		d.exec(t, "DROP TABLE "+d.table+"_cluster")
+		for range 2 {
+			_, err := running.Load(bg)
+			if err == nil || !strings.Contains(err.Error(), "second cluster: restart one member") {
+				t.Errorf("got %v, want the danger and the remedy", err)
+			}
+		}
+		d.registry(t) // a member restarts
+		must(t, running.Swap(bg, cluster.Record{}, cluster.Record{Cluster: "x"}))
+	})
 }
