@@ -39,3 +39,26 @@ func TestCommand_HandoverThatTimesOut(t *testing.T) {
 		return got.CheckExit(cli.ExitOutcomeUnknown, "no release was reported within "+wait.String())
 	})
 }
+
+func TestHandover_PrefersTheClosestOwner(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	for name, owners := range map[string][2]string{"exact": {"web/canary", "web"}, "suffixed": {"web/canary/1", "web/2"}} {
+		clitest.MustAcquire(t, env, name, "x")
+		clitest.AddWaiter(t, env, name, owners[0])
+		clitest.AddWaiter(t, env, name, owners[1])
+		clitest.WaitUntil(t, "both wait", func() bool { return clitest.CountWaiters(t, env["RAFTLEASE_ADDR"], name, "web") == 2 })
+		var got clitest.Result
+		clitest.WithGrowingLimit(t, 100*time.Millisecond, func(wait time.Duration) error {
+			got = clitest.Run(t, env, "handover", name, "--to", "web", "--wait", wait.String())
+			return got.CheckExit(cli.ExitOutcomeUnknown, "no release was reported")
+		})
+		got.Want(t, cli.ExitOutcomeUnknown, `over to "`+owners[1]+`"`)
+	}
+	if t.Failed() {
+		return // the next handover would wait for its holder
+	}
+	clitest.MustAcquire(t, env, "retried", "web")
+	clitest.AddWaiter(t, env, "retried", "web/canary")
+	clitest.Run(t, env, "handover", "retried", "--to", "web", "--wait", "1h").Want(t, cli.ExitOK)
+}
