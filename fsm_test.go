@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/lease"
@@ -60,6 +61,35 @@ func TestFSM_StopsAtAnUnreadableEntry(t *testing.T) {
 	}
 	if _, err := f.Snapshot(); err == nil {
 		t.Error("a snapshot was taken after an entry that was not applied")
+	}
+}
+
+// A granter holds memory for every lease, so a former leader must not keep it.
+func TestFSM_DropsAnEndedGranter(t *testing.T) {
+	for name, end := range map[string]func(*fsm) error{
+		"later term": func(f *fsm) error {
+			err, _ := f.Apply(newLogEntry(2, 2, state.NewEpoch(0))).(error)
+			return err
+		},
+		"snapshot": func(f *fsm) error {
+			var sink memorySink
+			s, err := f.Snapshot()
+			if err != nil {
+				return err
+			}
+			return errors.Join(s.Persist(&sink), f.restore(&sink))
+		},
+	} {
+		f, g := newTestFSM(t, nil), granter.New(granter.Config{Term: 1, Clock: func() time.Duration { return 0 }})
+		t.Cleanup(g.Close)
+		f.AttachGranter(g)
+		f.Apply(newLogEntry(1, 1, acquireCmd("a", "x")))
+		if f.granter != g {
+			t.Fatal("the granter was dropped during its term")
+		}
+		if err := end(f); err != nil || !g.TermOver() || f.granter != nil {
+			t.Errorf("%s: %v; the granter has ended: %t, is kept: %t", name, err, g.TermOver(), f.granter != nil)
+		}
 	}
 }
 
