@@ -105,3 +105,26 @@ func TestClient_LogsAnOutageWithANilSlogLogger(t *testing.T) {
 		}
 	})
 }
+
+// Nodes that replace a lost cluster have no cluster ID until they inherit that of their predecessor.
+func TestClient_WaitsForNodesWithoutACluster(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		ours, c := t.cluster("ours", "a"), t.client("client", addrOf("a"))
+		if _, err := c.Acquire(bg, "x", "me", time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		ours.removeMember("a")
+		forming := t.cluster("", "a")
+		ended := make(chan error, 1)
+		go func() {
+			_, err := c.AcquireWait(t.Context(), "y", "me", time.Minute)
+			ended <- err
+		}()
+		time.Sleep(time.Minute)
+		forming.removeMember("a")
+		ours.addMember("a")
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	})
+}
