@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -43,8 +45,9 @@ func (c *Invocation) registerCompletions(root *cobra.Command) {
 	}
 	shardedJobs := func(ctx context.Context, backend Store, _ []string, prefix string) (all []string) {
 		for _, r := range c.listOrNone(ctx, backend, prefix) {
-			if name, _, ok := strings.Cut(r.Name, "/shard/"); ok {
-				all = append(all, name)
+			job := path.Dir(path.Dir(r.Name))
+			if _, ok := leasename.NamedShard(job, r.Name); ok {
+				all = append(all, job)
 			}
 		}
 		return slices.Compact(all)

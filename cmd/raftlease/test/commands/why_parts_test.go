@@ -3,7 +3,9 @@ package commands_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 )
@@ -33,5 +35,33 @@ func TestWhy_ShardsAndPermits(t *testing.T) {
 	}
 	if out := clitest.Run(t, env, "top", "--all").Want(t, cli.ExitOK).Out; !strings.Contains(out, "/replica/") {
 		t.Errorf("top --all:\n%swant the internal lease", out)
+	}
+}
+
+func TestWhy_IgnoresOtherNamesBelowAJob(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	for _, name := range []string{
+		"named/shard/eu/west", "named/shard/compact/.job", "named/replica/eu/replica/0123456789abcdef/1/R",
+		"import/slot/1", "import/slot/1/file", "import/slot/monday", "mail/shard/0", "mail/shard/0/export",
+	} {
+		clitest.Run(t, env, "acquire", name, "--owner", "a/X", "--ttl", "1h").Want(t, cli.ExitOK)
+	}
+	c, err := client.Dial(env["RAFTLEASE_ADDR"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	g, err := c.Acquire(t.Context(), "mail/.job", "a/X", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Put(t.Context(), g, []byte(`{"format":1,"kind":"shards","shards":1}`)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"named", "import", "mail"} {
+		if got := clitest.Run(t, env, "why", name).Want(t, cli.ExitOK).Out; !strings.Contains(got, ": 1 held (1 by a).") {
+			t.Errorf("why %s: %q, want one shard or slot", name, got)
+		}
 	}
 }

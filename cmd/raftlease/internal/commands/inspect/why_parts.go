@@ -4,22 +4,35 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// presenceLeasePattern matches the lease with which a replica of lease.Spread announces itself.
-var presenceLeasePattern = regexp.MustCompile(`^(.+)/replica/[0-9a-f]{16}/\d+/[^/]+$`)
-
 // isInternalLease reports whether raftlease uses the named lease for its own bookkeeping.
 func isInternalLease(name string) bool {
-	return strings.HasSuffix(name, jobrecord.Suffix) || presenceLeasePattern.MatchString(name)
+	_, isRecord := leasename.ParseRecord(name)
+	_, isPresence := leasename.ParsePresence(name)
+	return isRecord || isPresence
+}
+
+// isShardOf reports whether the named lease is a shard of job. Unless the shards are known to be numbered, they can have any names.
+func isShardOf(job, name string, numbered bool) bool {
+	if numbered {
+		parsed, ok := leasename.ParseShard(name)
+		return ok && parsed == job
+	}
+	_, ok := leasename.NamedShard(job, name)
+	return ok && !isInternalLease(name)
+}
+
+func isPermitOf(job, name string) bool {
+	parsed, ok := leasename.ParseSlot(name)
+	return ok && parsed == job
 }
 
 // jobParts are the leases of a job that is split into shards or permits. Such a job never holds the lease with
@@ -31,9 +44,9 @@ type jobParts struct {
 }
 
 // fetchJobParts reads the shards and permits of the named job. If leader is false, it reads them from a member's local
-// state.
-func fetchJobParts(ctx context.Context, backend *client.Client, name string, leader bool) (p jobParts, err error) {
-	if lease.CheckName(name+"/slot/1") != nil {
+// state. numbered is as in isShardOf.
+func fetchJobParts(ctx context.Context, backend *client.Client, name string, leader, numbered bool) (p jobParts, err error) {
+	if lease.CheckName(leasename.Slot(name, 1)) != nil {
 		return p, nil // the name is too long to have shards or permits
 	}
 	var all []lease.Record
@@ -46,19 +59,19 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 		return p, err
 	}
 	for _, r := range all {
-		switch {
+		switch presence, isPresence := leasename.ParsePresence(r.Name); {
 		case !r.Held():
-		case strings.HasPrefix(r.Name, name+"/shard/"):
+		case isShardOf(name, r.Name, numbered):
 			p.shards = append(p.shards, r)
-		case strings.HasPrefix(r.Name, name+"/slot/"):
+		case isPermitOf(name, r.Name):
 			p.permits = append(p.permits, r)
-		case strings.HasPrefix(r.Name, name+"/replica/") && presenceLeasePattern.MatchString(r.Name):
+		case isPresence && presence.Job == name:
 			p.replicas = append(p.replicas, ownerProcess(r.Owner))
 		}
 	}
 	p.history, err = backend.History(ctx, "", 0)
 	p.history = slices.DeleteFunc(p.history, func(h lease.Holding) bool {
-		return h.End == "" || !strings.HasPrefix(h.Name, name+"/shard/") && !strings.HasPrefix(h.Name, name+"/slot/")
+		return h.End == "" || !isShardOf(name, h.Name, numbered) && !isPermitOf(name, h.Name)
 	})
 	slices.SortStableFunc(p.history, func(a, b lease.Holding) int { return a.Until.Compare(b.Until) })
 	return p, err
