@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"flag"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var flipCount = flag.Int("flips", 200, "number of single-bit errors to try")
@@ -156,8 +156,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 		t.Skip("slow: opens a directory for each bit")
 	}
 	dir, want, file := populatedDir(t)
-	seed, refused := rand.Uint64(), 0
-	r := rand.New(rand.NewPCG(seed, 0))
+	r, refused := seed.Rand(t), 0
 	for range *flipCount {
 		damaged, bit := bytes.Clone(file), r.IntN(len(bytes.TrimRight(file, "\x00"))*8)
 		if r.IntN(2) == 0 { // half of the flips hit the start of a page, which has the header and the offsets
@@ -168,7 +167,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 			refused++
 		}
 	}
-	t.Logf("seed %d: %d of %d flips were refused, the others had no effect", seed, refused, *flipCount)
+	t.Logf("%d of %d flips were refused, the others had no effect", refused, *flipCount)
 }
 
 // Damage to the page structure can hide the newest entries while every checksum still matches.

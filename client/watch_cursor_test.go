@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // eventHistory is the sequence of events that the members of a cluster report to a watch.
@@ -57,7 +58,7 @@ func (h eventHistory) endOfIndex(upTo int) int {
 }
 
 func TestWatchCursor_LosesNothingAndRepeatsNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		h := drawHistory(t)
 		var seen []lease.Event
 		p := newWatchCursor(0)

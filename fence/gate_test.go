@@ -11,6 +11,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/borrow"
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/seed"
 	"pgregory.net/rapid"
 )
 
@@ -247,7 +248,7 @@ func (s slowMarks) Raise(ctx context.Context, name string, token uint64) (uint64
 // G7: in any order of arrival, an operation with a lower token never starts after one with a higher token, and
 // never runs concurrently with it.
 func TestGate_OrdersOperationsByToken(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(r *rapid.T) {
 		tokens := rapid.SliceOfN(rapid.Uint64Range(1, 5), 2, 20).Draw(r, "tokens")
 		pauses := rapid.SliceOfN(rapid.IntRange(0, 5), len(tokens)*4, len(tokens)*4).Draw(r, "pauses")
 		synctest.Test(t, func(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // Retry delays are long enough to limit the load and short enough not to miss a deadline. They have jitter, so that
 // holders and waiters do not stay in step.
 func TestRetryDelays_AreBoundedAndJittered(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		ttl := time.Duration(rapid.Int64Range(int64(minJobTTL), int64(DefaultMax)).Draw(t, "ttl"))
 		tries := rapid.IntRange(0, 1<<40).Draw(t, "tries")
 		if d := backoff(tries, ttl); d <= 0 || d > ttl/10 || d > 10*time.Second {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/test/seed"
 	"pgregory.net/rapid"
 )
 
@@ -245,7 +246,7 @@ func TestGrant_ConcurrentUse(t *testing.T) {
 // Whatever the clocks do, the remaining time never grows and a loss is final. The grant is lost as soon as either
 // clock has advanced by the TTL.
 func TestGrant_NeverRevivesUnderRandomClocks(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		c := newManualClock()
 		start := c.Now()
 		length := time.Duration(rapid.Int64Range(1, int64(time.Minute)).Draw(t, "ttl"))
@@ -285,7 +286,7 @@ func TestShorterLonger(t *testing.T) {
 			t.Errorf("%v: shorter %v, longer %v, want %v, %v", c.d, s, l, c.shorter, c.longer)
 		}
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		d := time.Duration(rapid.Int64Range(0, math.MaxInt64).Draw(t, "d"))
 		if s := Shorter(d); s < 0 || s > d {
 			t.Errorf("%d: shorter %d", d, s)

@@ -3,19 +3,20 @@ package lease_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 func TestPoll_ABriefHolderFailsNoCall(t *testing.T) {
+	random := seed.Rand(t)
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		callTogether(t, 3, func(int) (err error) {
 			store := &distantStore{CommonStore: s.Store, delay: time.Millisecond}
 			for i := 0; i < 300 && err == nil; i++ {
-				time.Sleep(rand.N(300 * time.Millisecond))
+				time.Sleep(random.Duration(300 * time.Millisecond))
 				began := time.Now()
 				err = lease.Run(bg, store, lease.Job{Name: "x", MaxWait: time.Duration(i%2) * 2 * time.Second}, workFor(20*time.Millisecond))
 				if took := time.Since(began); took > time.Second {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // arrive calls request at random times for d, whether or not earlier calls have returned, and waits for them all.
@@ -106,6 +107,7 @@ func TestQueue_ServesInOrderAfterASpike(t *testing.T) {
 // even if some calls hang until their deadline.
 func TestQueue_APoolWithinItsLimitNeverGivesUp(t *testing.T) {
 	skipIfShort(t)
+	random := seed.Rand(t)
 	for _, limit := range []string{"MaxWait", "deadline", "deadline and calls that hang"} {
 		onLinks(t, limit, tableAndWatched, func(t *testing.T, replica replicaMaker) {
 			s, _ := replica(time.Millisecond)
@@ -120,7 +122,7 @@ func TestQueue_APoolWithinItsLimitNeverGivesUp(t *testing.T) {
 			began := time.Now()
 			callTogether(t, workers, func(int) error {
 				for time.Since(began) < 5*time.Minute {
-					work, hangs := 1500*time.Millisecond+rand.N(time.Second), workers < 20 && calls.Add(1)%50 == 0
+					work, hangs := 1500*time.Millisecond+random.Duration(time.Second), workers < 20 && calls.Add(1)%50 == 0
 					if hangs {
 						work = time.Hour
 					}
@@ -143,7 +145,7 @@ func TestQueue_ACallerWithALimitKeepsItsPlace(t *testing.T) {
 	onLinks(t, "30s", polledAndWatched, func(t *testing.T, replica replicaMaker) {
 		s, _ := replica(time.Millisecond)
 		job := importPermits(2)
-		defer startWorkers(s, job, 20, 2*time.Second)()
+		defer startWorkers(t, s, job, 20, 2*time.Second)()
 		time.Sleep(time.Minute)
 		job.MaxWait = 30 * time.Second
 		for range 10 {
@@ -157,6 +159,7 @@ func TestQueue_ACallerWithALimitKeepsItsPlace(t *testing.T) {
 // Requests arrive twice as fast as one permit serves them, and wait for at most 10 s.
 func TestQueue_AnOverloadedPermitStaysInUse(t *testing.T) {
 	skipIfShort(t)
+	random := seed.Rand(t)
 	for _, replicas := range []int{1, 3} {
 		onLinks(t, fmt.Sprint(replicas, " replicas"), polledAndWatched, func(t *testing.T, replica replicaMaker) {
 			const work, duration = 3 * time.Second, 15 * time.Minute
@@ -168,7 +171,7 @@ func TestQueue_AnOverloadedPermitStaysInUse(t *testing.T) {
 			job.MaxWait = 10 * time.Second
 			var served atomic.Int64
 			arrive(2/work.Seconds(), duration, func() {
-				if lease.Run(bg, stores[rand.N(replicas)], job, workLasting(work)) == nil {
+				if lease.Run(bg, stores[random.IntN(replicas)], job, workLasting(work)) == nil {
 					served.Add(1)
 				}
 			})
@@ -184,7 +187,7 @@ func TestQueue_AnOverloadedPermitStaysInUse(t *testing.T) {
 func TestQueue_RequestsRecoverBesidePatientWorkers(t *testing.T) {
 	onLinks(t, "one permit", tableAndWatched, func(t *testing.T, replica replicaMaker) {
 		s, _ := replica(time.Millisecond)
-		defer startWorkers(s, importPermits(1), 6, 50*time.Millisecond)()
+		defer startWorkers(t, s, importPermits(1), 6, 50*time.Millisecond)()
 		began := time.Now()
 		for time.Since(began) < 20*time.Second {
 			work, slow := 50*time.Millisecond, time.Since(began) < 12*time.Second

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // distantStore is one replica's connection to a store that must be polled. It counts and delays the requests.
@@ -102,17 +102,18 @@ func startWaiter(t *testing.T, s lease.Store, job lease.Job) {
 
 // Releases count as requests here.
 func TestQueue_RequestsPerGrant(t *testing.T) {
+	random := seed.Rand(t)
 	const work = 20 * time.Millisecond
 	runAll := func(s lease.Store, names ...string) error {
 		return lease.RunAll(bg, s, lease.Job{}, names, func(ctx context.Context, g []lease.Grant) error { return workFor(work)(ctx, g[0]) })
 	}
 	for name, run := range map[string]func(lease.Store) error{
 		"permits": func(s lease.Store) error {
-			return lease.Run(bg, s, lease.Job{Name: "x", Slots: 5}, workFor(work+rand.N(work)))
+			return lease.Run(bg, s, lease.Job{Name: "x", Slots: 5}, workFor(work+random.Duration(work)))
 		},
 		"two names": func(s lease.Store) error { return runAll(s, "a", "b") },
 		"two names in any order": func(s lease.Store) error {
-			return runAll(s, [][]string{{"a", "b"}, {"b", "a"}}[rand.N(2)]...)
+			return runAll(s, [][]string{{"a", "b"}, {"b", "a"}}[random.IntN(2)]...)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -362,16 +363,17 @@ func TestQueue_ParallelTestsInVirtualTime(t *testing.T) {
 
 // Callers give up at any moment, also with a turn or an offer. A wake-up that is lost with them would cost an hour.
 func TestQueue_LosesNoWakeUp(t *testing.T) {
+	random := seed.Rand(t)
 	for slots := range 10 {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			replicas := []*distantStore{{CommonStore: s.Store, delay: time.Millisecond}, {CommonStore: s.Store, delay: 3 * time.Millisecond}}
 			job := lease.Job{Name: "x", Slots: slots%3 + 1, TTL: time.Hour, Poll: time.Hour}
 			took := callTogether(t, 60, func(i int) error {
-				time.Sleep(rand.N(20 * time.Millisecond))
+				time.Sleep(random.Duration(20 * time.Millisecond))
 				if i%5 == 0 {
 					return lease.Run(bg, watchedStore{replicas[i%2]}, job, workFor(time.Millisecond))
 				}
-				ctx, cancel := context.WithTimeout(bg, rand.N(100*time.Millisecond))
+				ctx, cancel := context.WithTimeout(bg, random.Duration(100*time.Millisecond))
 				defer cancel()
 				_ = lease.Run(ctx, watchedStore{replicas[i%2]}, job, workFor(time.Millisecond))
 				return nil

@@ -3,7 +3,6 @@ package lease_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,11 +10,13 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // startWorkers starts n workers that run job without a break, for meanWork on average. stop returns the sum of their work.
-func startWorkers(s lease.Store, job lease.Job, n int, meanWork time.Duration) (stop func() time.Duration) {
+func startWorkers(t *testing.T, s lease.Store, job lease.Job, n int, meanWork time.Duration) (stop func() time.Duration) {
 	ctx, cancel := context.WithCancel(bg)
+	random := seed.Rand(t)
 	var worked atomic.Int64
 	var workers sync.WaitGroup
 	for range n {
@@ -24,7 +25,7 @@ func startWorkers(s lease.Store, job lease.Job, n int, meanWork time.Duration) (
 				_ = lease.Run(ctx, s, job, func(ctx context.Context, g lease.Grant) error {
 					began := time.Now()
 					defer func() { worked.Add(int64(time.Since(began))) }()
-					return workLasting(meanWork*3/4+rand.N(meanWork/2))(ctx, g)
+					return workLasting(meanWork*3/4+random.Duration(meanWork/2))(ctx, g)
 				})
 			}
 		})
@@ -50,7 +51,7 @@ func TestQueue_ABusyReplicaLetsAnotherIn(t *testing.T) {
 			busy, _ := replica(time.Millisecond)
 			other, _ := replica(5 * time.Millisecond)
 			job := importPermits(c.slots)
-			defer startWorkers(busy, job, c.workers, 2*time.Second)()
+			defer startWorkers(t, busy, job, c.workers, 2*time.Second)()
 			job.MaxWait = 30 * time.Second
 			for range 10 {
 				time.Sleep(4 * time.Second)
@@ -68,7 +69,7 @@ func TestQueue_TurnsCostALoneProcessAtMostATenth(t *testing.T) {
 		for _, work := range []time.Duration{100 * time.Millisecond, 2 * time.Second, time.Minute} {
 			onLinks(t, fmt.Sprint(slots, ",", work), tableAndWatched, func(t *testing.T, replica replicaMaker) {
 				s, _ := replica(0)
-				stop := startWorkers(s, importPermits(slots), 12, work)
+				stop := startWorkers(t, s, importPermits(slots), 12, work)
 				time.Sleep(60 * work)
 				idle := 100 * (1 - stop().Seconds()/(60*work).Seconds()/float64(slots))
 				if t.Logf("idle for %.1f%% of the time", idle); idle > 10 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // An unavailable store delays a call for at most MaxWait, however long the TTL is.
@@ -141,9 +142,8 @@ func TestRun_ContextEndsBeforeTheRelease(t *testing.T) {
 // One owner calls Run repeatedly on a slow store and gives up at random moments. Requests left over from one call
 // never end the lease of the next, and no lease remains at the end (G1, rules 15 and 18).
 func TestRun_GivesUpAtRandomMoments(t *testing.T) {
-	seed := rand.Uint64()
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-		rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
+		rng, mu := rand.New(rand.NewPCG(seed.Get(t), 0)), new(sync.Mutex)
 		s.onAcquire = randomLatency(rng, mu, time.Second)
 		s.onRenew = s.onAcquire
 		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
@@ -160,19 +160,19 @@ func TestRun_GivesUpAtRandomMoments(t *testing.T) {
 				began++
 				time.Sleep(length)
 				if r, err := s.Store.Get(bg, "x"); err != nil || r.Token != g.Token {
-					t.Errorf("seed %d: the lease is gone while the job runs: %+v, %v", seed, r, err)
+					t.Errorf("the lease is gone while the job runs: %+v, %v", r, err)
 				}
 				return g.Check()
 			})
 			if err != nil {
 				gaveUp++
 				if d := time.Since(start); d > maxWait {
-					t.Errorf("seed %d: %v after %v, want %v at most", seed, err, d, maxWait)
+					t.Errorf("%v after %v, want %v at most", err, d, maxWait)
 				}
 			}
 		}
 		if began < 200 || gaveUp < 200 {
-			t.Errorf("seed %d: %d began and %d gave up, too few for a meaningful test", seed, began, gaveUp)
+			t.Errorf("%d began and %d gave up, too few for a meaningful test", began, gaveUp)
 		}
 		time.Sleep(5*time.Second + ttl*2)
 		assertFree(t, s, "x")

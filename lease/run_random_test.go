@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // randomLatency returns an interceptor that delays the request and the response by up to maxDelay each. The call is
@@ -47,8 +48,7 @@ func sleepCtx(ctx context.Context, d time.Duration) bool {
 // the store after it has returned.
 // These are cases 16, 19 and 20 of docs/design/decisions.md.
 func TestRun_CancelledAtRandomMoments(t *testing.T) {
-	seed := rand.Uint64()
-	rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
+	rng, mu := rand.New(rand.NewPCG(seed.Get(t), 0)), new(sync.Mutex)
 	began, cancelled := 0, 0
 	runOnce := func(t *testing.T, s *faultyStore) {
 		s.onAcquire = randomLatency(rng, mu, time.Second)
@@ -70,13 +70,13 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 			return nil
 		})
 		if err != nil && !errors.Is(err, context.Canceled) || errors.Is(err, lease.ErrLost) {
-			t.Errorf("seed %d: %v", seed, err)
+			t.Error(err)
 		}
 		assertFree(t, s, "x")
 		calls := s.totalCalls()
 		time.Sleep(10 * ttl)
 		if n := s.totalCalls() - calls; n != 0 {
-			t.Errorf("seed %d: %d calls after the end", seed, n)
+			t.Errorf("%d calls after the end", n)
 		}
 	}
 	// Use few bubbles: the race detector of Go 1.26 never frees its memory for a bubble (golang/go#78156).
@@ -88,7 +88,7 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 		})
 	}
 	if began < 500 || cancelled < 100 || cancelled > 900 {
-		t.Errorf("seed %d: %d of 1000 began and %d were cancelled, too few for a meaningful test", seed, began, cancelled)
+		t.Errorf("%d of 1000 began and %d were cancelled, too few for a meaningful test", began, cancelled)
 	}
 }
 
@@ -120,10 +120,9 @@ func (o *overlapChecker) enter(t testing.TB, owner string, token uint64) (leave 
 
 // The work of many holders never overlaps, even with slow and failing connections and clocks that jump (G1, G4).
 func TestRunLoop_NoOverlap(t *testing.T) {
-	for range 20 {
+	for round := range uint64(20) {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-			seed := rand.Uint64()
-			rng, mu := rand.New(rand.NewPCG(seed, 0)), new(sync.Mutex)
+			rng, mu := rand.New(rand.NewPCG(seed.Get(t), round)), new(sync.Mutex)
 			draw := func(n int) int {
 				mu.Lock()
 				defer mu.Unlock()
@@ -168,11 +167,8 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 				})
 			}
 			all.Wait()
-			if t.Failed() {
-				t.Logf("seed %d", seed)
-			}
 			if o.tenureCount < 5 {
-				t.Errorf("seed %d: %d tenures in a quarter of an hour", seed, o.tenureCount)
+				t.Errorf("%d tenures in a quarter of an hour", o.tenureCount)
 			}
 			time.Sleep(2 * ttl) // the last release may have failed
 			assertFree(t, s, "x")

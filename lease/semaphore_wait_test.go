@@ -3,13 +3,13 @@ package lease_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // As many callers as there are permits arrive together, as in a fan-out.
@@ -105,6 +105,7 @@ func TestSlots_MaxWaitHoldsInAnOutage(t *testing.T) {
 // Ten processes take turns with one permit, for about 20 s each. Whichever notices the release first may start.
 func TestSlots_ManyWaitersNoticeAReleaseSoon(t *testing.T) {
 	skipIfShort(t)
+	random := seed.Rand(t)
 	onLinks(t, "ten", polledAndWatched, func(t *testing.T, replica replicaMaker) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
@@ -117,7 +118,7 @@ func TestSlots_ManyWaitersNoticeAReleaseSoon(t *testing.T) {
 					_ = lease.Run(ctx, s, importPermits(1), func(ctx context.Context, g lease.Grant) error {
 						began := time.Now()
 						defer func() { busy.Add(int64(time.Since(began))); runs.Add(1) }()
-						return workLasting(15*time.Second+rand.N(10*time.Second))(ctx, g)
+						return workLasting(15*time.Second+random.Duration(10*time.Second))(ctx, g)
 					})
 					_ = workLasting(10*time.Second)(ctx, lease.Grant{})
 				}

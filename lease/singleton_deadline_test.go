@@ -3,11 +3,11 @@ package lease_test
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // heldSingleton returns a singleton on s through which "a" holds "x" for ttl.
@@ -121,11 +121,12 @@ func TestSingleton_StoreIgnoresItsContext(t *testing.T) {
 
 // A task takes the lease for one period on each tick. Ticks are up to 50 ms late, so some come just before the lease ends.
 func TestSingleton_TryAcquireOncePerPeriod(t *testing.T) {
+	random := seed.Rand(t)
 	for _, period := range []time.Duration{time.Second, time.Minute} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			began, single := time.Now(), lease.NewSingleton(&link{CommonStore: s.Store, oneWay: 20 * time.Millisecond})
 			for tick := range time.Duration(200) {
-				time.Sleep(time.Until(began.Add(tick*period + rand.N(50*time.Millisecond))))
+				time.Sleep(time.Until(began.Add(tick*period + random.Duration(50*time.Millisecond))))
 				if held, err := single.TryAcquire(bg, "x", "a", period); !held {
 					t.Fatalf("tick %d of %v: false, %v, want the lease", tick, period, err)
 				}

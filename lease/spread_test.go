@@ -2,12 +2,12 @@ package lease_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // Replicas join, leave, crash, freeze and are replaced. All shards keep running and stay evenly distributed, with
@@ -188,28 +188,29 @@ func TestSpread_Chaos(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	for i := range 3 { // use -count for 150 runs or more
-		members, shards := 2+rand.IntN(10), 1+rand.IntN(120)
+	random := seed.Rand(t)
+	for i := range 3 {
+		members, shards := 2+random.IntN(10), 1+random.IntN(120)
 		withSpreadSim(t, shards, i%3 == 2, func(t *testing.T, w *spreadSim) {
 			for range members {
 				w.startReplica(t, lease.Shards{})
 			}
 			for start := time.Now(); time.Since(start) < 10*time.Minute; {
-				time.Sleep(rand.N(20 * time.Second))
-				m := w.replicas[rand.IntN(len(w.replicas))]
-				switch x := rand.IntN(10); {
+				time.Sleep(random.Duration(20 * time.Second))
+				m := w.replicas[random.IntN(len(w.replicas))]
+				switch x := random.IntN(10); {
 				case x < 4:
 					w.startReplica(t, lease.Shards{})
 				case x < 7 && len(w.replicas) > 1:
 					w.remove(m, x == 4)
 				case x == 7 && m.isRunning():
-					m.freeze(rand.N(40 * time.Second))
+					m.freeze(random.Duration(40 * time.Second))
 				case x == 8:
 					w.unavailable.Store(true)
 					for _, m := range w.replicas {
 						m.reconnect()
 					}
-					time.Sleep(rand.N(25 * time.Second))
+					time.Sleep(random.Duration(25 * time.Second))
 					w.unavailable.Store(false)
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // faultsOf returns the validation errors in err, each as "field: allowed".
@@ -67,7 +69,7 @@ func TestCheckName(t *testing.T) {
 // Validation accepts exactly the names that a store can keep, compare and print. It never panics, and treats names
 // and owners alike.
 func TestCheckName_AnyString(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		s := string(rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, "bytes"))
 		if rapid.Bool().Draw(t, "text") {
 			s = rapid.String().Draw(t, "string")

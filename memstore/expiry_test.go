@@ -11,6 +11,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/seed"
 	"pgregory.net/rapid"
 )
 
@@ -173,7 +174,7 @@ func TestStore_MatchesModel(t *testing.T) {
 		token    uint64
 		deadline time.Duration
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		now := time.Duration(0)
 		s := open(Config{}, func() time.Duration { return now })
 		defer s.Close()

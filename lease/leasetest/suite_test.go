@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // mutant is a store with one deliberate bug.
@@ -50,7 +51,7 @@ func TestSuite_PassesACorrectStore(t *testing.T) {
 func TestSuite_PassesASlowAndUnreliableStore(t *testing.T) {
 	for _, c := range allCases() {
 		t.Run(c.name, func(t *testing.T) {
-			if r := runCase(t, suiteWithHooks(lossyNetworkHooks), c); r.failed {
+			if r := runCase(t, suiteWithHooks(lossyNetwork{seed.Rand(t)}.hooks), c); r.failed {
 				t.Errorf("skipped %v:\n%s", r.skipped, r.summary())
 			}
 		})

@@ -14,11 +14,12 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var (
 	chaosRounds = flag.Int("chaos.rounds", 12, "number of faults to inject into real processes")
-	chaosSeed   = flag.Uint64("chaos.seed", 0, "seed of the faults; 0 picks a random one")
+	chaosSeed   = flag.Uint64("chaos.seed", 0, "seed of the faults; overrides RAFTLEASE_SEED")
 )
 
 // chaosTTL is the TTL of the contended leases.
@@ -49,10 +50,7 @@ func TestProcesses_Chaos(t *testing.T) {
 		t.Skip("slow")
 	}
 	t.Parallel()
-	seed := *chaosSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := seed.Or(t, *chaosSeed)
 	job := nodeSpec{Contended: []string{"fight-0", "fight-1", "fight-2"}, TTL: chaosTTL}
 	ids := []string{"a", "b", "c"}
 	l := newLinks(t, ids...)
@@ -84,7 +82,7 @@ func TestProcesses_Chaos(t *testing.T) {
 		f.does()
 		c.requireGrant(fmt.Sprint("kept ", i))
 		if t.Failed() {
-			t.Fatalf("round %d: %s; reproduce with -chaos.seed=%d", i, f.name, seed)
+			t.Fatalf("round %d: %s", i, f.name)
 		}
 		if (i+1)%50 == 0 {
 			t.Logf("%d rounds: %v", i+1, c.faultCounts)

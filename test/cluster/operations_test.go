@@ -15,11 +15,12 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/cluster/netns"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var (
 	operationSteps   = flag.Int("operations.steps", 2, "number of routine operations to perform on real processes")
-	operationSeed    = flag.Uint64("operations.seed", 1, "seed of their order; 0 picks a random one")
+	operationSeed    = flag.Uint64("operations.seed", 0, "seed of their order; overrides RAFTLEASE_SEED")
 	operationOutages = flag.Bool("operations.outages", false, "also cut nodes off and lock their database, which takes longer")
 )
 
@@ -46,11 +47,7 @@ type service struct {
 // it, and TestYear bounds it.
 func testRandomOperations(t *testing.T, b *binaryCluster) {
 	t.Parallel()
-	seed := *operationSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("reproduce with: -operations.seed=%d -operations.steps=%d -operations.outages=%t", seed, *operationSteps, *operationOutages)
+	seed := seed.Or(t, *operationSeed)
 	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, databasePath: filepath.Join(b.Dir, "app.db")}
 	b.Setting = "sqlite:" + s.databasePath + "#orders"
 	operations := s.prepareOperations()

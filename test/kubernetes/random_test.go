@@ -3,7 +3,6 @@
 package kubernetes
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -12,11 +11,13 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var (
 	operationCount = flag.Int("lab.operations", 0, "number of random operations in TestRandom, over all its sites")
-	seed           = flag.Uint64("lab.seed", 0, "seed of their order; 0 picks one")
+	labSeed        = flag.Uint64("lab.seed", 0, "seed of their order; overrides RAFTLEASE_SEED")
 )
 
 // TestRandom runs operations in random order. After each, the service must become healthy without help,
@@ -25,7 +26,7 @@ func TestRandom(t *testing.T) {
 	if *operationCount == 0 {
 		t.Skip("slow: runs only with -lab and -lab.operations; see make kubernetes-random")
 	}
-	seed := cmp.Or(*seed, rand.Uint64())
+	seed := seed.Or(t, *labSeed)
 	t.Logf("-lab.seed=%d", seed)
 	kinds := []string{deployment, statefulSet, deployment, statefulSet, deployment}
 	budget := semaphore.NewWeighted(maxReplicas)

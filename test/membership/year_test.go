@@ -16,11 +16,12 @@ import (
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var (
 	yearRuns = flag.Int("year.runs", 2, "number of simulated services of each kind")
-	yearSeed = flag.Uint64("year.seed", 1, "seed of the first service; 0 chooses a random one")
+	yearSeed = flag.Uint64("year.seed", 0, "seed of the first service; overrides RAFTLEASE_SEED")
 )
 
 // yearSim simulates, within minutes, the operations that a platform performs on a service in a year. The seed alone
@@ -54,10 +55,7 @@ func TestYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	first := *yearSeed
-	if first == 0 {
-		first = rand.Uint64()
-	}
+	first := seed.Or(t, *yearSeed)
 	for _, kind := range []struct {
 		name     string
 		scenario func(y *yearSim) error

@@ -18,10 +18,11 @@ import (
 	"github.com/raftlease/raftlease/boltstore"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var (
-	damageSeed   = flag.Uint64("damage.seed", 0, "seed of the damage tests; 0 for a random one")
+	damageSeed   = flag.Uint64("damage.seed", 0, "seed of the damage tests; overrides RAFTLEASE_SEED")
 	damageRounds = flag.Int("damage.rounds", 1, "how often the damage tests try each case, at new offsets")
 )
 
@@ -150,11 +151,7 @@ func eachLogStore(t *testing.T, ids []string, f func(*testing.T, *nodetest.Clust
 	}
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
 		t.Run(logStore.String(), func(t *testing.T) {
-			seed := *damageSeed
-			if seed == 0 {
-				seed = rand.Uint64()
-			}
-			t.Logf("-damage.seed %d", seed)
+			seed := seed.Or(t, *damageSeed)
 			nodetest.InMemory(t, ids, func(t *testing.T, c *nodetest.Cluster) {
 				f(t, c, logStore, rand.New(rand.NewPCG(seed, 0)))
 			})

@@ -3,23 +3,24 @@ package async
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 func TestTimeouts_CancelOnTimeUnlessStopped(t *testing.T) {
+	random := seed.Rand(t)
 	synctest.Test(t, func(t *testing.T) {
 		var ts Timeouts
 		var all sync.WaitGroup
 		for range 2000 {
-			time.Sleep(rand.N(time.Millisecond))
-			d := []time.Duration{time.Second, time.Second, time.Second, 2 * time.Second, 1}[rand.N(5)]
-			task, began, stopAfter := New(t.Context()), time.Now(), rand.N(3*time.Second)
+			time.Sleep(random.Duration(time.Millisecond))
+			d := []time.Duration{time.Second, time.Second, time.Second, 2 * time.Second, 1}[random.IntN(5)]
+			task, began, stopAfter := New(t.Context()), time.Now(), random.Duration(3*time.Second)
 			err := task.Enter(CancelFunc(func(cause error) {
 				took := time.Since(began)
 				if took > min(d, stopAfter) || took < d-d/earlyExpiryDivisor || !errors.Is(cause, context.DeadlineExceeded) {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 func TestReading_Since(t *testing.T) {
@@ -38,7 +39,7 @@ func TestReading_Since(t *testing.T) {
 
 // A holder's clock may run fast, never slow.
 func TestReading_SinceIsNeverLessThanAnyClock(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		d := rapid.Int64Range(0, math.MaxInt64/2)
 		draw := func(what string) Reading {
 			return Reading{Boot: time.Duration(d.Draw(t, what+" boot")), Wall: time.Duration(d.Draw(t, what+" wall")), Raw: time.Duration(d.Draw(t, what+" raw"))}

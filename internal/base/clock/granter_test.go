@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // clockPair is a monotonic and a raw clock that a test advances.
@@ -52,7 +54,7 @@ func TestSlower_TakesTheShorterTimeOfEachInterval(t *testing.T) {
 // G3: no interval is longer than on the monotonic clock, whatever the raw clock does, or longer than on a sound raw clock.
 func TestSlower_IsNeverFast(t *testing.T) {
 	const unnoticedSlew = 2 * rawReadInterval / 9 // at both ends of an interval
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		var p clockPair
 		type reading struct{ got, monotonic, raw time.Duration }
 		now, brokenRaw := p.slower(), rapid.Bool().Draw(t, "broken raw clock")

@@ -3,13 +3,14 @@ package raftstore
 import (
 	"bytes"
 	"flag"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 var flipCount = flag.Int("flips", 100, "how many single bits of a data directory are damaged in turn")
@@ -29,7 +30,7 @@ func populatedDir(t testing.TB) (dir string, files []string) {
 	takeSnapshot(t, s, 200, strings.Repeat("older ", 1000))
 	takeSnapshot(t, s, 500, strings.Repeat("newer ", 1000))
 	must(t, s.Logs.DeleteRange(1, 150))
-	for range rand.IntN(2) { // so that either meta page can be the newest
+	for range seed.Rand(t).IntN(2) { // so that either meta page can be the newest
 		must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 4))
 	}
 	must(t, s.Stable.SetUint64([]byte(keyCurrentTerm), 5))
@@ -65,9 +66,7 @@ func TestOpen_OneFlippedBit(t *testing.T) {
 		t.Skip("slow")
 	}
 	dir, files := populatedDir(t)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := seed.Rand(t)
 	contents, total := map[string][]byte{}, 0
 	for _, file := range files {
 		b, err := os.ReadFile(file)

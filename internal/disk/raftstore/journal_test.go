@@ -1,10 +1,11 @@
 package raftstore
 
 import (
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // G5: the power fails during a write, and any subset of its sectors reaches the disk. All earlier writes survive, and
@@ -15,9 +16,7 @@ func TestJournal_TornWriteIsAtomic(t *testing.T) {
 	path := filepath.Join(dir, journalFile)
 	s := mustOpen(t, Directory(dir), Options{})
 	must(t, s.SetIdentity(s.Identity()), s.Logs.StoreLogs(entries(1, 30)))
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := seed.Rand(t)
 	last, survived := uint64(30), 0
 	for round := range 30 {
 		before, err := os.ReadFile(path)

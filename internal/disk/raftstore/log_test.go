@@ -5,12 +5,13 @@ import (
 	"errors"
 	"flag"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 func TestLog_RoundTrip(t *testing.T) {
@@ -83,9 +84,7 @@ var reopenRounds = flag.Int("rounds", 15, "how often a random table is closed an
 
 // After writes of any order and size, the file reads back correctly and is never reported as damaged.
 func TestTable_AgreesWithAModel(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := seed.Rand(t)
 	dir := Directory(t.TempDir())
 	vol, want, err := dir.Open(Records{"identity": []byte("me")})
 	must(t, err)

@@ -1,22 +1,24 @@
 package slotmark
 
 import (
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // Whatever the clocks show, a marked slot never becomes open again, and the mark stays small and
 // readable for releases that parse only the latest slot.
 func TestMark_NeverReopensASlot(t *testing.T) {
+	random := seed.Rand(t)
 	start := time.Date(2026, 1, 1, 0, 0, 0, 7, time.UTC)
 	hour := func(n int) time.Time { return start.Add(time.Duration(n) * time.Hour) }
 	for range 50 {
 		var m Mark
 		var marked []time.Time
 		for step := range 100 {
-			slot := hour(step + []int{0, 0, 0, -9, 9, rand.IntN(10000)}[rand.IntN(6)])
+			slot := hour(step + []int{0, 0, 0, -9, 9, random.IntN(10000)}[random.IntN(6)])
 			if !m.IsOpen(slot, slot) {
 				continue
 			}

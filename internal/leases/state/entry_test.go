@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // goldenCommands returns commands with and without their optional fields.
@@ -61,7 +62,7 @@ func checkGolden(t *testing.T, file string, cmds ...state.Command) {
 }
 
 func TestEntry_RoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		cmds := make([]state.Command, rapid.IntRange(0, 5).Draw(t, "commands"))
 		size := 0
 		for i := range cmds {

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // referenceMachine is a second, deliberately simple implementation of the state machine, which the tests compare with
@@ -153,7 +154,7 @@ type rapidSource struct{ *rapid.T }
 func (d rapidSource) IntN(n int) int { return rapid.IntRange(0, n-1).Draw(d.T, "die") }
 
 func TestMachine_MatchesReference(t *testing.T) { // G1, G2, G3, G8
-	rapid.Check(t, checkAgainstReference)
+	rapid.Check(seed.Rapid(t), checkAgainstReference)
 }
 
 // FuzzMachine lets the fuzzer choose the commands, terms, gaps and snapshots.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
@@ -36,7 +37,7 @@ func corrupt(t *rapid.T, b []byte) []byte {
 }
 
 func TestRenewal_EncodesLikeProto(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		r := drawRenewal(t)
 		want, err := proto.Marshal(requestToPeerCall(&r))
 		if got := encodeRenewal(&r); err != nil || !bytes.Equal(got, want) {
@@ -50,7 +51,7 @@ func TestRenewal_EncodesLikeProto(t *testing.T) {
 
 // Every message that decodeRenewal accepts has the same meaning to package proto.
 func TestRenewal_DecodesLikeProto(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	rapid.Check(seed.Rapid(t), func(t *rapid.T) {
 		r := drawRenewal(t)
 		for range 50 {
 			b := corrupt(t, encodeRenewal(&r))

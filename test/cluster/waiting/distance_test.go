@@ -2,13 +2,13 @@ package waiting
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 const (
@@ -47,13 +47,14 @@ func lockOnce(t *testing.T, store lease.Store, name string, hold time.Duration) 
 
 // lockInParallel lets each worker lock one of the keys repeatedly. It holds the lock, and then rests, for up to pause.
 func lockInParallel(t *testing.T, store lease.Store, workers, keys, rounds int, pause time.Duration) []lockTimes {
+	random := seed.Rand(t)
 	all := make([]lockTimes, workers*rounds)
 	var running sync.WaitGroup
 	for w := range workers {
 		running.Go(func() {
 			for i := range rounds {
-				time.Sleep(rand.N(pause + 1))
-				all[w*rounds+i] = lockOnce(t, store, fmt.Sprint("key/", w%keys), rand.N(pause+1))
+				time.Sleep(random.Duration(pause + 1))
+				all[w*rounds+i] = lockOnce(t, store, fmt.Sprint("key/", w%keys), random.Duration(pause+1))
 			}
 		})
 	}

@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	seed    = flag.Uint64("waiting.seed", 1, "the scenario that TestRun_PrintsAResult runs")
-	verbose = flag.Bool("waiting.log", false, "print what the nodes and the callers log")
+	scenarioSeed = flag.Uint64("waiting.seed", 1, "the scenario that TestRun_PrintsAResult runs")
+	verbose      = flag.Bool("waiting.log", false, "print what the nodes and the callers log")
 )
 
 func newLogger() *slog.Logger {
@@ -43,7 +43,7 @@ func runInBubble(t *testing.T, s Scenario) (r Result) {
 
 // tools/regressions runs this test for each seed, and reads the line that it prints.
 func TestRun_PrintsAResult(t *testing.T) {
-	line, err := json.Marshal(runInBubble(t, Draw(*seed)))
+	line, err := json.Marshal(runInBubble(t, Draw(*scenarioSeed)))
 	if err != nil {
 		t.Fatal(err)
 	}

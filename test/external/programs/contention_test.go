@@ -3,7 +3,6 @@ package programs
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 const (
@@ -21,6 +21,7 @@ const (
 // callNowAndThen makes the given number of calls on each replica, with pauses that let some of them collide. The pauses
 // grow with the calls, or the lock would never be free on a slow machine.
 func callNowAndThen(t *testing.T, calls int, call func(replica int) error) {
+	random := seed.Rand(t)
 	var all sync.WaitGroup
 	for replica := range replicas {
 		all.Go(func() {
@@ -30,7 +31,7 @@ func callNowAndThen(t *testing.T, calls int, call func(replica int) error) {
 					t.Errorf("call %d of replica %d: %v", i, replica, err)
 					return
 				}
-				time.Sleep(2*time.Since(began) + rand.N(10*holdTime))
+				time.Sleep(2*time.Since(began) + random.Duration(10*holdTime))
 			}
 		})
 	}

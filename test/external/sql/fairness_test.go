@@ -2,17 +2,18 @@ package sqltest
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/seed"
 )
 
 // Each store is a replica whose two workers rest for less than they hold the lock. A release wakes the local worker, and the others only poll.
 func TestLock_ReachesEveryBusyReplica(t *testing.T) {
+	random := seed.Rand(t)
 	const hold, maxTurns = 400 * time.Millisecond, 300
 	forEachDatabase(t, func(t *testing.T, d database) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -34,7 +35,7 @@ func TestLock_ReachesEveryBusyReplica(t *testing.T) {
 							}
 							return nil
 						})
-						<-time.After(rand.N(hold))
+						<-time.After(random.Duration(hold))
 					}
 				})
 			}
