@@ -5,6 +5,7 @@
 //
 //	go -C tools run ./replay -seed 51 -runs 100
 //	go -C tools run ./replay -seed 51 -twice
+//	go -C tools run ./replay -scripts TestElection
 package main
 
 import (
@@ -17,6 +18,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -30,6 +32,8 @@ var (
 	runs   = flag.Uint64("runs", 1, "number of runs")
 	twice  = flag.Bool("twice", false, "run each seed twice, and fail unless both runs are identical")
 	faults = flag.String("faults", "", "kinds of faults, as for -sim.faults")
+
+	scripts = flag.String("scripts", "", "instead of seeds, run the tests of test/cluster/sim that match this regular expression")
 )
 
 func main() {
@@ -49,10 +53,40 @@ func replay() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binary, err := build(dir)
+	if *scripts != "" {
+		return replayScripts(dir)
+	}
+	binary, err := build(dir, "test/cluster")
 	if err != nil {
 		return err
 	}
+	return runAll(*runs, func(i uint64) error { return replaySeed(binary, *seed+i) })
+}
+
+// replayScripts runs each scripted simulation in its own process, so that its events do not depend on the others.
+func replayScripts(dir string) error {
+	binary, err := build(dir, "test/cluster/sim")
+	if err != nil {
+		return err
+	}
+	list, err := execute(binary, "-test.list="+*scripts)
+	if err != nil {
+		return err
+	}
+	tests := strings.Fields(string(list))
+	if len(tests) == 0 {
+		return fmt.Errorf("-scripts is %q, and matches no test of test/cluster/sim; try TestElection", *scripts)
+	}
+	return runAll(uint64(len(tests)), func(i uint64) error {
+		if _, err := execute(binary, "-test.run=^"+tests[i]+"$"); err != nil {
+			return fmt.Errorf("%w\nrepeat with: go -C tools run ./replay -scripts %s", err, tests[i])
+		}
+		return nil
+	})
+}
+
+// runAll calls f concurrently for each number below count, until a call fails.
+func runAll(count uint64, f func(uint64) error) error {
 	began := time.Now()
 	var (
 		workers sync.WaitGroup
@@ -61,8 +95,8 @@ func replay() error {
 	)
 	for range min(runtime.GOMAXPROCS(0), maxWorkers) {
 		workers.Go(func() {
-			for n := started.Add(1); n <= *runs && failure.Load() == nil; n = started.Add(1) {
-				if err := replaySeed(binary, *seed+n-1); err != nil {
+			for n := started.Add(1); n <= count && failure.Load() == nil; n = started.Add(1) {
+				if err := f(n - 1); err != nil {
 					failure.CompareAndSwap(nil, &err)
 				}
 			}
@@ -72,7 +106,7 @@ func replay() error {
 	if err := failure.Load(); err != nil {
 		return *err
 	}
-	fmt.Printf("%d seeds, no failure, %v\n", *runs, time.Since(began).Round(time.Second))
+	fmt.Printf("%d runs, no failure, %v\n", count, time.Since(began).Round(time.Second))
 	return nil
 }
 
@@ -107,8 +141,8 @@ func checkRepeatable(binary string, seed uint64, first string) error {
 	return nil
 }
 
-// build compiles the tests with the deterministic runtime, and returns the path of the binary.
-func build(dir string) (string, error) {
+// build compiles the tests of pkg with the deterministic runtime, and returns the path of the binary.
+func build(dir, pkg string) (string, error) {
 	root, err := selectToolchain(dir)
 	if err != nil {
 		return "", err
@@ -118,7 +152,7 @@ func build(dir string) (string, error) {
 		return "", err
 	}
 	all := append(resolvePatches(filepath.Join(root, "src"), runtimePatches), resolvePatches(repository, virtualHolders)...)
-	binary, err := overlay.BuildTests(context.Background(), dir, "test/cluster", "", all)
+	binary, err := overlay.BuildTests(context.Background(), dir, pkg, "", all)
 	if err != nil {
 		return "", fmt.Errorf("patch the runtime of Go 1.26: %w", err)
 	}
@@ -138,31 +172,42 @@ func resolvePatches(dir string, patches []overlay.Patch) (resolved []overlay.Pat
 	return resolved
 }
 
-// runLimit is a hundred times what a seed takes.
-const runLimit = 2 * time.Minute
+// runLimit only ends a hang: a seed takes about a second, and a scripted simulation a few.
+const runLimit = 5 * time.Minute
 
 var summary = regexp.MustCompile(`seed \d+: .*, fingerprint [0-9a-f]+`)
 
 // run runs one seed, and returns its summary line.
 func run(binary string, seed uint64) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), runLimit)
-	defer cancel()
-	// The program's path and environment must be constant, because they are allocated first and
-	// would shift every later heap address.
-	cmd := exec.CommandContext(ctx, "./"+filepath.Base(binary), "-test.run=^TestSimulation$", "-test.v",
+	out, err := execute(binary, "-test.run=^TestSimulation$", "-test.v",
 		"-sim.watch=false", // a timer in real time would change the order of goroutines
 		"-sim.runs=1", fmt.Sprintf("-sim.seed=%d", seed), "-sim.faults="+*faults)
-	cmd.Dir = filepath.Dir(binary)
-	// Without preemption, a loop keeps the test's own timer from running. The signal prints all stacks.
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }, 10*time.Second
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTRACEBACK=all", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0"}
-	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("seed %d: %w\n%s", seed, err, out)
+		return "", fmt.Errorf("seed %d: %w\nrepeat every event with: go -C tools run ./replay -seed %d -faults %q", seed, err, seed, *faults)
 	}
 	line := summary.Find(out)
 	if line == nil {
 		return "", errors.New("the test printed no summary")
 	}
 	return string(line), nil
+}
+
+// execute runs the test binary in a fixed environment, and returns its output. The limits of test/timing apply, because
+// no run can miss them by chance.
+func execute(binary string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), runLimit)
+	defer cancel()
+	// The program's path and environment must be constant, because they are allocated first and
+	// would shift every later heap address.
+	cmd := exec.CommandContext(ctx, "./"+filepath.Base(binary), args...)
+	cmd.Dir = filepath.Dir(binary)
+	// Without preemption, a loop keeps the test's own timer from running. The signal prints all stacks.
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGQUIT) }, 10*time.Second
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GOTRACEBACK=all", "GODEBUG=asyncpreemptoff=1,memprofilerate=0,profstackdepth=0",
+		"RAFTLEASE_TEST_TIMING=strict"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("%w\n%s", err, out)
+	}
+	return out, nil
 }
