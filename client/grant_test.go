@@ -65,7 +65,7 @@ func TestClient_GrantCountsFromTheSuccessfulAttempt(t *testing.T) {
 		return nil
 	}
 	m := startMember(t, newStore(t), slowMember(&attempts, firstFails))
-	c := dial(t, client.Config{}, m.addr)
+	c := dial(t, client.Config{AttemptTimeout: testTimeout}, m.addr)
 	g, err := c.Acquire(testContext(t), "x", "a", time.Minute)
 	if err != nil {
 		t.Fatal(err)

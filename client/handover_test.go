@@ -148,8 +148,8 @@ func TestClient_HandoverTimesOutWithoutARelease(t *testing.T) {
 		short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		_, err := c.Handover(short, "x", "target")
 		cancel()
-		if errors.Is(err, lease.ErrInvalid) && ctx.Err() == nil {
-			continue // the target is not queued yet
+		if (errors.Is(err, lease.ErrInvalid) || errors.Is(err, lease.ErrUnavailable)) && ctx.Err() == nil {
+			continue // the target is not queued yet, or an election is in progress
 		}
 		if !errors.Is(err, lease.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("handover: %v, want that its outcome is unknown", err)

@@ -47,7 +47,7 @@ func newRenewalBurst(t *testing.T, set ...func(*member)) *renewalBurst {
 		}
 		c.grants = append(c.grants, g)
 	}
-	c.client = dial(t, client.Config{}, c.member.addr)
+	c.client = dial(t, client.Config{AttemptTimeout: testTimeout}, c.member.addr)
 	return c
 }
 

@@ -55,9 +55,7 @@ func testBinaryFaults(t *testing.T, b *binaryCluster) {
 	for id := range b.Addrs {
 		b.Start(id)
 	}
-	if _, err := b.client.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, b.client, "a")
 	renewals := startRenewing(t, b.client, 15*time.Second, "kept 1", "kept 2")
 	t.Run("G8 garbage on the port", b.testGarbageOnPort)
 	t.Run("case 10, two processes in one directory", b.testSharedDirectory)

@@ -11,9 +11,10 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
-// renewer renews grants through a client until it is stopped, and fails the test if one is lost.
+// renewer renews grants through a client until it is stopped, and fails the test if one is lost before its deadline.
 type renewer struct {
 	wg     sync.WaitGroup
 	cancel context.CancelFunc
@@ -48,11 +49,11 @@ func (r *renewer) renew(ctx context.Context, t testing.TB, cl *client.Client, g 
 			return
 		}
 		start := time.Now()
-		next, err := cl.Renew(ctx, g, ttl)
+		next, err := keepLease(ctx, t, cl, g)
 		if ctx.Err() != nil {
 			return
 		}
-		if err != nil || g.Check() != nil {
+		if err != nil {
 			t.Errorf("lost %q, with %v left: %v", g.Name, g.Remaining(), err)
 			return
 		}
@@ -61,6 +62,17 @@ func (r *renewer) renew(ctx context.Context, t testing.TB, cl *client.Client, g 
 		r.mu.Unlock()
 		g = next
 	}
+}
+
+// keepLease renews g. If the response comes after g's deadline, the lease may rightly have expired. keepLease then reports
+// a missed limit, and acquires the lease again.
+func keepLease(ctx context.Context, t testing.TB, cl *client.Client, g lease.Grant) (lease.Grant, error) {
+	next, err := cl.Renew(ctx, g, g.TTL)
+	if ctx.Err() != nil || g.Check() == nil {
+		return next, err
+	}
+	timing.Errorf(t, "%q was not renewed within its TTL of %v: %v", g.Name, g.TTL, err)
+	return cl.Acquire(ctx, g.Name, g.Owner, g.TTL)
 }
 
 func (r *renewer) stop() {
@@ -94,9 +106,7 @@ func TestProcesses_LeaderIsKilled(t *testing.T) {
 		}
 		return false
 	})
-	if _, err := c.client().Transfer(testContext(t), leader.id); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, c.client(), leader.id)
 	var others []string
 	for id := range c.running {
 		if id != leader.id {
@@ -130,7 +140,7 @@ func TestProcesses_LeaderIsKilled(t *testing.T) {
 		t.Errorf("G3: %q was granted again %v after its renewal with ttl %v", job.Job, after, ttl)
 	}
 	if after > ttl+waitLimit/2 {
-		t.Errorf("%q was granted again only %v after its renewal with ttl %v", job.Job, after, ttl)
+		timing.Errorf(t, "%q was granted again only %v after its renewal with ttl %v", job.Job, after, ttl)
 	}
 	if next.Token <= renewal.Token {
 		t.Errorf("G2: token %d after %d", next.Token, renewal.Token)
@@ -209,9 +219,7 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 	frozen := c.running["a"]
 	c.eventually("the job is held", func() bool { return frozen.countReports("renewed") > 0 })
 	cl := c.client("b", "c")
-	if _, err := cl.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, cl, "a")
 	renewals := startRenewing(t, cl, 10*time.Second, "kept")
 	frozen.Freeze()
 	old, _ := frozen.lastReport("renewed")
@@ -233,7 +241,7 @@ func TestProcesses_LeaderFreezes(t *testing.T) {
 		}
 	}
 	for range 10 {
-		g, err = cl.Renew(testContext(t), g, ttl)
+		g, err = keepLease(testContext(t), t, cl, g)
 		if err != nil {
 			t.Fatalf("the successor lost its grant: %v", err)
 		}

@@ -18,9 +18,7 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]nodeSpec{"a": {MaxFileSize: 1 << 20}}, "a", "b", "c")
 	full := c.running["a"]
-	if _, err := c.client("b", "c").Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, c.client("b", "c"), "a")
 	cl := c.client()
 	kept := map[string][]byte{}
 	for i := 0; ; i++ {
@@ -45,9 +43,7 @@ func TestProcesses_DiskIsFull(t *testing.T) {
 	delete(c.running, "a")
 	c.specs["a"] = nodeSpec{} // the disk has space again
 	c.startAll("a")
-	if _, err := c.client("b", "c").Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, c.client("b", "c"), "a")
 	for name, data := range kept {
 		r, err := cl.Get(testContext(t), name)
 		if err != nil || r.Owner != "owner" || !bytes.Equal(r.Data, data) {

@@ -121,9 +121,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, stops bool, fault fun
 	t.Helper()
 	bad := c.running["a"]
 	others := c.client("b", "c")
-	if _, err := others.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, others, "a")
 	renewals := startRenewing(t, others, 15*time.Second, "held 1", "held 2")
 	all := c.client()
 	kept := map[string]lease.Grant{}
@@ -152,9 +150,7 @@ func checkLeaderDiskFault(t *testing.T, c *processCluster, stops bool, fault fun
 		delete(c.running, "a")
 		c.startAll("a")
 	}
-	if _, err := others.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, others, "a")
 	records, err := c.client("a").List(testContext(t), "kept ")
 	if err != nil {
 		t.Fatal(err)
@@ -227,17 +223,13 @@ func TestProcesses_SyncFailsAtALeaderChange(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, nil, "a", "b", "c")
 	others := c.client("a", "b")
-	if _, err := others.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, others, "a")
 	bad := c.running["c"]
 	undo, err := injectSyncFault(t, bad, "error=EIO")
 	if err != nil {
 		t.Skipf("processes cannot be traced here: %v", err)
 	}
-	if _, err := others.Transfer(testContext(t), "b"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, others, "b")
 	c.eventually("the node with the bad disk has stopped", bad.Exited)
 	undo()
 	if code := bad.Wait(); code != 0 && code != 1 {
@@ -255,9 +247,7 @@ func TestProcesses_LeaderWithASlowDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, nil, "a", "b", "c")
 	cl := c.client()
-	if _, err := cl.Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, cl, "a")
 	undo, err := injectSyncFault(t, c.running["a"], "delay_enter=1300ms")
 	if err != nil {
 		t.Skipf("processes cannot be traced here: %v", err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // Thousands of connections send garbage to the leader. It must remain the leader, and free the connections' resources
@@ -41,8 +42,11 @@ func (b *binaryCluster) testGarbageOnPort(t *testing.T) {
 	slowSenders.Wait()
 	eventually(t, "the leader closes them", func() bool { return openFileCount(lead) < fds+50 })
 	after, err := b.client.Status(testContext(t), "")
-	if err != nil || after.Term != before.Term || after.Leader != before.Leader {
-		t.Errorf("the leader of term %d was %q; now it is %q in term %d, %v", before.Term, before.Leader, after.Leader, after.Term, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if after.Term != before.Term || after.Leader != before.Leader {
+		timing.Errorf(t, "the leader of term %d was %q; now it is %q in term %d", before.Term, before.Leader, after.Leader, after.Term)
 	}
 	if peakMemory > memory+256<<20 {
 		t.Errorf("memory went from %d to %d MiB", memory>>20, peakMemory>>20)

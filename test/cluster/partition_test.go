@@ -100,9 +100,7 @@ func TestProcesses_LeaderIsCutOff(t *testing.T) {
 // checkLeasesSurviveCut makes node a the leader, cuts these paths, and restores them.
 func checkLeasesSurviveCut(t *testing.T, l *links, paths []netPath) {
 	c := startClusterOn(t, l, l.addrs, nil)
-	if _, err := c.client().Transfer(testContext(t), "a"); err != nil {
-		t.Fatal(err)
-	}
+	makeLeader(t, c.client(), "a")
 	others, old := c.client("b", "c"), c.client("a")
 	renewals := startRenewing(t, others, 15*time.Second, "kept 1", "kept 2")
 	c.eventually("renewals", func() bool { return renewals.count() > 3 })

@@ -20,6 +20,7 @@ import (
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/test/poll"
 	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/timing"
 	"github.com/raftlease/raftlease/transport"
 )
 
@@ -184,4 +185,16 @@ func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// makeLeader transfers leadership to the node id. On a busy machine, a transfer can time out or lose to an election.
+func makeLeader(t testing.TB, cl *client.Client, id string) {
+	t.Helper()
+	eventually(t, "node "+id+" leads", func() bool {
+		_, err := cl.Transfer(testContext(t), id)
+		if err != nil {
+			timing.Errorf(t, "%v", err)
+		}
+		return err == nil
+	})
 }

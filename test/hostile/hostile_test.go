@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 var fullSize = flag.Bool("hostile.full", false, "run every load at full size, and check the latency of renewals")
@@ -179,7 +180,7 @@ func (c *cluster) checkWithstands(a attack, target *cluster) {
 	t.Logf("%d rounds in %v; peak memory %d MiB; %d renewals, p99 %v, longest %v",
 		rounds, time.Since(began).Round(time.Millisecond), peak(), n, p99.Round(time.Millisecond), worst.Round(time.Millisecond))
 	if len(lost) > 0 {
-		t.Fatalf("%d holders lost their leases, the first: %v", len(lost), lost[0])
+		timing.Errorf(t, "%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
 	for id, n := range c.nodes {
 		if n.Exited() {
@@ -187,7 +188,7 @@ func (c *cluster) checkWithstands(a attack, target *cluster) {
 		}
 	}
 	if _, _, now := c.leaderAndFollower(); now != term {
-		t.Errorf("the term is %d, and was %d", now, term)
+		timing.Errorf(t, "the term is %d, and was %d", now, term)
 	}
 	if peak() > maxMemoryMiB {
 		t.Errorf("a node used %d MiB, want at most %d", peak(), maxMemoryMiB)

@@ -175,6 +175,7 @@ func test(ctx context.Context, m mutant, binary string, args ...string) (string,
 	ctx, cancel := context.WithTimeout(ctx, ruleTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append(args, "-test.timeout=0")...)
+	cmd.Env = append(cmd.Environ(), "RAFTLEASE_TEST_TIMING=strict") // some rules only prevent elections
 	cmd.Dir = filepath.Join("..", m.testPackage())
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {

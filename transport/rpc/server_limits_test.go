@@ -21,6 +21,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/network/admission/httplimit"
+	"github.com/raftlease/raftlease/test/timing"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -37,6 +38,7 @@ func TestServer_RequestTimeout(t *testing.T) {
 		case <-time.After(3 * timeout):
 			return &pb.AcquireResponse{Token: 7}, nil
 		case <-ctx.Done():
+			t.Errorf("a call whose request had arrived was canceled: %v", context.Cause(ctx))
 			return nil, context.Cause(ctx)
 		}
 	}}
@@ -65,13 +67,13 @@ func TestServer_RequestTimeout(t *testing.T) {
 	})
 	t.Run("a call that takes long over HTTP/1.1", func(t *testing.T) {
 		if res, body := post(t, "http://"+s.addr+acquirePath, "application/json", []byte(`{"name":"n"}`)); res.StatusCode != 200 {
-			t.Errorf("got %s %s, want 200", res.Status, body)
+			timing.Errorf(t, "got %s %s, want 200", res.Status, body)
 		}
 	})
 	t.Run("a call that takes long over HTTP/2", func(t *testing.T) {
 		r, err := newTestClients(t, dialTCP).Lease(s.addr).Acquire(testContext(t), &pb.AcquireRequest{Name: "n", Ttl: durationpb.New(time.Second)})
 		if err != nil || r.Token != 7 {
-			t.Errorf("got %v, %v, want token 7", r, err)
+			timing.Errorf(t, "got %v, %v, want token 7", r, err)
 		}
 	})
 }

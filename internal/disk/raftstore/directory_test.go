@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // A path through a regular file stands in for a read-only file system, because even root cannot create it.
@@ -170,8 +172,8 @@ func TestDirectory_DeletedOrReplacedUnderARunningNode(t *testing.T) {
 				if !errors.Is(err, ErrDisk) || !strings.Contains(err.Error(), "deleted or replaced") {
 					t.Errorf("OnFailure got %v, want %v with the reason", err, ErrDisk)
 				}
-			case <-time.After(5 * time.Second):
-				t.Fatal("OnFailure was not called within 5s")
+			case <-time.After(timing.Limit(5 * time.Second)):
+				t.Fatal("OnFailure was not called in time")
 			}
 			if err := s.Logs.StoreLog(entry(1)); !errors.Is(err, ErrDisk) {
 				t.Errorf("append: got %v, want %v", err, ErrDisk)

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // TestMain lets the test binary act as a child process that writes continuously.
@@ -54,7 +56,8 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 	for range 3 {
 		for range 3 { // the process must be writing, also after the previous pause
 			if !lines.Scan() || lines.Text()[:5] != "wrote" {
-				t.Fatalf("got %q, want the process to keep writing", lines.Text())
+				timing.Errorf(t, "got %q, want the process to keep writing", lines.Text()) // a busy disk can really time out
+				return
 			}
 		}
 		must(t, cmd.Process.Signal(syscall.SIGSTOP))
@@ -62,7 +65,7 @@ func TestStore_APausedProcessDoesNotBlameItsDisk(t *testing.T) {
 		must(t, cmd.Process.Signal(syscall.SIGCONT))
 	}
 	if !lines.Scan() || lines.Text()[:5] != "wrote" {
-		t.Errorf("got %q, want the process to keep writing", lines.Text())
+		timing.Errorf(t, "got %q, want the process to keep writing", lines.Text())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/test/process"
 	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // The stores take turns, because starting a process for each call takes much CPU.
@@ -19,7 +20,7 @@ func TestCommand_ABriefHolderFailsNoRun(t *testing.T) {
 		dir := t.TempDir()
 		work := fmt.Sprint("mkdir working && sleep ", holdTime.Seconds(), " && rmdir working") // fails beside another holder
 		callNowAndThen(t, 4, func(int) error {
-			cmd := exec.Command(command, slices.Concat([]string{"run", "account/7", "--wait", maxWait.String()}, store, []string{"--", "sh", "-c", work})...)
+			cmd := exec.Command(command, slices.Concat([]string{"run", "account/7", "--wait", timing.Limit(maxWait).String()}, store, []string{"--", "sh", "-c", work})...)
 			cmd.Dir = dir
 			out, err := cmd.CombinedOutput()
 			if err != nil {

@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 const (
@@ -59,6 +61,9 @@ func TestLock_ABriefHolderFailsNoCall(t *testing.T) {
 			var sheet timesheet
 			callNowAndThen(t, calls, func(replica int) error {
 				job := lease.Job{Name: "account/7", MaxWait: maxWait}
+				if !clock.Virtual() {
+					job.MaxWait = timing.Limit(maxWait)
+				}
 				return hold(t.Context(), d.stores[replica], job, func(_ context.Context, g lease.Grant) error {
 					defer sheet.begin(replica, g.Token)()
 					time.Sleep(holdTime)

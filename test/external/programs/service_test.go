@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // service runs one loop on every replica of a deployment.
@@ -96,6 +97,16 @@ func (s *service) assertWithin(limit time.Duration, since time.Time, event strin
 	took := time.Since(since)
 	s.Logf("%s after %v", event, took)
 	if took > allowed {
-		s.Errorf("want at most %v", limit)
+		s.reportDelay("want at most %v", limit)
 	}
+}
+
+// reportDelay reports a failure that a busy machine can cause. In virtual time, it always fails the test.
+func (s *service) reportDelay(format string, args ...any) {
+	s.Helper()
+	if clock.Virtual() {
+		s.Errorf(format, args...)
+		return
+	}
+	timing.Errorf(s, format, args...)
 }

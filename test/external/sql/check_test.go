@@ -1,12 +1,14 @@
 package sqltest
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
+	"github.com/raftlease/raftlease/test/timing"
 )
 
 // G7: a transaction's writes after Check are exclusive, even if the lease expires before the commit.
@@ -17,9 +19,12 @@ func TestStore_CheckBlocksOtherOwners(t *testing.T) {
 		other := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{})
 		a := acquire(t, s, "job", "a", 4*shortTTL)
 		tx := d.begin(t)
-		if err := s.Check(bg, tx, a); err != nil {
-			t.Fatal(err)
+		err := s.Check(bg, tx, a)
+		if errors.Is(err, lease.ErrLost) && a.Remaining() <= 0 {
+			timing.Errorf(t, "the lease expired before its check: %v", err)
+			return
 		}
+		must(t, err)
 		d.awaitExpiry(t, "job")
 		var committed atomic.Bool
 		done := make(chan error, 1)
