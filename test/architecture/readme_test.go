@@ -23,6 +23,8 @@ var (
 	laptopSettings     = regexp.MustCompile("On a laptop, use `([^`]+)`")
 	productionSettings = regexp.MustCompile(`(?s)Dir: .*Founders\([^)]*\)`)
 	moduleCommand      = regexp.MustCompile(`(?m)^    go mod .*`)
+	commandBlock       = regexp.MustCompile("(?m)^ *```(?:sh|bash|shell|console)\n(?s:.*?)```|^    .*")
+	shellComment       = regexp.MustCompile(`(?m)^(?:.*[ \t])?#.*`)
 )
 
 // readReadme returns the README, and its program.
@@ -33,6 +35,23 @@ func readReadme(t *testing.T) (page, program string) {
 		t.Fatal(err)
 	}
 	return string(text), goBlock.FindStringSubmatch(string(text))[1]
+}
+
+// An interactive zsh, which is the shell of a Mac, takes a pasted comment for a command or for arguments.
+func TestReadme_CommandsHaveNoComments(t *testing.T) {
+	for _, path := range []string{readmePath, gettingStartedPath} {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		blocks := commandBlock.FindAllString(string(page), -1)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no commands", path)
+		}
+		for _, line := range shellComment.FindAllString(strings.Join(blocks, "\n"), -1) {
+			t.Errorf("%s: move the comment into the text: %s", path, line)
+		}
+	}
 }
 
 // A service that follows the README in its order has all packages in its own directory, which is all that Docker sees.

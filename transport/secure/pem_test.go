@@ -78,6 +78,9 @@ func TestPEM_Curl(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no curl")
 	}
+	if version, _ := exec.Command(curl, "--version").Output(); strings.Contains(string(version), " Schannel") {
+		t.Skip("Windows' own curl uses Schannel, which cannot load a client certificate from a PEM file")
+	}
 	name, path := writeClientPEM(t)
 	call := func(addr string) (string, error) {
 		out, err := exec.Command(curl, "--silent", "--show-error", "--http1.1", "--cacert", path, "--cert", path,
