@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/nodetest"
 	"github.com/raftlease/raftlease/test/poll"
 	"github.com/raftlease/raftlease/test/process"
 )
@@ -135,6 +138,7 @@ func (c *cluster) killLeader() {
 // testVectors runs a client's program on the test vectors. It kills the leader after the first vector has
 // passed. At the program's request it rotates the secret, and later freezes the remaining members.
 func testVectors(t *testing.T, program ...string) {
+	t.Run("without expiry", func(t *testing.T) { testVectorsWithoutExpiry(t, program) })
 	for name, secret := range map[string]bool{"in plain text": false, "with a secret": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -184,6 +188,30 @@ func testVectors(t *testing.T, program ...string) {
 	}
 }
 
+// testVectorsWithoutExpiry runs a client's program on the vectors in which no lease expires. Its result depends neither
+// on real time nor on elections, so the CI group main runs it.
+func testVectorsWithoutExpiry(t *testing.T, program []string) {
+	var vectors []json.RawMessage
+	text, err := os.ReadFile(vectorsFile)
+	if err = errors.Join(err, json.Unmarshal(text, &vectors)); err != nil {
+		t.Fatal(err)
+	}
+	vectors = slices.DeleteFunc(vectors, func(v json.RawMessage) bool { return bytes.Contains(v, []byte(`"after":`)) })
+	text, err = json.Marshal(vectors)
+	text = bytes.ReplaceAll(text, []byte(`"ttl":3000,`), []byte(`"ttl":50000,`)) // still the shortest TTL
+	path := filepath.Join(t.TempDir(), "vectors.json")
+	if err = errors.Join(err, os.WriteFile(path, text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	node := nodetest.OpenOne(t, lease.Limits{})
+	cmd := exec.CommandContext(t.Context(), program[0], slices.Concat(program[1:], []string{path, "", "", node.Addr()})...)
+	cmd.Env = append(os.Environ(), "ONLY_VECTORS=1")
+	out, err := cmd.CombinedOutput()
+	if passed := strings.Count(string(out), "passed "); err != nil || passed != len(vectors) || passed < 20 {
+		t.Errorf("%d of %d vectors passed (%v):\n%s", passed, len(vectors), err, out)
+	}
+}
+
 // testHolder runs the tests of a client's run function, which are in file and need no cluster.
 func testHolder(t *testing.T, interpreter, file string) {
 	t.Run("with faulty members and jobs", func(t *testing.T) {
@@ -209,7 +237,7 @@ func TestTypeScript(t *testing.T) {
 	requireNode(t)
 	dist := t.TempDir()
 	for _, args := range [][]string{
-		{"npm", "--prefix", typescriptDir, "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
+		{"npm", "--prefix", typescriptDir, "install", "--prefer-offline", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
 		{"node", typescriptDir + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
 			"--target", "es2022", "--strict", "--skipLibCheck",
 			"--typeRoots", typescriptDir + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
