@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/seed"
@@ -77,7 +78,7 @@ func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 		outageEnd := time.Now().Add(3 * time.Second)
 		s.onAcquire = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 			g, err := call(ctx)
-			if !sleepCtx(ctx, time.Until(outageEnd)) {
+			if !wait.Sleep(ctx, time.Until(outageEnd)) {
 				return lease.Grant{}, lease.ErrUnknownOutcome
 			}
 			return g, err

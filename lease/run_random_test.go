@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/seed"
 )
@@ -21,26 +22,14 @@ func randomLatency(rng *rand.Rand, mu *sync.Mutex, maxDelay time.Duration) inter
 		mu.Lock()
 		requestDelay, responseDelay := time.Duration(rng.Int64N(int64(maxDelay))), time.Duration(rng.Int64N(int64(maxDelay)))
 		mu.Unlock()
-		if !sleepCtx(ctx, requestDelay) {
+		if !wait.Sleep(ctx, requestDelay) {
 			return lease.Grant{}, errors.Join(lease.ErrUnavailable, context.Cause(ctx))
 		}
 		g, err := call(ctx)
-		if !sleepCtx(ctx, responseDelay) {
+		if !wait.Sleep(ctx, responseDelay) {
 			return lease.Grant{}, errors.Join(lease.ErrUnknownOutcome, context.Cause(ctx))
 		}
 		return g, err
-	}
-}
-
-func sleepCtx(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -63,7 +52,7 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 		}
 		err := lease.Run(ctx, store, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			began++
-			if !sleepCtx(ctx, length) {
+			if !wait.Sleep(ctx, length) {
 				cancelled++
 				return ctx.Err()
 			}
@@ -136,7 +125,7 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 				p := s.otherProcess()
 				owner := string(rune('a' + i))
 				all.Go(func() {
-					for sleepCtx(ctx, time.Duration(draw(60))*time.Second) {
+					for wait.Sleep(ctx, time.Duration(draw(60))*time.Second) {
 						switch draw(5) {
 						case 0:
 							p.disconnect()
@@ -158,7 +147,7 @@ func TestRunLoop_NoOverlap(t *testing.T) {
 					err := lease.RunLoop(ctx, p, job, func(ctx context.Context, g lease.Grant) error {
 						leave := o.enter(t, owner, g.Token)
 						defer leave()
-						sleepCtx(ctx, time.Duration(draw(40))*time.Second)
+						wait.Sleep(ctx, time.Duration(draw(40))*time.Second)
 						return nil
 					})
 					if err != nil {

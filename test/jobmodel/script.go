@@ -1,7 +1,6 @@
 package jobmodel
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -30,13 +29,4 @@ func (s *script) note(format string, args ...any) {
 	s.withLock(func() {
 		s.timeline = append(s.timeline, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 	})
-}
-
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
@@ -186,7 +187,7 @@ func (w *tenants) start(i int) {
 		defer close(f.done)
 		var following sync.WaitGroup
 		following.Go(func() {
-			for ok := true; ok; ok = sleep(ctx, time.Duration(random.Int64N(int64(maxLag)))) {
+			for ok := true; ok; ok = wait.Sleep(ctx, time.Duration(random.Int64N(int64(maxLag)))) {
 				w.followTable(ctx, f)
 			}
 		})
@@ -289,7 +290,7 @@ func (w *tenants) jobFunc(ctx context.Context, r *registration, run *jobs.Run) e
 	}
 	_ = run.Checkpoint(ctx, []byte(r.job)) // fails during a fault
 	if r.definition.kind == jobrecord.KindCron {
-		sleep(ctx, 2*time.Second)
+		wait.Sleep(ctx, 2*time.Second)
 	} else {
 		<-ctx.Done()
 	}
