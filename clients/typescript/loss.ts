@@ -8,7 +8,7 @@ import { RefusedError } from "./errors.js";
  * which callers can compare with the signal's reason, unless a frozen error prevents that.
  */
 export function withCause(lost: RefusedError, cause: unknown): RefusedError {
-  const copy = () => Object.assign(new RefusedError(lost.message, lost.detail), { stack: lost.stack });
+  const copy = (): RefusedError => Object.assign(new RefusedError(lost.message, lost.detail), { stack: lost.stack });
   let detached = true;
   const reachable = new Set([cause]);
   for (const value of reachable) { // also visits what the loop adds
