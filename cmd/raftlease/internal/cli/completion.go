@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -45,8 +44,11 @@ func (c *Invocation) registerCompletions(root *cobra.Command) {
 	}
 	shardedJobs := func(ctx context.Context, backend Store, _ []string, prefix string) (all []string) {
 		for _, r := range c.listOrNone(ctx, backend, prefix) {
-			job := path.Dir(path.Dir(r.Name))
-			if _, ok := leasename.NamedShard(job, r.Name); ok {
+			job, ok := leasename.ParseShard(r.Name)
+			if !ok { // the shards of lease.Spread can have any names
+				job, _, ok = strings.Cut(r.Name, leasename.Shard("", ""))
+			}
+			if ok {
 				all = append(all, job)
 			}
 		}
