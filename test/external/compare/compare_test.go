@@ -56,6 +56,9 @@ func measureScenarios(t *testing.T, selectScripts func(scenario) []storeScript) 
 					o := script.runOn(script.open(t))
 					script.check(t, o)
 					rows[i][k] = append([]string{sc.name, script.store}, o.row()...)
+					if script.wantOverlap && o.overlap == 0 {
+						rows[i][k][2] = "unknown: the fault outlasted the TTL"
+					}
 				})
 			}
 		}
