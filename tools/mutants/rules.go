@@ -120,7 +120,7 @@ var mutants = []mutant{
 	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
 	}},
-	{rule: 27, test: "TestAvailability_WhenLatencyRisesAndFalls", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 27, test: "TestDetector_FollowsTheRoundTripTime", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/round_trip.go", "time.Now().Before(p.roundTrips.latestExpiry)", "false"),
 	}},
 	{rule: 28, test: "TestDetector_PrefersOneOfTwoRivals", pkg: "internal/consensus/failover", patches: []overlay.Patch{
