@@ -128,3 +128,22 @@ func TestClient_WaitsForNodesWithoutACluster(t *testing.T) {
 		}
 	})
 }
+
+// A node that has not joined yet does not hide that the others are in a new cluster.
+func TestClient_NoticesAnotherClusterBesideANodeWithoutOne(t *testing.T) {
+	withNetwork(t, func(t *testNetwork) {
+		ours, c := t.cluster("ours", "a", "b"), t.client("client", addrOf("a"), addrOf("b"))
+		if _, err := c.Acquire(bg, "x", "me", time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		ours.removeMember("a")
+		ours.removeMember("b")
+		t.cluster("theirs", "a")
+		t.cluster("", "b")
+		ctx, cancel := context.WithTimeout(bg, time.Minute)
+		defer cancel()
+		if _, err := c.AcquireWait(ctx, "y", "me", time.Minute); !errors.Is(err, lease.ErrClosed) {
+			t.Errorf("got %v, want ErrClosed", err)
+		}
+	})
+}
