@@ -58,7 +58,9 @@ func TestHandover_PrefersTheClosestOwner(t *testing.T) {
 	if t.Failed() {
 		return // the next handover would wait for its holder
 	}
-	clitest.MustAcquire(t, env, "retried", "web")
-	clitest.AddWaiter(t, env, "retried", "web/canary")
-	clitest.Run(t, env, "handover", "retried", "--to", "web", "--wait", "1h").Want(t, cli.ExitOK)
+	for name, suffix := range map[string]string{"retried": "", "retried with suffixes": "/1"} {
+		clitest.MustAcquire(t, env, name, "web"+suffix)
+		clitest.AddWaiter(t, env, name, "web/canary"+suffix)
+		clitest.Run(t, env, "handover", name, "--to", "web", "--wait", "1h").Want(t, cli.ExitOK)
+	}
 }
