@@ -141,7 +141,7 @@ var mutants = []mutant{
 	{rule: 33, test: "TestRun_SlewedTimers", pkg: "lease", patches: []overlay.Patch{
 		patch("internal/base/clock/timer.go", "return left - left/8", "return left"),
 	}},
-	{rule: 34, test: "TestAvailability_AfterADiskStall", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 34, test: "TestTransport_EndedTermDelaysNoEntry", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
 		patch("internal/consensus/raftshim/parallel_append.go", "latest == nil || latest.term < term", "true"),
 	}},
 }

@@ -45,6 +45,20 @@ func TestTransport_SkipsOnlyAppendsWithoutEntries(t *testing.T) {
 	}
 }
 
+// G9, rule 34: a new entry releases the held append, even if the replication of an ended term has woken up meanwhile.
+func TestTransport_EndedTermDelaysNoEntry(t *testing.T) {
+	withIdleFollower(t, func(trans *raftTransport, _ *recordingPeer, send func(int) bool) {
+		began := time.Now()
+		time.AfterFunc(time.Second, func() {
+			trans.follower("a", trans.raft.CurrentTerm()-1)
+			trans.releaseIdleAppends(12)
+		})
+		if !send(0) || time.Since(began) != time.Second {
+			t.Errorf("the held append returned after %v, want a success after 1s", time.Since(began))
+		}
+	})
+}
+
 func TestTransport_RepeatsTheCommitIndexRarely(t *testing.T) {
 	withIdleFollower(t, func(_ *raftTransport, remote *recordingPeer, send func(int) bool) {
 		began := time.Now()
