@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/goroutines"
 	"github.com/raftlease/raftlease/test/seed"
 )
 
@@ -180,14 +180,14 @@ func TestRun_ManyJobs(t *testing.T) {
 			return call(ctx)
 		}
 		var all sync.WaitGroup
-		before := runtime.NumGoroutine()
+		before := goroutines.Count()
 		for i := range jobs {
 			job := lease.Job{Name: "job " + time.Duration(i).String(), TTL: 15 * time.Second, Events: func(lease.HoldEvent) {}}
 			all.Go(func() { _ = lease.Run(ctx, s, job, runUntilCanceled) })
 		}
 		time.Sleep(20 * time.Second)
 		synctest.Wait()
-		if n := runtime.NumGoroutine() - before; n > 2*jobs+10 {
+		if n := goroutines.Count() - before; n > 2*jobs+10 {
 			t.Errorf("%d goroutines for %d jobs", n, jobs)
 		}
 		cancel()

@@ -13,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/goroutines"
 )
 
 // manyWaiters is a number of waiters that arrive at once, as they do after a leader change.
@@ -112,11 +113,11 @@ func TestGranter_AWaiterIsSmall(t *testing.T) {
 	w.elect("n1", 1)
 	w.wantToken(w.do(acquireReq("a", "x", time.Hour)))
 	var results sync.WaitGroup
-	size := func() (bytes, goroutines int) {
+	size := func() (bytes, running int) {
 		runtime.GC()
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		return int(m.HeapAlloc + m.StackInuse), runtime.NumGoroutine()
+		return int(m.HeapAlloc + m.StackInuse), goroutines.Count()
 	}
 	before, alone := size()
 	for i := range manyWaiters {
