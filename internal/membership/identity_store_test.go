@@ -1,13 +1,22 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/cluster/clustertest"
 )
+
+// finalRegistry reports every place as lost, even after its replica has returned.
+type finalRegistry struct{ cluster.Registry }
+
+func (finalRegistry) Gone(context.Context, string) (bool, error) { return true, nil }
 
 // A reset skips the backup only if the lease data lives on, in the cluster or in its record.
 func TestMarkForReset_SkipsTheBackupOnlyIfTheDataLivesOn(t *testing.T) {
@@ -21,6 +30,15 @@ func TestMarkForReset_SkipsTheBackupOnlyIfTheDataLivesOn(t *testing.T) {
 		"removed":              {remove, true},
 		"ephemeral, saved":     {func(m *Membership) error { return m.disableDirectory(true) }, true},
 		"ephemeral, not saved": {func(m *Membership) error { return m.disableDirectory(false) }, false},
+		"replaced in the record": {func(m *Membership) error {
+			m.ids.id.Origin = "x"
+			return m.recordKeeper.checkRecord(cluster.Record{Cluster: "y", Origin: "x", Generation: 2})
+		}, false},
+		"declared lost for good": {func(m *Membership) error {
+			m.cfg.Cluster = cluster.Recorded(finalRegistry{clustertest.NewMemory(1).Start("a")})
+			m.ids.id.RetiredTTL = minRecordedTTL
+			return m.resolver.withdrawDeclaration(context.Background(), "volume-a")
+		}, false},
 		"replaced, then removed": {func(m *Membership) error {
 			return errors.Join(m.ids.markForBackupAndReset(errors.New("replaced")), remove(m))
 		}, false},
