@@ -42,7 +42,7 @@ var (
 	firstSeed       = flag.Uint64("seed", 0, "seed of the first scenario; 0 draws one at random")
 	scenarios       = flag.Int("runs", 0, fmt.Sprintf("number of scenarios; 0 means %d for failover and %d for waiting", failover.scenarios, waiting.scenarios))
 	candidateCommit = flag.String("candidate", "", "commit to judge instead of the working tree")
-	releaseCommit   = flag.String("release", "648cdd77", "commit to compare with")
+	releaseCommit   = flag.String("release", "", "commit to compare with; empty means the latest in "+releasesFile)
 	parallel        = flag.Int("parallel", runtime.GOMAXPROCS(0), "number of scenarios that run at a time")
 	verbose         = flag.Bool("v", false, "print each scenario with its first results")
 )
@@ -67,6 +67,13 @@ func run(ctx context.Context) error {
 	}
 	if *firstSeed == 0 {
 		*firstSeed = 1 + rand.Uint64N(1e9)
+	}
+	if *releaseCommit == "" {
+		latest, err := readLatestRelease()
+		if err != nil {
+			return err
+		}
+		*releaseCommit = latest
 	}
 	dir, err := os.MkdirTemp("", "regressions")
 	if err != nil {
