@@ -25,7 +25,7 @@ function periodsOf(g) {
 function pauseOffer(j) {
   const effect = j.kind === 'cron' ? 'A run in progress may finish. Scheduled times during the pause ' + (j.everyTime ? 'run after it, within the catch-up limit.' : 'are skipped.')
     : j.kind === 'startup' ? 'A run in progress may finish. Replicas that need this task wait until it is resumed.' : 'The job is stopped on all replicas.'
-  return { title: 'Pause', times: 'from now' + (j.next ? `; the next time is<br>${dateTime(j.next)}` : ''), effect: requestedNote(j) + effect, request: { action: 'pause', seconds: 0 } }
+  return { title: 'Pause', times: 'from now' + (isAhead(j.next) ? `; the next time is<br>${dateTime(j.next)}` : ''), effect: requestedNote(j) + effect, request: { action: 'pause', seconds: 0 } }
 }
 
 function resumeOffer(j) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -109,12 +108,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 			text.WriteRow(w, label+":", value)
 		}
 	}
-	when := func(t time.Time) string {
-		if t.IsZero() {
-			return ""
-		}
-		return fmt.Sprintf("%s (%s)", FormatTime(t, job), relativeTime(t, now))
-	}
+	when := func(t time.Time) string { return describeMoment(t, job, now) }
 	field("Name", text.EscapeLine(job.Name))
 	field("Kind", text.EscapeLine(job.Kind))
 	field("State", describeState(job))
@@ -139,12 +133,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 	if job.EveryTime {
 		field("Every time", "yes, missed times run afterwards")
 	}
-	field("Next time", when(job.Next))
-	later := slices.DeleteFunc(slices.Clone(job.Upcoming), job.Next.Equal)
-	for _, t := range later {
-		field("Then", when(t))
-	}
-	field("Next attempt", when(job.RetryAt))
+	writeNextTimes(field, job, now)
 	if job.Restarting {
 		field("Restart", "an interrupted run waits to start again")
 	}

@@ -57,3 +57,11 @@ func roughDuration(d time.Duration) string {
 	}
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
+
+// describeMoment returns t both as a date and relative to now, or "" if t is zero.
+func describeMoment(t time.Time, job jobs.Status, now time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return FormatTime(t, job) + " (" + relativeTime(t, now) + ")"
+}

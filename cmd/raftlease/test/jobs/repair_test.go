@@ -43,6 +43,8 @@ func TestJobs_ShowsDropsAndBackfillsOwedTimes(t *testing.T) {
 
 		wantJobsOutput(t, "list --state owed", "bill/a paused, 4 owed")
 		wantJobsOutput(t, "show bill/a", "Owed: 2000-01-01 10:00:00 JST through 2000-01-01 13:00:00 JST (4 times)")
+		wantJobsOutput(t, "show bill/a", "Next time: 2000-01-01 14:00:00 JST (in 59m), during the pause")
+		wantJobsOutput(t, "show bill/a -o json", `"next": "2000-01-01T01:00:00Z"`)
 		wantJobsOutput(t, "dismiss bill/a --unfinished", "nothing to do", "leaves 4 owed times")
 		clitest.RunJobs(t, nil, "dismiss", "bill/a", "10:00").Want(t, cli.ExitUsage, "use --from and --through")
 		wantJobsOutput(t, "dismiss --prefix bill/ --through 10:30", "Dismissed 1 unfinished or owed time in 1 of 1")
