@@ -80,7 +80,7 @@ permission denied.`,
 	flags.StringVarP(&c.Output, "output", "o", "table", "output `format`: table or json")
 	BindEnvVariables(flags, "addr", "store", "table", "timeout", "output")
 	c.credentials.addFlags(flags)
-	root.AddCommand(commands(c)...)
+	addGrouped(root, commands(c))
 	root.SetFlagErrorFunc(explainFlagError)
 	explainArgErrors(root)
 	normalizeFlags(root)
