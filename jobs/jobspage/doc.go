@@ -1,4 +1,4 @@
-// Package jobspage serves a web page with the jobs of any [jobs.Store]: their states, errors, unfinished and owed times, and
+// Package jobspage serves a web page with the jobs of any [jobs.Store]: their states, errors, unfinished times, missed runs, and
 // their latest runs on a timeline. A service mounts it at any path, behind its own authentication:
 //
 //	mux.Handle("/admin/jobs", requireLogin(jobspage.New(store, jobspage.Config{})))

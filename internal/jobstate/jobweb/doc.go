@@ -8,5 +8,5 @@
 //   - draw(), which draws one frame, and pick(lease, job), which opens the side panel.
 //   - longestSpan(), the limit of the zoom, and story(time, index, row), the tooltip at a time without a run.
 //   - pastGrants(job) and the map shardsHeldSince, with what the page knows about a job besides its record.
-//   - OWED_IS_ESTIMATED, which is true if the server counts owed times without a cron parser.
+//   - OWED_IS_ESTIMATED, which is true if the server counts missed runs without a cron parser.
 package jobweb

@@ -27,7 +27,7 @@ type List struct {
 	// These are no problems, but a page must not call such jobs healthy.
 	Blocked    int `json:"blocked"` // jobs whose run blocks later times
 	Paused     int `json:"paused"`
-	PausedOwed int `json:"pausedOwed"` // the times that the paused jobs owe
+	PausedOwed int `json:"pausedOwed"` // the missed runs of the paused jobs
 }
 
 // Sort puts jobs that are sorted by name into the order of the page.

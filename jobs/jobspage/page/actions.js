@@ -30,7 +30,7 @@ function pauseOffer(j) {
 
 function resumeOffer(j) {
   const owed = j.owed?.length && enclose(j.owed)
-  const effect = owed ? `${countedTimes(owed.times)} ${owed.times > 1 ? 'are' : 'is'} owed and will run.` : j.kind === 'cron' ? 'The job continues with its next time.' : 'The job starts again.'
+  const effect = owed ? `${plural(owed.times, 'missed run')} will be made up.` : j.kind === 'cron' ? 'The job continues with its next time.' : 'The job starts again.'
   return { title: 'Resume', times: owed ? describeRange(owed) : 'now', covers: owed && periodsOf(owed), effect: expiredNote(j) + effect, request: { action: 'resume' } }
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -154,55 +155,54 @@ func TestPage_JobsOfThreeReplicas(t *testing.T) {
 		t.Skip("slow: starts a browser")
 	}
 	c := startCluster(t, pods...)
-	work := func(d time.Duration, err func(*jobs.Run) error) func(context.Context, *jobs.Run) error {
-		return func(ctx context.Context, run *jobs.Run) error {
+	work := func(d time.Duration) func(context.Context, *jobs.Run) error {
+		return func(ctx context.Context, _ *jobs.Run) error {
 			select {
 			case <-time.After(d):
 			case <-ctx.Done():
 			}
-			return err(run)
+			return nil
 		}
 	}
-	healthy := func(*jobs.Run) error { return nil }
+	var warehouseIsDown atomic.Bool
+	upload := func(ctx context.Context, run *jobs.Run) error {
+		if warehouseIsDown.Load() {
+			return errors.New("upload invoices-2026-12.csv: warehouse.internal returned 502 Bad Gateway")
+		}
+		return work(12*time.Second)(ctx, run)
+	}
 	nightly := fmt.Sprintf("30 %d * * *", time.Now().UTC().Add(12*time.Hour).Hour()) // not due during the test
 	for _, pod := range pods {
 		startRunner(t, c.client, pod, func(runner *jobs.Runner) {
-			runner.Startup("migrate", "v42", work(time.Second, healthy))
-			runner.Loop("outbox", idle)
-			runner.Shards("webhooks", 12, idle)
-			runner.Cron("sweep-sessions", "@every 5s", work(1500*time.Millisecond, healthy))
-			runner.Cron("exchange-rates", "@every 15s", work(7*time.Second, func(run *jobs.Run) error {
-				if run.ScheduledAt.Second() == 15 {
-					return errors.New("fetch rates: timeout")
-				}
-				return nil
-			}))
-			runner.Cron("invoices", nightly, work(2*time.Second, func(*jobs.Run) error {
-				return errors.New("upload invoices-2026-12.csv: warehouse.internal returned 502 Bad Gateway")
-			}), jobs.Options{Attempts: 4, Backoff: 4 * time.Second})
-			runner.Cron("meter-usage", "@every 5s", succeed, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour})
+			runner.Startup("billing/migrate", "v42", work(time.Second))
+			runner.Loop("billing/outbox", idle)
+			runner.Shards("billing/webhooks", 12, idle)
+			runner.Cron("billing/sweep", "@every 5s", work(1500*time.Millisecond))
+			runner.Cron("billing/rates", "@every 15s", work(7*time.Second))
+			runner.Cron("billing/invoices", nightly, upload, jobs.Options{Attempts: 4, Backoff: 4 * time.Second})
+			runner.Cron("billing/usage", "@every 5s", succeed, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour})
 		})
 	}
-	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 750)
-	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "meter-usage")
-	if err := errors.Join(jobs.Trigger(t.Context(), c.client, "invoices"), jobs.Pause(t.Context(), c.client, "meter-usage", 48*time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	b.awaitText("#jobs", "502 Bad Gateway", "meter-usage paused", "Owes ")
+	b := openTab(t, "http://"+c.pageAddrs[pods[0]], 1280, 690)
+	b.awaitText("#jobs", "migrate done", "outbox running billing-worker-", "webhooks running 12 of 12 shards", "invoices idle", "usage")
 	b.awaitText("#members .row", pods...)
-	if *readmePicture == "" {
-		return
+	if *readmePicture != "" {
+		b.eval(`document.querySelector('[data-s="60000"]').click()`)
+		time.Sleep(20 * time.Second)
+		check(t, jobs.Trigger(t.Context(), c.client, "billing/invoices"))
+		time.Sleep(32 * time.Second)
+		b.awaitText("h1", "Healthy")
+		b.screenshot(*readmePicture)
 	}
-	b.eval(`document.querySelector('[data-s="60000"]').click()`)
-	time.Sleep(45 * time.Second)
-	b.awaitText("h1", "invoices has failed")
-	b.screenshot(*readmePicture)
+
+	warehouseIsDown.Store(true)
+	check(t, errors.Join(jobs.Trigger(t.Context(), c.client, "billing/invoices"), jobs.Pause(t.Context(), c.client, "billing/usage", 48*time.Hour)))
+	b.awaitText("#jobs", "502 Bad Gateway", "usage paused", "missed run")
 	if *screenshotDir != "" {
 		b.resize(390, 1100)
 		b.screenshot(filepath.Join(*screenshotDir, "replicas-390.png"))
-		b.eval(`document.querySelector('[data-job=invoices]').click()`)
+		b.openJob("billing/invoices")
 		b.resize(390, 800)
-		b.awaitText("#side", "Recent runs")
 		b.screenshot(filepath.Join(*screenshotDir, "replicas-panel-390.png"))
 	}
 }

@@ -71,11 +71,11 @@ func (s backend) testActions(t *testing.T) {
 
 	_, err = jobs.RerunRange(ctx, s.Store, "export", time.Date(2016, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2019, 1, 1, 0, 0, 0, 0, time.UTC))
 	check(t, err)
-	b.awaitText("[data-job=export]", "running", "Owes 3 times.")
-	b.awaitText("#side", "Owed times (3)", "3 times, backfill")
+	b.awaitText("[data-job=export]", "running", "3 missed runs are waiting.")
+	b.awaitText("#side", "Missed runs (3)", "3 times, backfill")
 	b.ask("#owed [data-action=dismiss]", "3 times, from 2017-01-01 00:00:00 UTC to 2019-01-01 00:00:00 UTC", "will not run")
 	b.confirm("Done", "3 times dismissed.")
-	s.awaitJob(t, "export", "owes nothing", func(j jobs.Status) bool { return len(j.Owed) == 0 })
+	s.awaitJob(t, "export", "has no missed runs", func(j jobs.Status) bool { return len(j.Owed) == 0 })
 
 	b.openJob("invoices")
 	b.awaitText("#side", "Unfinished times (4)", "2016-01-01 00:00:00 GMT+9")
@@ -138,7 +138,7 @@ func (s backend) testBackfill(t *testing.T) {
 	b.ask("[data-action=cancel]", "Cancel the backfill of invoices?", "9 times")
 	b.checkLayout("cancel")
 	finish <- struct{}{}
-	b.awaitText("#side", "Owed times (8)")
+	b.awaitText("#side", "Missed runs (8)")
 	b.confirm("Done", "The requested times are canceled.")
 	s.awaitJob(t, "invoices", "has ended its backfill", func(j jobs.Status) bool {
 		return j.Counts == jobs.Counts{Succeeded: 1, Canceled: 1} && j.Current == nil && j.Requested == 0
@@ -178,7 +178,7 @@ func (s backend) testBackfill(t *testing.T) {
 		Current: &jobs.Result{ScheduledAt: began, Started: began, Token: stuck.Token},
 	})
 	b.awaitText("h1", "1 run blocks later times")
-	b.awaitText("[data-job=stuck]", "running", "blocks later times", "Owes 1 time.", "expired times")
+	b.awaitText("[data-job=stuck]", "running", "blocks later times", "1 missed run is waiting.", "expired times")
 	b.openJob("stuck")
 	b.awaitText("#expired", "Period: "+began.Format(time.DateTime))
 	b.checkLayout("stuck")

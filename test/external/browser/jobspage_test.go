@@ -207,7 +207,7 @@ func (s backend) testContent(t *testing.T) {
 	config := jobspage.Config{Timeout: 2 * time.Second, Authorize: refuse, Logger: slog.New(slog.DiscardHandler)}
 	b := openTab(t, mount(t, jobspage.New(s.Store, config)), 1280, 800)
 	b.awaitText("#jobs", "migrate done", "poller running billing-", "mail running 2 of 2 shards", name+" idle")
-	b.awaitText("h1", "1 job is paused, with", "times owed")
+	b.awaitText("h1", "1 job is paused, with", "missed runs waiting")
 	check(t, jobs.Trigger(t.Context(), s.Store, name))
 	b.awaitText("h1", name+" has failed")
 	b.awaitText("#jobs .row:first-child", markup+`\u{202e}`)
@@ -215,10 +215,10 @@ func (s backend) testContent(t *testing.T) {
 		b.awaitElement("#jobs " + lane)
 	}
 	owed := time.Now().UTC().Year() - 2019
-	b.awaitText("[data-job=usage]", fmt.Sprintf("Owes %d times.", owed), "bill tenant 7: ", " … ", "connection refused")
+	b.awaitText("[data-job=usage]", fmt.Sprintf("%d missed runs are waiting.", owed), "bill tenant 7: ", " … ", "connection refused")
 	b.checkLayout("list")
 	b.openJob("usage")
-	b.ask("[data-action=resume]", fmt.Sprintf("%d times are owed and will run.", owed), "from 2020-01-01 00:00:00 UTC")
+	b.ask("[data-action=resume]", fmt.Sprintf("%d missed runs will be made up.", owed), "from 2020-01-01 00:00:00 UTC")
 	b.pressKeys(kb.Enter)
 
 	b.pressKeys("/onerror")

@@ -51,7 +51,7 @@ func TestPeriods_BillEveryRowOnce(t *testing.T) {
 		if err := os.Remove(s.outageFile()); err != nil {
 			t.Fatal(err)
 		}
-		s.Jobs("owed times will run", "resume", "bill/paused")
+		s.Jobs("missed runs will be made up", "resume", "bill/paused")
 
 		firstRows[newTenant] = s.backfill(newTenant, after)
 		s.repair(len(after.Tenants), firstRows)

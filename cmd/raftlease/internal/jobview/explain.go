@@ -53,7 +53,7 @@ func Explain(job jobs.Status) string {
 		answer += fmt.Sprintf(` It has %s; see "raftlease jobs show".`, text.Plural(n, "unfinished time"))
 	}
 	if n := jobrecord.CountTimes(job.Owed); n > 0 {
-		answer += fmt.Sprintf(" It owes %s.", text.Plural(n, "time"))
+		answer += fmt.Sprintf(" It has %s waiting.", text.Plural(n, "missed run"))
 	}
 	if !job.PausedSince.IsZero() {
 		answer += DescribeRequested(job.Requested)

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// maxShownRanges is how many ranges of unfinished or owed times "jobs show" lists.
+// maxShownRanges is how many ranges of unfinished times or missed runs "jobs show" lists.
 const maxShownRanges = 5
 
 // HasTime reports whether at is a time of the job's schedule, or one that its status lists, such as a trigger or a time of a

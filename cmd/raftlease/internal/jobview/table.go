@@ -45,7 +45,7 @@ func describeState(job jobs.Status) string {
 		}
 	}
 	if owed := jobrecord.CountTimes(job.Owed); owed > 0 {
-		state += fmt.Sprintf(", %d owed", owed)
+		state += ", " + text.Plural(owed, "missed run")
 	}
 	if expired := jobrecord.CountTimes(job.Expired); expired > 0 {
 		state += fmt.Sprintf(", %d expired", expired)
@@ -131,7 +131,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Jitter", fmt.Sprintf("runs start %v after their scheduled time; the next times include that", time.Duration(job.OffsetMillis)*time.Millisecond))
 	}
 	if job.EveryTime {
-		field("Every time", "yes, missed times run afterwards")
+		field("Every time", "yes, missed runs are made up")
 	}
 	writeNextTimes(field, job, now)
 	if job.Restarting {
@@ -159,7 +159,7 @@ func WriteJob(w io.Writer, job jobs.Status, now time.Time) {
 		field("Expired", line+"; too late to catch up")
 	}
 	for _, line := range summarizeRanges(job.Owed, job) {
-		field("Owed", line)
+		field("Missed runs", line)
 	}
 	n := job.Counts
 	totals := fmt.Sprintf("%d succeeded, %d failed, %d interrupted, %d crashed, %d skipped", n.Succeeded, n.Failed, n.Interrupted, n.Crashed, n.Skipped)

@@ -116,7 +116,7 @@ func TestJobs_ChangesOnlyAValidSelection(t *testing.T) {
 			"rerun other":                                           `would request a rerun of job "other" for 2000-01-01 00:03:00 UTC.`,
 			"dismiss other 00:02":                                   "would dismiss the time 2000-01-01 00:02:00 UTC",
 			"dismiss other --from 00:01:30":                         "for 2000-01-01 00:02:00 UTC through 2000-01-01 00:03:00 UTC (2 times).",
-			"dismiss other --through yesterday":                     "no unfinished or owed time through 1999-12-31 23:59:59 UTC",
+			"dismiss other --through yesterday":                     "no unfinished time or missed run through 1999-12-31 23:59:59 UTC",
 			"rerun other --from yesterday --through 00:01":          "for 1999-12-31 00:01:00 UTC through 2000-01-01 00:01:00 UTC (4 times).",
 			"rerun other --unfinished --through 00:01":              "other 1 unfinished time: 2000-01-01 00:01:00 UTC. That covers the period from 1999-12-31 00:03:00 UTC to 2000-01-01 00:01:00 UTC. Nothing",
 			"rerun --prefix bill/ --from yesterday --through 00:02": "4 unfinished times in 2 of 3",

@@ -119,10 +119,10 @@ func TestJobs_ShowsEveryPausedTime(t *testing.T) {
 	withTenant(t, "* * * * *", billAtOnce, func(t *testing.T, _ tenant) {
 		wantJobsOutput(t, "pause bill/a")
 		time.Sleep(7 * time.Minute)
-		wantJobsOutput(t, "list", "paused, 3 owed, 4 expired")
+		wantJobsOutput(t, "list", "paused, 3 missed runs, 4 expired")
 		wantJobsOutput(t, "show bill/a", "Expired: 2000-01-01 00:01:00 UTC through 2000-01-01 00:04:00 UTC (4 times)")
 		wantJobsOutput(t, "dismiss bill/a --through now --dry-run", "(4 times)", "(3 times)")
-		wantJobsOutput(t, "resume bill/a", "3 owed times will run", "4 expired times")
+		wantJobsOutput(t, "resume bill/a", "3 missed runs will be made up", "4 expired times")
 		wantJobsOutput(t, "show bill/a", "Unfinished: 2000-01-01 00:01:00 UTC through 2000-01-01 00:04:00 UTC", "00:06:00 UTC - 2000-01-01 00:06:00 UTC succeeded")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -41,16 +42,19 @@ func TestJobs_ShowsDropsAndBackfillsOwedTimes(t *testing.T) {
 		wantJobsOutput(t, "pause bill/a")
 		time.Sleep(4 * time.Hour)
 
-		wantJobsOutput(t, "list --state owed", "bill/a paused, 4 owed")
-		wantJobsOutput(t, "show bill/a", "Owed: 2000-01-01 10:00:00 JST through 2000-01-01 13:00:00 JST (4 times)")
+		wantJobsOutput(t, "list --state owed", "bill/a paused, 4 missed runs")
+		wantJobsOutput(t, "show bill/a", "Missed runs: 2000-01-01 10:00:00 JST through 2000-01-01 13:00:00 JST (4 times)")
 		wantJobsOutput(t, "show bill/a", "Next time: 2000-01-01 14:00:00 JST (in 59m), during the pause")
 		wantJobsOutput(t, "show bill/a -o json", `"next": "2000-01-01T01:00:00Z"`)
-		wantJobsOutput(t, "dismiss bill/a --unfinished", "nothing to do", "leaves 4 owed times")
+		if why := clitest.Run(t, nil, "why", "bill/a").Want(t, cli.ExitOK).Out; !strings.Contains(why, "It has 4 missed runs waiting.") {
+			t.Errorf("why does not count the missed runs: %s", why)
+		}
+		wantJobsOutput(t, "dismiss bill/a --unfinished", "nothing to do", "leaves 4 missed runs")
 		clitest.RunJobs(t, nil, "dismiss", "bill/a", "10:00").Want(t, cli.ExitUsage, "use --from and --through")
-		wantJobsOutput(t, "dismiss --prefix bill/ --through 10:30", "Dismissed 1 unfinished or owed time in 1 of 1")
+		wantJobsOutput(t, "dismiss --prefix bill/ --through 10:30", "Dismissed 1 unfinished or missed run in 1 of 1")
 		wantJobsOutput(t, "dismiss bill/a --from 12:00 --through 12:00", `Dismissed the work of job "bill/a" for 2000-01-01 12:00:00 JST.`)
-		wantJobsOutput(t, "resume --prefix bill/ --dry-run", "2 owed times will run")
-		wantJobsOutput(t, "resume bill/a", "2 owed times will run")
+		wantJobsOutput(t, "resume --prefix bill/ --dry-run", "2 missed runs will be made up")
+		wantJobsOutput(t, "resume bill/a", "2 missed runs will be made up")
 		wantJobsOutput(t, "list --state owed", "but none")
 		wantJobsOutput(t, "rerun bill/a --from 08:00 --through 11:00", "a backfill", "(4 times)", "can repeat runs")
 		wantJobsOutput(t, "list --state owed", "but none")
@@ -60,7 +64,7 @@ func TestJobs_ShowsDropsAndBackfillsOwedTimes(t *testing.T) {
 			t.Errorf("the job ran for the hours %v, want %v", hours, want)
 		}
 		wantJobsOutput(t, "rerun bill/a --from 08:00 --through 09:00")
-		wantJobsOutput(t, "list --state owed", "2 owed")
+		wantJobsOutput(t, "list --state owed", "2 missed runs")
 		wantJobsOutput(t, "cancel bill/a")
 		wantJobsOutput(t, "list --state owed", "but none")
 	})

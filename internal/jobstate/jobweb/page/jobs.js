@@ -45,6 +45,7 @@ const about = n => OWED_IS_ESTIMATED && n > 1 ? 'about ' : ''
 // These return a sentence and a space, or ''.
 const requestedNote = j => j.requested ? `${plural(j.requested, 'requested time')} will run despite the pause; cancel ends that. ` : ''
 const runNote = j => j.pausedSince ? requestedNote(j) : j.blocking ? 'The run in progress blocks later times. ' : ''
+const missedNote = n => n ? `${about(n) && 'About '}${plural(n, 'missed run')} ${n > 1 ? 'are' : 'is'} waiting. ` : ''
 function expiredNote(j) {
   const n = countTimes(j.expired)
   return n ? `It is too late to catch up on ${about(n)}${plural(n, 'expired time')}. ` : ''
@@ -54,7 +55,7 @@ function expiredNote(j) {
 function jobNote(j) {
   const unfinished = j.problems ? countUnfinished(j) : 0, owed = countTimes(j.owed)
   const counts = runNote(j) + (unfinished ? plural(unfinished, 'unfinished time') + '. ' : '') +
-    (owed ? `Owes ${about(owed)}${plural(owed, 'time')}. ` : '') + expiredNote(j)
+    missedNote(owed) + expiredNote(j)
   return counts + jobCause(j, max(40, NOTE_LENGTH - counts.length))
 }
 
@@ -135,7 +136,7 @@ function standstill() {
   const { total, blocked, paused, pausedOwed } = jobList
   const headline = [
     blocked && `${plural(blocked, 'run')} ${blocked > 1 ? 'block' : 'blocks'} later times`,
-    paused && `${plural(paused, 'job')} ${paused > 1 ? 'are' : 'is'} paused` + (pausedOwed ? `, with ${about(pausedOwed)}${plural(pausedOwed, 'time')} owed` : ''),
+    paused && `${plural(paused, 'job')} ${paused > 1 ? 'are' : 'is'} paused` + (pausedOwed ? `, with ${about(pausedOwed)}${plural(pausedOwed, 'missed run')} waiting` : ''),
   ].filter(Boolean).join('; ')
   return headline && [(blocked + paused) * 100 >= total ? 'warn' : 'ok', headline]
 }

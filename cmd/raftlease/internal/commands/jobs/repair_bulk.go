@@ -20,7 +20,7 @@ import (
 // another time to be the latest.
 type bulkRepair struct {
 	flags     *timeFlags
-	takesOwed bool                // the command also acts on owed times
+	takesOwed bool                // the command also acts on missed runs
 	spanByJob map[string]timeSpan // of the jobs that have a time on which the command could act
 }
 
@@ -68,7 +68,7 @@ func newBulkDismiss(flags *timeFlags) bulkChange {
 			note += describeDropped(selected)
 		}
 		if owed := countOwed(selected); owed > 0 && !r.takesOwed {
-			note += fmt.Sprintf(" That leaves %s to run; --through without --unfinished drops owed times.", text.Plural(owed, "owed time"))
+			note += fmt.Sprintf(" That leaves %s waiting; --through without --unfinished drops missed runs.", text.Plural(owed, "missed run"))
 		}
 		return note, err
 	})
@@ -105,7 +105,7 @@ func (r *bulkRepair) selectTimes(job jobs.Status) []jobs.Range {
 // describeCount returns a phrase such as "3 unfinished times".
 func (r *bulkRepair) describeCount(n int) string {
 	if r.takesOwed {
-		return text.Plural(n, "unfinished or owed time")
+		return text.Plural(n, "unfinished or missed run")
 	}
 	return text.Plural(n, "unfinished time")
 }

@@ -25,7 +25,7 @@ type jobSelection struct {
 
 func (s *jobSelection) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.prefix, "prefix", "", "select the jobs whose names begin with this")
-	cmd.Flags().StringSliceVar(&s.states, "state", nil, "select the jobs that have one of these states or problems; owed selects those with runs that wait")
+	cmd.Flags().StringSliceVar(&s.states, "state", nil, "select the jobs that have one of these states or problems; owed selects those with missed or other waiting runs")
 	cli.CompleteFlag(cmd, "state", selectableStates())
 }
 
