@@ -208,11 +208,11 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	for path, text := range readRepoFiles(t, ".md") {
 		for i, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			found++
-			if path == readmePath && i == 0 {
-				continue // TestReadme_ProgramSurvivesALostLease runs it
+			if path == readmePath && i < 2 {
+				continue // TestReadme_ProgramRunsAsPrinted and TestReadme_ProgramBuildsForThreeReplicas read them
 			}
 			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {
-				continue // TestGettingStarted_ProgramSurvivesAKill runs it
+				continue // TestGettingStarted_ReplicasTakeOver runs it
 			}
 			code := "\n" + leadingIndent.ReplaceAllString(m[1], "")
 			if !slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) }) {

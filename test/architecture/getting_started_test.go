@@ -4,12 +4,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/loopback"
 	"github.com/raftlease/raftlease/test/process"
 	"github.com/raftlease/raftlease/transport/secure"
@@ -17,48 +19,84 @@ import (
 
 const gettingStartedPath = repoRoot + "/docs/guides/getting-started.md"
 
-// The page's program builds in a module of its own, and its job goes on after the replica that ran it is killed.
-func TestGettingStarted_ProgramSurvivesAKill(t *testing.T) {
+var bashBlock = regexp.MustCompile("(?ms)^```bash\n(.*?)^```$")
+
+// The page's commands build its program. Three replicas then print what the page shows when the holder is stopped and
+// when it is killed, and the cron job goes on.
+func TestGettingStarted_ReplicasTakeOver(t *testing.T) {
 	if testing.Short() || runtime.GOOS == "windows" {
 		t.Skip("slow: builds a program, and sends it signals")
 	}
 	t.Parallel()
-	page, err := os.ReadFile(gettingStartedPath)
+	text, err := os.ReadFile(gettingStartedPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	source := strings.Replace(goBlock.FindStringSubmatch(string(page))[1], "@every 5s", "@every 1s", 1)
+	page := string(text)
+	shownUnder := func(heading string) []string {
+		_, section, _ := strings.Cut(page, "\n## "+heading+"\n")
+		return shownLines(t, section)
+	}
+	source := goBlock.FindStringSubmatch(page)[1]
 	var ports []string
 	for _, shown := range []string{"7400", "7401", "7402"} {
 		addr := loopback.Addr(t)
 		port := addr[strings.LastIndex(addr, ":")+1:]
 		source, ports = strings.Replace(source, `:`+shown+`"`, `:`+port+`"`, 1), append(ports, port)
 	}
-	s := newServiceFrom(t, source)
-	s.runGo("build", "-o", "hello", ".")
+	dir := buildGettingStarted(t, page, source)
 
-	ranOn := make(chan int, 1000)
-	var replicas []*process.Process
-	secret := secure.New()
-	for i, port := range ports {
-		cmd := exec.Command(filepath.Join(s.dir, "hello"), port)
-		cmd.Dir, cmd.Env = s.dir, append(os.Environ(), "RAFTLEASE_SECRET="+secret)
-		replicas = append(replicas, process.Options{OnLine: func([]byte) { ranOn <- i }}.Start(t, cmd))
+	out, secret, replicas := newOutput(t), secure.New(), map[string]*process.Process{}
+	start := func(port string) {
+		cmd := exec.Command(filepath.Join(dir, "hello"), port)
+		cmd.Env = append(os.Environ(), "RAFTLEASE_SECRET="+secret)
+		replicas[port] = out.start(cmd)
 	}
-	awaitRun := func() (replica int) {
-		select {
-		case replica = <-ranOn:
-		case <-time.After(2 * time.Minute):
-			t.Fatal("the job does not run")
+	for _, port := range ports {
+		start(port)
+	}
+	first := out.want(shownUnder("Start three replicas")[0])[0]
+
+	afterStop, stoppedAt := shownUnder("Stop the holder"), time.Now()
+	replicas[first].Signal(syscall.SIGTERM)
+	out.want(afterStop[0])
+	second := out.want(afterStop[1])[0]
+	if took := time.Since(stoppedAt); took >= lease.DefaultTTL*2/3 {
+		t.Errorf("the takeover after a stop took %v, which is as long as an expiry", took)
+	}
+	replicas[first].WantExit(0)
+	start(first)
+	await(t, "the restarted replica knows the leader", func() bool { return strings.Contains(replicas[first].Log(), "leader changed") })
+
+	replicas[second].Kill()
+	delete(replicas, second)
+	third := out.want(shownUnder("Crash the holder")[0])[0]
+	reports := func() (n int) {
+		for _, replica := range replicas {
+			n += strings.Count(replica.Log(), "writing the report")
 		}
-		return replica
+		return n
 	}
-	killed := awaitRun()
-	replicas[killed].Signal(syscall.SIGKILL)
-	survivor := awaitRun()
-	for survivor == killed {
-		survivor = awaitRun()
+	before := reports()
+	await(t, "the report runs after the crash", func() bool { return reports() > before })
+	replicas[third].Signal(syscall.SIGTERM)
+	replicas[third].WantExit(0)
+}
+
+// buildGettingStarted runs the page's commands that create the module and build source, and returns the directory.
+func buildGettingStarted(t *testing.T, page, source string) (dir string) {
+	t.Helper()
+	blocks := bashBlock.FindAllStringSubmatch(page, -1)
+	if len(blocks) < 2 {
+		t.Fatalf("the page has %d blocks of bash, want at least two", len(blocks))
 	}
-	replicas[survivor].Signal(syscall.SIGTERM)
-	replicas[survivor].WantExit(0)
+	build, _, _ := strings.Cut(blocks[1][1], "\n") // the next line starts the replicas
+	script := blocks[0][1] + `printf %s "$PROGRAM" >main.go` + "\n" + build
+	dir = t.TempDir()
+	cmd := exec.Command("bash", "-ec", script)
+	cmd.Dir, cmd.Env = repoRoot, append(os.Environ(), "GOWORK=off", "DIR="+dir, "PROGRAM="+source)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+	return dir
 }

@@ -13,18 +13,16 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/process"
 )
 
 const readmePath = repoRoot + "/README.md"
 
 var (
-	laptopSettings     = regexp.MustCompile("On a laptop, use `([^`]+)`")
-	productionSettings = regexp.MustCompile(`(?s)Dir: .*Founders\([^)]*\)`)
-	moduleCommand      = regexp.MustCompile(`(?m)^    go mod .*`)
-	commandBlock       = regexp.MustCompile("(?m)^ *```(?:sh|bash|shell|console)\n(?s:.*?)```|^    .*")
-	shellComment       = regexp.MustCompile(`(?m)^(?:.*[ \t])?#.*`)
+	openCall      = regexp.MustCompile(`(?s)store, err := raftlease\.Open\(.*?\}\)\n`)
+	loggedAddress = regexp.MustCompile(`node is listening .* addr=(\S+)`)
+	moduleCommand = regexp.MustCompile(`(?m)^go mod .*`)
+	commandBlock  = regexp.MustCompile("(?m)^ *```(?:sh|bash|shell|console)\n(?s:.*?)```|^    .*")
+	shellComment  = regexp.MustCompile(`(?m)^(?:.*[ \t])?#.*`)
 )
 
 // readReadme returns the README, and its program.
@@ -75,49 +73,63 @@ func TestReadme_ServiceNeedsNoClone(t *testing.T) {
 	}
 }
 
-// The README's program builds as it is. With the README's settings for a laptop, it polls again after a lost lease,
-// and exits with 0 on SIGTERM.
-func TestReadme_ProgramSurvivesALostLease(t *testing.T) {
+// The README's program runs as printed, and prints what the README shows. After a restart, it polls again after a lost
+// lease, and exits with 0 on SIGTERM.
+func TestReadme_ProgramRunsAsPrinted(t *testing.T) {
 	if testing.Short() || runtime.GOOS == "windows" {
 		t.Skip("slow: builds a program, and sends it signals")
 	}
 	t.Parallel()
 	page, source := readReadme(t)
 	s := newServiceFrom(t, source)
-	s.runGo("build", "-o", os.DevNull, ".")
-
-	addr := loopback.Addr(t)
-	settings := strings.Replace(laptopSettings.FindStringSubmatch(page)[1], "127.0.0.1:7400", addr, 1)
-	if err := os.WriteFile(filepath.Join(s.dir, "main.go"), []byte(productionSettings.ReplaceAllLiteralString(source, settings)), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	s.runGo("build", "-o", "orders", ".")
-
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.Command(filepath.Join(s.dir, "orders"))
-	cmd.Dir = s.dir
-	polls := make(chan struct{}, 100)
-	replica := process.Options{OnLine: func([]byte) { polls <- struct{}{} }}.Start(t, cmd)
-	awaitPoll := func(when string) {
-		select {
-		case <-polls:
-		case <-replica.Done():
-			t.Fatalf("the service exits %s:\n%s", when, replica.Log())
-		case <-ctx.Done():
-			t.Fatalf("the service does not poll %s:\n%s", when, replica.Log())
-		}
+	_, afterCommands, _ := strings.Cut(page, "\ngo run .\n")
+	shown := shownLines(t, afterCommands)
+	if len(shown) != 2 {
+		t.Fatalf("the README shows %q, want a line for the start and one for the stop", shown)
 	}
-	awaitPoll("after its start")
-	operator, err := client.Dial(addr)
+	polling, stopped := shown[0], shown[1]
+
+	out := newOutput(t)
+	replica := out.start(exec.Command(filepath.Join(s.dir, "orders")))
+	out.want(polling)
+	replica.Signal(os.Interrupt)
+	out.want(stopped)
+	replica.WantExit(0)
+	if rest := out.unchecked(); rest != "" {
+		t.Fatalf("the program also prints %q", rest)
+	}
+
+	replica = out.start(exec.Command(filepath.Join(s.dir, "orders")))
+	out.want(polling)
+	await(t, "the node logs its address", func() bool { return loggedAddress.MatchString(replica.Log()) })
+	operator, err := client.Dial(loggedAddress.FindStringSubmatch(replica.Log())[1])
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer operator.Close()
-	if _, err := operator.Break(ctx, "poller"); err != nil {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	if _, err := operator.Break(ctx, "orders/poller"); err != nil {
 		t.Fatal(err)
 	}
-	awaitPoll("after a lost lease")
+	out.want(stopped)
+	out.want(polling)
 	replica.Signal(syscall.SIGTERM)
+	out.want(stopped)
 	replica.WantExit(0)
+}
+
+// The settings for three replicas need three hosts, so this test only builds the program with them.
+func TestReadme_ProgramBuildsForThreeReplicas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: builds a program")
+	}
+	t.Parallel()
+	page, source := readReadme(t)
+	source = openCall.ReplaceAllLiteralString(source, goBlock.FindAllStringSubmatch(page, -1)[1][1])
+	if !strings.Contains(source, "raftlease.Founders(") || strings.Contains(source, "raftlease.Alone(") {
+		t.Fatalf("the second Go block does not replace the program's call of Open:\n%s", source)
+	}
+	newServiceFrom(t, source).runGo("build", "-o", os.DevNull, ".")
 }

@@ -2,7 +2,9 @@ package guide
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -45,6 +47,7 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 			}
 			t.Run("three calls", func(t *testing.T) { testThreeCalls(t, store) })
 			t.Run("fencing", func(t *testing.T) { testFencing(t, store) })
+			t.Run("fenced transaction", func(t *testing.T) { testFencedTransaction(t, store) })
 			t.Run("permits", func(t *testing.T) { testPermits(t, store) })
 			records, err := store.List(t.Context(), "")
 			if slices.ContainsFunc(records, lease.Record.Held) || err != nil {
@@ -62,9 +65,15 @@ func testTwoKeys(t *testing.T, store raftlease.LeaseStore) {
 			locked = []string{a.Name, b.Name}
 			return errors.Join(a.Check(), b.Check())
 		}))
-		if !slices.Equal(locked, []string{"ann", "shop"}) {
+		if !slices.Equal(locked, []string{"bank/account/ann", "bank/account/shop"}) {
 			t.Errorf("transfer %v locked %v, want ann and then shop", accounts, locked)
 		}
+		check(t, lockAccountsAtOnce(t.Context(), store, accounts[0], accounts[1], func(_ context.Context, a, b lease.Grant) error {
+			if a.Name != "bank/account/"+accounts[0] || b.Name != "bank/account/"+accounts[1] {
+				t.Errorf("transfer %v got the grants of %s and %s", accounts, a.Name, b.Name)
+			}
+			return errors.Join(a.Check(), b.Check())
+		}))
 	}
 }
 
@@ -73,7 +82,7 @@ func testFencing(t *testing.T, store raftlease.LeaseStore) {
 	check(t, err)
 	var written []uint64
 	write := func(ctx context.Context, token uint64) error {
-		return writeFenced(ctx, gate, lease.Grant{Name: "poller", Token: token}, func(context.Context) error {
+		return writeFenced(ctx, gate, lease.Grant{Name: "orders/poller", Token: token}, func(context.Context) error {
 			written = append(written, token)
 			return nil
 		})
@@ -83,6 +92,37 @@ func testFencing(t *testing.T, store raftlease.LeaseStore) {
 	if err := write(t.Context(), written[0]); !errors.Is(err, fence.ErrStale) || len(written) != 2 {
 		t.Errorf("the first holder's late write: got error %v and writes %v, want ErrStale", err, written)
 	}
+}
+
+// A former holder's transaction changes nothing.
+func testFencedTransaction(t *testing.T, store raftlease.LeaseStore) {
+	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "orders.db"))
+	check(t, err)
+	defer db.Close()
+	execute := func(statements string) {
+		_, err := db.ExecContext(t.Context(), statements)
+		check(t, err)
+	}
+	wantPaid := func(want bool) {
+		t.Helper()
+		var paid bool
+		check(t, db.QueryRowContext(t.Context(), "SELECT paid FROM orders").Scan(&paid))
+		if paid != want {
+			t.Errorf("paid is %t, want %t", paid, want)
+		}
+	}
+	execute(marks.Create() + "; CREATE TABLE orders (id TEXT, paid BOOLEAN); INSERT INTO orders VALUES ('1', false)")
+	var grants []lease.Grant
+	for range 2 {
+		check(t, lockOrder(t.Context(), store, "1", func(ctx context.Context, id string, g lease.Grant) error {
+			grants = append(grants, g)
+			return markPaid(ctx, db, id, g)
+		}))
+	}
+	wantPaid(true)
+	execute("UPDATE orders SET paid = false")
+	wantError(t, markPaid(t.Context(), db, "1", grants[0]), fence.ErrStale)
+	wantPaid(false)
 }
 
 func testThreeCalls(t *testing.T, store raftlease.LeaseStore) {
@@ -105,13 +145,13 @@ func testPermits(t *testing.T, store raftlease.LeaseStore) {
 	load = func(ctx context.Context, permit string) error {
 		held = append(held, permit)
 		if len(held) == 3 { // a caller without Slots is not excluded
-			return lease.Run(ctx, store, lease.Job{Name: "import", NoWait: true}, func(context.Context, lease.Grant) error { return nil })
+			return lease.Run(ctx, store, lease.Job{Name: "orders/import", NoWait: true}, func(context.Context, lease.Grant) error { return nil })
 		}
 		return loadWithPermit(ctx, store, load)
 	}
 	check(t, loadWithPermit(t.Context(), store, load))
 	slices.Sort(held)
-	if want := []string{"import/slot/1", "import/slot/2", "import/slot/3"}; !slices.Equal(held, want) {
+	if want := []string{"orders/import/slot/1", "orders/import/slot/2", "orders/import/slot/3"}; !slices.Equal(held, want) {
 		t.Errorf("held %q together, want %q", held, want)
 	}
 }

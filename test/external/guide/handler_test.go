@@ -12,6 +12,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // post sends the guide's handler a request without a deadline, and returns the status of the response.
@@ -22,16 +23,16 @@ func post(store raftlease.LeaseStore, id string, pay payFunc) int {
 	return w.Code
 }
 
-func payAtOnce(context.Context, string, uint64) error { return nil }
+func payAtOnce(context.Context, string, lease.Grant) error { return nil }
 
 // testLockPerKey checks that Lock and Run exclude each other on one key, and not on another.
 func testLockPerKey(t *testing.T, store lease.CommonStore) {
-	status := post(store, "1", func(ctx context.Context, id string, token uint64) error {
+	status := post(store, "1", func(ctx context.Context, id string, g lease.Grant) error {
 		err := payOrder(t.Context(), store, id, payAtOnce)
-		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Token != token {
-			t.Errorf("the same order: got %v, want a HeldError with token %d", err, token)
+		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Token != g.Token {
+			t.Errorf("the same order: got %v, want a HeldError with token %d", err, g.Token)
 		}
-		return payOrder(t.Context(), store, "2", payAtOnce)
+		return lockOrder(t.Context(), store, "2", payAtOnce)
 	})
 	if status != http.StatusOK {
 		t.Errorf("got status %d, want 200", status)
@@ -46,10 +47,11 @@ func TestHandler_ReportsABusyOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
-		check(t, payOrder(t.Context(), store, "1", func(ctx context.Context, id string, _ uint64) error {
+		check(t, payOrder(t.Context(), store, "1", func(ctx context.Context, id string, _ lease.Grant) error {
 			if status := post(store, id, payAtOnce); status != http.StatusConflict {
 				t.Errorf("got status %d, want 409", status)
 			}
+			wantError(t, lockOrder(ctx, store, id, payAtOnce), lease.ErrHeld)
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			if err := payOrder(short, store, id, payAtOnce); errors.Is(err, lease.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
@@ -60,12 +62,25 @@ func TestHandler_ReportsABusyOrder(t *testing.T) {
 	})
 }
 
+// A wrong secret matches ErrInvalid, as a bad name does, but it is not the fault of the request.
+func TestHandler_DoesNotBlameTheRequestForAWrongSecret(t *testing.T) {
+	startCluster(t)
+	t.Setenv("RAFTLEASE_SECRET", secure.New())
+	store, err := openClient()
+	check(t, err)
+	defer store.Close()
+	wantError(t, lockOrder(t.Context(), store, "1", payAtOnce), lease.ErrInvalid)
+	if status := post(store, "1", payAtOnce); status != http.StatusServiceUnavailable {
+		t.Errorf("got status %d, want 503", status)
+	}
+}
+
 func TestHandler_StopsTheWorkAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		defer store.Close()
 		began := time.Now()
-		status := post(store, "1", func(ctx context.Context, _ string, _ uint64) error {
+		status := post(store, "1", func(ctx context.Context, _ string, _ lease.Grant) error {
 			<-ctx.Done()
 			return ctx.Err()
 		})

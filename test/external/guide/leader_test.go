@@ -61,9 +61,9 @@ func testFindLeader(t *testing.T, store lease.CommonStore) {
 		}
 		wantNoLeader("after a term")
 	}
-	check(t, lease.Run(t.Context(), store, lease.Job{Name: "leader", Owner: "web-1"}, func(ctx context.Context, _ lease.Grant) error {
+	check(t, lease.Run(t.Context(), store, lease.Job{Name: "orders/leader", Owner: "web-1"}, func(ctx context.Context, _ lease.Grant) error {
 		wantNoLeader("before the successor has stored its address")
-		r, err := store.Get(ctx, "leader")
+		r, err := store.Get(ctx, "orders/leader")
 		if !regexp.MustCompile(`^web-1/[A-Z2-7]{8}$`).MatchString(r.Owner) {
 			t.Errorf("the owner %q does not have the documented form", r.Owner)
 		}

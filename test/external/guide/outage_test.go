@@ -19,12 +19,14 @@ func TestSnippets_ReturnWithoutAMajority(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		for name, call := range map[string]func() error{
-			"Lock": func() error {
+			"handler": func() error {
 				if status := post(store, "1", payAtOnce); status == http.StatusServiceUnavailable {
 					return fmt.Errorf("status %d", status)
 				}
 				return nil
 			},
+			"Lock":        func() error { return lockOrder(ctx, store, "1", payAtOnce) },
+			"RunAll":      func() error { return lockAccountsAtOnce(ctx, store, "ann", "shop", nil) },
 			"Run":         func() error { return payOrder(ctx, store, "1", payAtOnce) },
 			"three calls": func() error { return importBatches(ctx, store, "a", 0, nil) },
 			"permits":     func() error { return loadWithPermit(ctx, store, func(context.Context, string) error { return nil }) },
