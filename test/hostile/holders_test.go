@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/holder"
 	"github.com/raftlease/raftlease/test/process"
 )
 
@@ -35,9 +37,19 @@ type holderSpec struct {
 
 // holderReport lists the events in the holder process since its previous report.
 type holderReport struct {
-	Began int
-	Took  []time.Duration // the latency of each renewal
-	Lost  []string        // the errors of jobs that ended early
+	Began  int
+	Took   []time.Duration // the latency of each renewal
+	Late   []string        // the errors of holders whose renewals did not succeed in time
+	Faults []string        // the errors of holders that lost their leases for any other reason
+}
+
+// addError records the error with which a holder has ended, if any.
+func (r *holderReport) addError(err error) {
+	if errors.Is(err, holder.ErrLate) {
+		r.Late = append(r.Late, err.Error())
+	} else if err != nil {
+		r.Faults = append(r.Faults, err.Error())
+	}
 }
 
 // timedClient measures the latency of a client's renewals.
@@ -81,31 +93,29 @@ func runHolders(c holderSpec) error {
 	for i := range c.N {
 		jobs.Go(func() {
 			job := lease.Job{Name: fmt.Sprint("held/", i), Owner: fmt.Sprint("holder ", i), TTL: c.TTL}
-			err := lease.Run(ctx, timedClient{clients[i%len(clients)], report}, job, func(ctx context.Context, _ lease.Grant) error {
+			err := holder.Hold(ctx, timedClient{clients[i%len(clients)], report}, job, func() {
 				report(func(n *holderReport) { n.Began++ })
-				<-ctx.Done()
-				return context.Cause(ctx)
 			})
-			if ctx.Err() == nil {
-				report(func(n *holderReport) { n.Lost = append(n.Lost, err.Error()) })
-			}
+			report(func(n *holderReport) { n.addError(err) })
 		})
 	}
 	if c.Probe > 0 {
 		for _, addr := range c.Addrs {
 			jobs.Go(func() {
 				if err := c.runLatencyProbe(ctx, addr, report); ctx.Err() == nil {
-					report(func(n *holderReport) { n.Lost = append(n.Lost, err.Error()) })
+					report(func(n *holderReport) { n.addError(err) })
 				}
 			})
 		}
 	}
 	out, tick := json.NewEncoder(os.Stdout), time.NewTicker(50*time.Millisecond)
 	defer tick.Stop()
-	for ctx.Err() == nil {
+	for ended := false; !ended; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
+			jobs.Wait() // each job reports its last renewal
+			ended = true
 		}
 		mu.Lock()
 		last := pending
@@ -115,7 +125,6 @@ func runHolders(c holderSpec) error {
 			return err
 		}
 	}
-	jobs.Wait()
 	return nil
 }
 
@@ -137,6 +146,8 @@ func (c holderSpec) runLatencyProbe(ctx context.Context, addr string, report fun
 	if err != nil {
 		return err
 	}
+	var latest atomic.Pointer[lease.Grant]
+	latest.Store(&g)
 	renewals, ctx := errgroup.WithContext(ctx)
 	for i, tick := 0, time.Tick(c.Probe); ctx.Err() == nil; i++ {
 		cl := clients[0]
@@ -144,8 +155,15 @@ func (c holderSpec) runLatencyProbe(ctx context.Context, addr string, report fun
 			cl = clients[1+i/2%10]
 		}
 		renewals.Go(func() error {
-			_, err := cl.Renew(ctx, g, c.TTL)
-			return err
+			next, err := cl.Renew(ctx, g, c.TTL)
+			switch {
+			case err == nil:
+				latest.Store(&next)
+				return nil
+			case errors.Is(err, lease.ErrLost):
+				return holder.ExplainLoss(*latest.Load(), err)
+			}
+			return fmt.Errorf("%w: %w", holder.ErrLate, err) // the lease is not lost, but the client has given up
 		})
 		<-tick
 	}
@@ -154,6 +172,8 @@ func (c holderSpec) runLatencyProbe(ctx context.Context, addr string, report fun
 
 // holderStats accumulates the reports of the process that runs the holders' jobs.
 type holderStats struct {
+	t testing.TB
+
 	mu           sync.Mutex
 	startedJobs  int
 	losses       []error
@@ -162,11 +182,11 @@ type holderStats struct {
 }
 
 // startHolders starts a process that runs the jobs of spec until the test ends, and waits until all hold their leases.
-// The jobs are distributed over all members.
+// The jobs are distributed over all members. The test fails if one loses its lease for any reason but a late renewal.
 func (c *cluster) startHolders(spec holderSpec) {
 	c.t.Helper()
 	spec.Addrs = c.processes.AddrList()
-	h := &holderStats{}
+	h := &holderStats{t: c.t}
 	p := process.Options{OnLine: process.DecodeJSON(h.addReport)}.Start(c.t, process.Self(c.t, holderSpecEnv, spec))
 	c.t.Cleanup(func() {
 		p.Stdin.Close()
@@ -186,7 +206,10 @@ func (h *holderStats) addReport(r holderReport) {
 	h.startedJobs += r.Began
 	h.renewalCount += len(r.Took)
 	h.latencies = append(h.latencies, r.Took...)
-	for _, why := range r.Lost {
+	if len(r.Faults) > 0 {
+		h.t.Errorf("%d holders lost their leases although no renewal was late, the first: %s", len(r.Faults), r.Faults[0])
+	}
+	for _, why := range slices.Concat(r.Faults, r.Late) {
 		h.losses = append(h.losses, errors.New(why))
 	}
 }

@@ -179,7 +179,7 @@ func (c *cluster) checkWithstands(a attack, target *cluster) {
 	p99, worst, n, lost := c.holders.takeStats()
 	t.Logf("%d rounds in %v; peak memory %d MiB; %d renewals, p99 %v, longest %v",
 		rounds, time.Since(began).Round(time.Millisecond), peak(), n, p99.Round(time.Millisecond), worst.Round(time.Millisecond))
-	if len(lost) > 0 {
+	if len(lost) > 0 { // holderStats has already failed the test, unless the renewals were late
 		timing.Errorf(t, "%d holders lost their leases, the first: %v", len(lost), lost[0])
 	}
 	for id, n := range c.nodes {
