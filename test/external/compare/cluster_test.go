@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
@@ -27,19 +28,19 @@ type raftCluster struct {
 }
 
 // openRaft returns a testbed on a cluster of three processes.
-func openRaft(t testing.TB) *testbed {
+func openRaft(t testing.TB, ttl time.Duration) *testbed {
 	t.Helper()
 	s, addrs := startCluster(t, "")
-	s.startWorkers(childSpec{Addrs: addrs}, childSpec{Addrs: addrs})
+	s.startWorkers(ttl, childSpec{Addrs: addrs}, childSpec{Addrs: addrs})
 	return s
 }
 
 // openRaftWithRegistry is like openRaft, with the cluster record in a PostgreSQL server.
-func openRaftWithRegistry(t testing.TB) *testbed {
+func openRaftWithRegistry(t testing.TB, ttl time.Duration) *testbed {
 	t.Helper()
 	server := startPostgres(t)
 	s, addrs := startCluster(t, server.DSN)
-	s.startWorkers(childSpec{Addrs: addrs}, childSpec{Addrs: addrs})
+	s.startWorkers(ttl, childSpec{Addrs: addrs}, childSpec{Addrs: addrs})
 	return s
 }
 

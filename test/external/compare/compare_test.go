@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/test/timing"
 )
@@ -53,12 +54,7 @@ func measureScenarios(t *testing.T, selectScripts func(scenario) []storeScript) 
 			for k, script := range scripts {
 				t.Run(sc.name+"/"+script.store, func(t *testing.T) {
 					t.Parallel()
-					o := script.runOn(script.open(t))
-					script.check(t, o)
-					rows[i][k] = append([]string{sc.name, script.store}, o.row()...)
-					if script.wantOverlap && o.overlap == 0 {
-						rows[i][k][2] = "unknown: the fault outlasted the TTL"
-					}
+					rows[i][k] = append([]string{sc.name, script.store}, script.measure(t)...)
 				})
 			}
 		}
@@ -69,8 +65,35 @@ func measureScenarios(t *testing.T, selectScripts func(scenario) []storeScript) 
 // storeScript is a script with the store on which it runs.
 type storeScript struct {
 	store string
-	open  func(testing.TB) *testbed
+	open  func(t testing.TB, ttl time.Duration) *testbed
 	script
+}
+
+// longerTTLs are for the repeats of a script. The longest lets a testbed settle within waitLimit.
+var longerTTLs = []time.Duration{10 * time.Second, 30 * time.Second}
+
+// measure runs and checks the script, and returns its cells in the table.
+//
+// Two holders show only if the second starts before the first renews or expires. A busy machine can miss that window, so
+// measure then widens it with a longer TTL. The test fails if none shows the overlap.
+func (x storeScript) measure(t testing.TB) (cells []string) {
+	t.Helper()
+	for _, used := range append([]time.Duration{ttl}, longerTTLs...) {
+		s := x.open(t, used)
+		o := x.runOn(s)
+		x.check(t, o, used)
+		if cells = o.row(); used != ttl {
+			cells[0] += fmt.Sprintf(" with a TTL of %g s", used.Seconds())
+		}
+		if !x.wantOverlap || o.overlap > 0 {
+			return cells
+		}
+		timing.Errorf(t, "no overlap with a TTL of %v, want two holders", used)
+		s.a.Kill()
+		s.b.Kill()
+	}
+	t.Errorf("no overlap with a TTL of %v or of %v, want two holders", ttl, longerTTLs)
+	return cells
 }
 
 // scripts returns the scenario's script for each store.
@@ -100,14 +123,11 @@ func (x script) runOn(s *testbed) outcome {
 	return s.outcome()
 }
 
-// check compares the outcome of a script with its expectations.
-func (x script) check(t testing.TB, o outcome) {
+// check compares the outcome of a script with its expectations. It leaves a missing overlap to measure.
+func (x script) check(t testing.TB, o outcome, ttl time.Duration) {
 	t.Helper()
 	if o.overlap > 0 && !x.wantOverlap {
 		t.Errorf("two holders for %v, want no overlap", o.overlap)
-	}
-	if o.overlap == 0 && x.wantOverlap { // on a busy machine, the first grant can expire before the store is back
-		timing.Errorf(t, "no overlap, want two holders")
 	}
 	if o.overlap > ttl {
 		t.Errorf("two holders for %v, want at most the ttl, %v", o.overlap, ttl)

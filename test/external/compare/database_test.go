@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/servers"
@@ -37,11 +38,11 @@ func startPostgres(t testing.TB) *servers.Server {
 }
 
 // openPostgres returns a testbed with its own PostgreSQL server.
-func openPostgres(t testing.TB) *testbed {
+func openPostgres(t testing.TB, ttl time.Duration) *testbed {
 	t.Helper()
 	server := startPostgres(t)
 	s := newPostgresTestbed(t, server)
-	s.startWorkers(childSpec{DSN: s.routeWorker("a", server)}, childSpec{DSN: s.routeWorker("b", server)})
+	s.startWorkers(ttl, childSpec{DSN: s.routeWorker("a", server)}, childSpec{DSN: s.routeWorker("b", server)})
 	return s
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"modernc.org/sqlite"
 
@@ -19,13 +20,13 @@ func sqliteDSN(file string) string {
 }
 
 // openSQLite returns a testbed whose workers share a SQLite file.
-func openSQLite(t testing.TB) *testbed {
+func openSQLite(t testing.TB, ttl time.Duration) *testbed {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "leases.db")
 	s := newTestbed(t)
 	s.useDatabase(&servers.Server{Driver: "sqlite", DSN: sqliteDSN(file)}, sqlstore.SQLite)
 	// If worker a were frozen during a probe, it would keep the whole file locked.
-	s.startWorkers(childSpec{SQLiteFile: file, NoProbes: true}, childSpec{SQLiteFile: file})
+	s.startWorkers(ttl, childSpec{SQLiteFile: file, NoProbes: true}, childSpec{SQLiteFile: file})
 	return s
 }
 

@@ -51,7 +51,7 @@ func newTestbed(t testing.TB) *testbed {
 }
 
 // startWorkers starts the workers, which do not compete for the lease yet.
-func (s *testbed) startWorkers(a, b childSpec) {
+func (s *testbed) startWorkers(ttl time.Duration, a, b childSpec) {
 	s.t.Helper()
 	a.ID, b.ID, a.TTL, b.TTL = "a", "b", ttl, ttl
 	s.a, s.b = s.startChild(a), s.startChild(b)
@@ -96,7 +96,7 @@ func (s *testbed) awaitSettled() {
 	s.t.Helper()
 	from := time.Now()
 	s.eventually("one worker holds the lease, and probes succeed", func() bool {
-		if time.Since(s.faultAt) < ttl+ttl/2 {
+		if time.Since(s.faultAt) < s.a.TTL+s.a.TTL/2 {
 			return false
 		}
 		s.mu.Lock()
