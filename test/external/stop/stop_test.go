@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/external/rig"
 	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/seed"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -88,6 +88,7 @@ func count(ctx context.Context, run *jobs.Run, drain time.Duration) error {
 // service is the test's view of one service.
 type service struct {
 	*rig.Service
+	random    seed.Generator
 	cronFirst bool // the kinds of job alternate between the replicas
 
 	mu     sync.Mutex
@@ -99,7 +100,7 @@ func (s *service) start(t *testing.T, size int) (running []*rig.Replica) {
 	counting := make(chan struct{}, size)
 	for i := range size {
 		r := replica{Job: fmt.Sprint("counter-", i), Cron: s.cronFirst == (i%2 == 0)}
-		r.Drain = randomDuration(0, 50*time.Millisecond, time.Second)
+		r.Drain = s.randomDuration(0, 50*time.Millisecond, time.Second)
 		started := sync.OnceFunc(func() { counting <- struct{}{} })
 		s.Start(i, r, process.DecodeJSON(func(got report) {
 			s.mu.Lock()
@@ -125,12 +126,12 @@ func (s *service) start(t *testing.T, size int) (running []*rig.Replica) {
 }
 
 // randomDuration returns a duration of up to one of the limits.
-func randomDuration(limits ...time.Duration) time.Duration {
-	return rand.N(limits[rand.IntN(len(limits))] + 1)
+func (s *service) randomDuration(limits ...time.Duration) time.Duration {
+	return s.random.Duration(limits[s.random.IntN(len(limits))] + 1)
 }
 
 // One to five replicas with running jobs get SIGTERM in random order, up to a second apart. The next replicas find
-// every acknowledged count.
+// every acknowledged count. The seed repeats the order, the gaps and the time that each job takes to return.
 func TestStop_KeepsTheData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a database server")
@@ -140,16 +141,16 @@ func TestStop_KeepsTheData(t *testing.T) {
 		t.Run(fmt.Sprint("service-", i), func(t *testing.T) {
 			t.Parallel()
 			store := rig.Store{DSN: db.DSN, Registry: fmt.Sprint("service-", i), Secret: secure.New()}
-			s := &service{Service: rig.NewService(t, store), cronFirst: i%2 == 0}
+			s := &service{Service: rig.NewService(t, store), random: seed.Rand(t), cronFirst: i%2 == 0}
 			for round := 0; round <= *stops && !t.Failed(); round++ {
 				size := 1 + (i+1+round)%5
 				running := s.start(t, size)
 				if round == *stops { // these replicas have checked the last stop
 					break
 				}
-				for _, j := range rand.Perm(size) {
+				for _, j := range s.random.Perm(size) {
 					running[j].Signal(syscall.SIGTERM)
-					time.Sleep(randomDuration(3*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond, time.Second))
+					time.Sleep(s.randomDuration(3*time.Millisecond, 10*time.Millisecond, 50*time.Millisecond, time.Second))
 				}
 				var logs string
 				for _, p := range running {
