@@ -132,7 +132,7 @@ raftlease_job_losses_total{name="orders",reason="taken"} 0
 func TestService(t *testing.T) {
 	node, registry, mux := openNode(t), upstream.NewRegistry(), http.NewServeMux()
 	store := node
-	registry.MustRegister(prometheus.NewJobStatus(store, "")) // github.com/raftlease/raftlease/integration/prometheus
+	registry.MustRegister(prometheus.NewJobStatus(store, ""))
 	registry.MustRegister(prometheus.New(node))
 	jobs := prometheus.NewJobs()
 	registry.MustRegister(jobs)
