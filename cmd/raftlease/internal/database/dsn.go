@@ -95,11 +95,26 @@ func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn stri
 		return sqlstore.Postgres, postgresDriver, text, err
 	case err != nil:
 		return d, "", "", errNotURL
+	case dropsTLSParameter(u):
+		return d, "", "", errors.New("a TLS parameter cannot be read; separate parameters with &, and in a value encode ; as %3B and % as %25")
 	case scheme == "sqlserver":
 		return sqlstore.SQLServer, "sqlserver", text, nil
 	}
 	dsn, err = mysqlDSN(u)
 	return sqlstore.MySQL, "mysql", dsn, err
+}
+
+var tlsParameter = regexp.MustCompile(`(?i)(^|;)[\w-]*(ssl|tls|encrypt|certificate)[\w-]*=`)
+
+// dropsTLSParameter reports whether u.Query would silently omit a TLS parameter, as it omits every parameter that contains
+// a semicolon or an invalid escape. The connection would then have less protection than the URL asks for.
+func dropsTLSParameter(u *url.URL) bool {
+	for parameter := range strings.SplitSeq(u.RawQuery, "&") {
+		if _, err := url.ParseQuery(parameter); err != nil && tlsParameter.MatchString(parameter) {
+			return true
+		}
+	}
+	return false
 }
 
 // misplacedPassword matches a URL whose password a driver would mistake for a host, a database or a parameter name, and
