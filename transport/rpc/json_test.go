@@ -64,6 +64,7 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 	type schema struct {
 		Ref        string `json:"$ref"`
 		Type       string
+		Format     string
 		Enum       []string
 		Items      *schema
 		AllOf      []*schema
@@ -95,6 +96,9 @@ func TestMarshalJSON_IsAsDocumented(t *testing.T) {
 			kind = "boolean"
 		case float64:
 			kind = "integer"
+			if s.Format != "int64" && !strings.HasSuffix(where, ".nanos") { // generators would choose 32 bits
+				t.Errorf("%s has the format %q, want int64", where, s.Format)
+			}
 		case string:
 			kind = "string"
 			if s.Enum != nil && !slices.Contains(s.Enum, v) {
