@@ -80,23 +80,22 @@ func (j *job) getLease(ctx context.Context, name string) (l lease.Record, err er
 	return l, err
 }
 
-// retry calls f until it succeeds or ctx ends, and logs the first error. An error that no retry can
-// fix stops the runner.
+// retry calls f until it succeeds or ctx ends, and logs each new cause of its errors. An error that
+// no retry can fix stops the runner.
 func (j *job) retry(ctx context.Context, f func() error) error {
 	return j.retryEvery(ctx, j.config.pollInterval(), f)
 }
 
 // retryEvery is retry with a limit on the pause between two calls.
 func (j *job) retryEvery(ctx context.Context, maxPause time.Duration, f func() error) error {
-	logged := false
+	var causes wait.Causes
 	for pause := firstRetryDelay; ; pause = min(2*pause, maxPause) {
 		err := j.withRoom(ctx, f)
 		if err == nil || ctx.Err() != nil || j.stopIfPermanent(err) {
 			return err
 		}
 		j.runner.runs.noteOutage()
-		if !logged {
-			logged = true
+		if causes.ShouldReport(err) {
 			j.config.Logger.Warn("cannot read or write the job's record, retrying", "job", j.name, "error", err)
 		}
 		if !wait.Sleep(ctx, pause) {

@@ -3,6 +3,9 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -252,6 +255,56 @@ func TestRun_StoreRefusesTheTTL(t *testing.T) {
 		err = lease.Run(bg, s, lease.Job{Name: "x"}, failIfCalled(t))
 		if !errors.Is(err, lease.ErrClosed) {
 			t.Errorf("%v, want ErrClosed", err)
+		}
+	})
+}
+
+// The database is down, and then comes up without its table.
+func TestRun_ReportsEachCauseOfAWait(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		began := time.Now()
+		s.onAcquire = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			if time.Since(began) < 10*time.Second {
+				return lease.Grant{}, fmt.Errorf("%w: refused", lease.ErrUnavailable)
+			}
+			return lease.Grant{}, fmt.Errorf("%w: no table", lease.ErrUnavailable)
+		}
+		var got []string
+		job := lease.Job{Name: "x", MaxWait: time.Hour, Logger: slog.New(slog.DiscardHandler), Events: func(e lease.HoldEvent) {
+			if e.Kind == lease.HoldWaiting {
+				got = append(got, e.Err.Error())
+			}
+		}}
+		if err := lease.Run(bg, s, job, runUntilCanceled); !errors.Is(err, lease.ErrUnavailable) {
+			t.Errorf("got %v, want %v", err, lease.ErrUnavailable)
+		}
+		if len(got) != 2 || !strings.Contains(got[0], "refused") || !strings.Contains(got[1], "no table") {
+			t.Errorf("waited because of %q, want each of the two causes once", got)
+		}
+	})
+}
+
+// unlistableStore fails each List, for one reason in the first minute and for another afterwards.
+type unlistableStore struct {
+	lease.Store
+	lease.Inspector
+	since time.Time
+}
+
+func (s unlistableStore) List(context.Context, string) ([]lease.Record, error) {
+	return nil, fmt.Errorf("%w: table is missing: %t", lease.ErrUnavailable, time.Since(s.since) > time.Minute)
+}
+
+func TestSpread_LogsEachCauseOfAnOutage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		ctx, cancel := context.WithTimeout(bg, 10*time.Minute)
+		defer cancel()
+		var log strings.Builder
+		job := lease.Job{Name: "x", Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		_ = lease.Spread(ctx, unlistableStore{s, s, time.Now()}, job, lease.Shards{Names: []string{"a"}},
+			func(ctx context.Context, _ string, g lease.Grant) error { return runUntilCanceled(ctx, g) })
+		if got := log.String(); strings.Count(got, "missing: false") != 1 || strings.Count(got, "missing: true") != 1 {
+			t.Errorf("want each of the two causes once, the log is:\n%s", got)
 		}
 	})
 }

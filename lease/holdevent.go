@@ -19,7 +19,8 @@ type HoldEventKind string
 // HoldSkipped can occur at any time.
 const (
 	// HoldWaiting reports that the lease cannot be acquired yet. Err is the reason. The event is
-	// repeated only when the kind of error changes.
+	// repeated when the kind of error changes. It is also repeated when the store fails for a new
+	// reason, after a pause that doubles from 30 s to about an hour.
 	HoldWaiting HoldEventKind = "waiting"
 	// HoldAcquired reports that the lease was acquired and the function is about to start. Err is
 	// normally nil. It is set if the token is lower than this job's previous one, which means that

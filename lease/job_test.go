@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ func TestJob_ValidateReportsEveryInvalidField(t *testing.T) {
 		{lease.Job{Owner: " "}, []string{"name", "owner"}},
 		{lease.Job{Name: "x", TTL: -1, MaxWait: -1, Poll: -1, AtLeast: -1, ReleaseTimeout: -1, Pause: -1}, []string{"TTL", "MaxWait", "Poll", "AtLeast", "ReleaseTimeout", "Pause"}},
 		{lease.Job{Name: "x", TTL: 9 * time.Millisecond}, []string{"TTL"}},
-		{lease.Job{Name: "x", TTL: time.Second + 1}, []string{"TTL"}},
+		{lease.Job{Name: "x", TTL: math.MaxInt64}, []string{"TTL"}},
 		{lease.Job{Name: "x", TTL: ttl, Margin: ttl/2 + 1}, []string{"Margin"}},
 		{lease.Job{Name: "x", Margin: -1}, []string{"Margin"}},
 		{lease.Job{Name: "x", Require: 3}, []string{"Require"}},
@@ -173,6 +174,26 @@ func TestRun_EventsHandlerBlocks(t *testing.T) {
 		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldJeopardy, lease.HoldLost)
 		if n := len(rec.all); n < 6 {
 			t.Errorf("%d events, some were dropped", n)
+		}
+	})
+}
+
+func TestJob_RoundsUpAComputedTTL(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		const computed, want = 10 * time.Second / 3, 3334 * time.Millisecond
+		job := lease.Job{Name: "x", TTL: computed, Margin: computed / 2}
+		err := lease.Run(bg, s, job, func(ctx context.Context, g lease.Grant) error {
+			if g.TTL != want {
+				t.Errorf("the TTL is %v, want %v", g.TTL, want)
+			}
+			time.Sleep(time.Minute) // the renewals use it too
+			return ctx.Err()
+		})
+		if err != nil {
+			t.Error(err)
+		}
+		if _, err := s.Acquire(bg, "x", "a", computed); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("Acquire: got %v, want %v", err, lease.ErrInvalid)
 		}
 	})
 }

@@ -1,5 +1,5 @@
 // Package wait lets a goroutine sleep until its context ends or another goroutine wakes it, and lets a context
-// end without waiting for its timer.
+// end without waiting for its timer. Causes selects the errors that a retry loop reports while it waits.
 package wait
 
 import (
