@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"mime"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
 )
 
@@ -72,7 +74,15 @@ func readAction(w http.ResponseWriter, r *http.Request) (a action, err error) {
 	if mediaType, _, _ := mime.ParseMediaType(contentType); mediaType != "application/json" {
 		return a, fmt.Errorf("read the action: Content-Type is %.100q, want application/json", contentType)
 	}
-	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	if err != nil {
+		return a, fmt.Errorf("read the action: %w", err)
+	}
+	text, err := input.DecodeJSON(body)
+	if err != nil {
+		return a, fmt.Errorf("read the action: %w", err)
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields() // the page of a later version may mean more than this one understands
 	if err := decoder.Decode(&a); err != nil {
 		return a, fmt.Errorf("read the action: %w", err)

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -10,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -23,9 +21,9 @@ import (
 // Unmarshal implements connect.Codec. It rewrites a request into protobuf's JSON mapping. It rejects a request that the
 // server would probably misinterpret, such as a request with a misspelled field.
 func (c jsonCodec) Unmarshal(body []byte, to any) error {
-	text := input.Decode(body)
-	if !utf8.ValidString(text) { // encoding/json would replace invalid bytes, and so change a lease name
-		return errors.New("the request is not valid UTF-8, want JSON in UTF-8")
+	text, err := input.DecodeJSON(body)
+	if err != nil {
+		return err
 	}
 	if !withinDepthLimit([]byte(text)) {
 		return fmt.Errorf("the JSON is nested too deeply, want at most %d levels", maxJSONDepth)
@@ -40,7 +38,7 @@ func (c jsonCodec) Unmarshal(body []byte, to any) error {
 		return fmt.Errorf("the JSON object is followed by %.40q, want one object with all fields", rest)
 	}
 	m := to.(proto.Message)
-	fields, err := normalizeObject(m.ProtoReflect().Descriptor(), fields)
+	fields, err = normalizeObject(m.ProtoReflect().Descriptor(), fields)
 	if err != nil {
 		return err
 	}

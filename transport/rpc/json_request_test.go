@@ -42,6 +42,7 @@ func TestJSONCodec_UnmarshalRejects(t *testing.T) {
 			``: "want a JSON object", `[]`: "want a JSON object", `name=x`: "want a JSON object", `{"name":-1}`: "name",
 			`{"ttl":9223372036854775807}`: "ttl is", `{"ttl":true}`: "such as 30000", `{"ttl":"NaN"}`: "ttl is", `{"ttl":"1,5s"}`: "decimal point",
 			`{"wiat":true}`: `did you mean "wait"`, "{\"name\":\"caf\xe9\"}": "UTF-8",
+			`{"owner":"w\ud83d"}`: "half of a surrogate pair",
 		},
 		&pb.PutRequest{}: {
 			`{"date":"eA=="}`: `"data" is missing`, `{"value":"eA=="}`: `"data" is missing`, `{"data":"row 7"}`: "want base64",

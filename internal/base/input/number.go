@@ -18,7 +18,9 @@ var (
 )
 
 var (
-	groupedDigits      = regexp.MustCompile(`^[+-]?\d{1,3}([,_ ]\d{3})+$`)
+	// groupedDigits does not match 0,500 or 1 000,500, in which the comma can only be a decimal one.
+	groupedDigits      = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}((,\d{3})+|([_ ]\d{3})+)$`)
+	underscoredDigits  = regexp.MustCompile(`^[+-]?\d+(_\d+)+$`) // Go's own syntax would read 0_10 as octal
 	decimal            = regexp.MustCompile(`^[+-]?\d+(\.\d+)?([eE]\+?\d{1,2})?$`)
 	ambiguousThousands = regexp.MustCompile(`\.000$`) // 1.000 is one in some countries and a thousand in others
 	sizeWithUnit       = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(?:b|([kmgtpe])(i?)b?)$`)
@@ -28,7 +30,7 @@ var (
 // notation that Helm and jq use for large numbers. A leading zero does not make a number octal.
 func Integer(text string) (string, error) {
 	text = Value(text)
-	if groupedDigits.MatchString(text) {
+	if groupedDigits.MatchString(text) || underscoredDigits.MatchString(text) {
 		text = strings.NewReplacer(",", "", "_", "", " ", "").Replace(text)
 	}
 	if !decimal.MatchString(text) {

@@ -1,5 +1,6 @@
 // Package input parses text as users type it and as their editors and shells save it. text.go
-// handles encodings, quotes and lists, duration.go durations, and number.go numbers and booleans.
+// handles encodings, quotes and lists, duration.go durations, number.go numbers and booleans,
+// json.go the text of JSON, and godebug.go the settings of the Go runtime.
 //
 // Flags, environment variables, files and JSON requests all use it, so that a spelling has the same
 // meaning everywhere.
@@ -20,24 +21,32 @@ const byteOrderMark = "\ufeff"
 // with "\n" line endings. It converts UTF-16, which Windows PowerShell writes, to UTF-8. All other
 // bytes stay as they are, even if they are not valid UTF-8.
 func Decode(file []byte) string {
-	switch {
-	case len(file)%2 != 0:
-	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
-		file = fromUTF16(file, binary.LittleEndian)
-	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
-		file = fromUTF16(file, binary.BigEndian)
+	if units := utf16Units(file); units != nil {
+		file = []byte(string(utf16.Decode(units)))
 	}
 	text := strings.ReplaceAll(strings.ReplaceAll(string(file), "\r\n", "\n"), "\r", "\n")
 	// Concatenated files have several byte order marks.
 	return strings.ReplaceAll(strings.TrimPrefix(text, byteOrderMark), "\n"+byteOrderMark, "\n")
 }
 
-func fromUTF16(file []byte, order binary.ByteOrder) []byte {
+// utf16Units returns the code units of a file in UTF-16 with a byte order mark, and nil for any other file.
+func utf16Units(file []byte) []uint16 {
+	var order binary.ByteOrder
+	switch {
+	case len(file)%2 != 0:
+		return nil
+	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
+		order = binary.LittleEndian
+	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
+		order = binary.BigEndian
+	default:
+		return nil
+	}
 	units := make([]uint16, len(file)/2)
 	for i := range units {
 		units[i] = order.Uint16(file[2*i:])
 	}
-	return []byte(string(utf16.Decode(units)))
+	return units
 }
 
 // IsSpace reports whether r is white space, or one of the invisible characters that copied text may contain.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // This file finds expressions that the parser accepts, but whose author probably meant other times. An expression is
@@ -29,6 +31,7 @@ var (
 	numericWeekday  = regexp.MustCompile(`(?:^|[,-])[1-7]`)
 	everyValue      = regexp.MustCompile(`(?:^|,)[*?](?:/1)?(?:,|$)`)
 	wildcardStep    = regexp.MustCompile(`^(?:\*|0)/(\d+)$`)
+	splitNumber     = regexp.MustCompile(`[\d.]+( [\d.]+)+`)
 	minutesOrMonths = regexp.MustCompile(`^@every\s+\d+\s*M($|\s*\d+\s*[wdhWDH])`)
 )
 
@@ -76,6 +79,17 @@ func checkMisreading(fields []string) error {
 	}
 	if all[dayField] == "?" && strings.Contains(all[weekdayField], "#") && numericWeekday.MatchString(all[weekdayField]) {
 		return errors.New("the name of a weekday before #, such as FRI#3, because 1 is Sunday in Quartz and Monday in cron")
+	}
+	return nil
+}
+
+// checkSplitNumber rejects an @every expression in which one number follows another, as in "1 5m". The parser ignores
+// spaces, so it would read 15m. Groups of thousands, as in "86 400s", are one number.
+func checkSplitNumber(expression string) error {
+	for _, number := range splitNumber.FindAllString(expression, -1) {
+		if _, err := input.Integer(number); err != nil {
+			return fmt.Errorf(`a unit after each number, such as "@every 1h 5m", and no space inside a number, as in %q`, number)
+		}
 	}
 	return nil
 }

@@ -57,7 +57,11 @@ func OfRange(g jobrecord.Range) lease.Schedule {
 	if err != nil {
 		return nil
 	}
-	s, err := Parse(g.Schedule, zone)
+	expression := g.Schedule
+	if interval, ok := strings.CutPrefix(expression, "@every "); ok { // a stored range keeps its times, even if Parse rejects its spaces
+		expression = "@every " + strings.ReplaceAll(interval, " ", "")
+	}
+	s, err := Parse(expression, zone)
 	if err != nil {
 		return nil
 	}
@@ -79,6 +83,9 @@ func parse(expression string, zone *time.Location, loadZone func(string) (*time.
 	fields := strings.Fields(strings.ToLower(text))
 	s := Schedule{Expression: strings.Join(fields, " "), Location: cmp.Or(zone, time.UTC)}
 	if len(fields) > 0 && fields[0] == "@every" {
+		if err := checkSplitNumber(s.Expression); err != nil {
+			return s, err
+		}
 		interval, err := input.Duration(strings.Join(fields[1:], ""))
 		if err != nil || interval < time.Second || interval%time.Millisecond != 0 {
 			return s, errors.New(`an interval of at least 1s in whole milliseconds, such as "@every 90s" or "@every 1d"`)

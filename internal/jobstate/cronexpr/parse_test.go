@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 func TestParse_Times(t *testing.T) {
@@ -26,6 +28,7 @@ func TestParse_Times(t *testing.T) {
 		{"0 0 * * SUN-MON", "2026-01-05T00:00:00Z", "01-11 00:00:00, 01-12 00:00:00"},
 		{"0 0 * * FRI-MON", "2026-01-04T00:00:00Z", "01-05 00:00:00, 01-09 00:00:00"},
 		{"0 0 1 DEC-FEB *", friday, "02-01 00:00:00, 12-01 00:00:00"},
+		{"@every 86 400 s", friday, "01-03 00:00:00, 01-04 00:00:00"},
 		{"@every 1d", friday, "01-03 00:00:00, 01-04 00:00:00"},
 		{"@every 2 days", friday, "01-03 00:00:00, 01-05 00:00:00"},
 		{"@every 1w", friday, "01-05 00:00:00, 01-12 00:00:00"},
@@ -105,5 +108,13 @@ func TestParse_NamesMissingZoneDatabase(t *testing.T) {
 	}
 	if s, err := parse("@daily", time.Local, time.LoadLocation); err != nil || s.Warning != "" {
 		t.Errorf("local time with a database: warning %q, error %v", s.Warning, err)
+	}
+}
+
+// A record may still owe runs of an expression that an earlier release accepted.
+func TestOfRange_KeepsAStoredInterval(t *testing.T) {
+	start := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
+	if next := OfRange(jobrecord.Range{Schedule: "@every 1 5m"}); next == nil || next(start).Sub(start) != 15*time.Minute {
+		t.Error("the stored range has lost its times of every 15 minutes")
 	}
 }
