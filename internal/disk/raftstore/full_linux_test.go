@@ -121,3 +121,38 @@ func TestDiscarded_LeavesSpaceForASnapshot(t *testing.T) {
 		}
 	}
 }
+
+// A kept backup can fill the disk long after it was written. The errors of the node and of its next start then name it.
+func TestDiscarded_IsNamedWhenTheDiskIsFull(t *testing.T) {
+	d := Directory(mountTmpfs(t, "16m"))
+	markMember(t, d, false)
+	o, _ := backupOptions(strings.Repeat("x", 4<<20), nil)
+	s, err := Open(d, o)
+	must(t, err)
+	backup := filepath.Join(string(d), d.Discarded()[0])
+	check := func(operation string, err error) {
+		t.Helper()
+		if !errors.Is(err, syscall.ENOSPC) || strings.Count(err.Error(), backup) != 1 {
+			t.Errorf("%s: got %v, want %v with %s", operation, err, syscall.ENOSPC, backup)
+		}
+	}
+	sink := createSink(t, s, 1)
+	_, err = sink.Write(make([]byte, 16<<20))
+	check("snapshot", err)
+	_ = sink.Cancel()
+	err = nil
+	for i := uint64(1); err == nil; i++ {
+		e := entry(i)
+		e.Data = make([]byte, 100_000)
+		err = s.Logs.StoreLog(e)
+	}
+	check("append", err)
+	_ = s.Close()
+	_, err = Open(fullDirectory{d}, o)
+	check("open", err)
+}
+
+// fullDirectory is a Directory that has no space left even to be opened.
+type fullDirectory struct{ Directory }
+
+func (fullDirectory) Open(Records) (Volume, Records, error) { return nil, nil, syscall.ENOSPC }

@@ -98,7 +98,7 @@ func (slowError) Error() string {
 // After a failed write the disk's content is unknown, so a write that was already queued must not start either.
 func TestWatchdog_FailedWriteStopsQueuedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWriteWatchdog(Options{WriteTimeout: time.Minute})
+		w := newWriteWatchdog(nil, Options{WriteTimeout: time.Minute})
 		var first sync.WaitGroup
 		defer first.Wait()
 		first.Go(func() {
