@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/internal/base/renewal"
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/leases/unanswered"
@@ -80,6 +81,9 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
+	if err := input.CheckGODEBUG("http2client"); err != nil { // no error, because the service's other work may need no lease
+		cfg.Logger.Warn("HTTP/2 is turned off, so the client cannot reach the cluster", "err", err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Client{
 		limits:         cfg.Limits,

@@ -147,3 +147,37 @@ func TestClient_NoticesAnotherClusterBesideANodeWithoutOne(t *testing.T) {
 		}
 	})
 }
+
+// A node that starts just after its client is no outage.
+func TestClient_LogsNoOutageBelowASecond(t *testing.T) {
+	for down, wantLines := range map[time.Duration]int{300 * time.Millisecond: 0, 950 * time.Millisecond: 0, 3 * time.Second: 2} {
+		withNetwork(t, func(t *testNetwork) {
+			log := logRecorder{make(chan string, 100)}
+			cluster := t.cluster("ours", "a")
+			cluster.removeMember("a")
+			c := dial(t, client.Config{Logger: log, Dial: t.network.Host("client").Dial}, addrOf("a"))
+			acquired := make(chan error, 1)
+			go func() {
+				_, err := c.Acquire(bg, "x", "owner", time.Minute)
+				acquired <- err
+			}()
+			time.Sleep(down)
+			cluster.addMember("a")
+			if err := <-acquired; err != nil || len(log.lines) != wantLines {
+				t.Errorf("down for %v: error %v and %d log lines, want %d", down, err, len(log.lines), wantLines)
+			}
+		})
+	}
+}
+
+// The client still opens, because the service's other work may need no lease.
+func TestOpen_WarnsIfGODEBUGTurnsOffHTTP2(t *testing.T) {
+	for setting, wantLines := range map[string]int{"http2client=0": 1, "http2server=0": 0, "": 0} {
+		t.Setenv("GODEBUG", setting)
+		log := logRecorder{make(chan string, 100)}
+		dial(t, client.Config{Logger: log}, "127.0.0.1:7400")
+		if len(log.lines) != wantLines || (wantLines > 0 && !strings.Contains(<-log.lines, setting)) {
+			t.Errorf("GODEBUG=%s: want %d warnings that name the setting", setting, wantLines)
+		}
+	}
+}
