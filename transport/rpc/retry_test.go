@@ -10,9 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
-
-	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 
 func TestWithGuardedGetBody(t *testing.T) {
@@ -54,12 +51,24 @@ func serveGoAway(conn net.Conn) {
 	}
 }
 
-// Without noRetryAfterCancel, the race detector fails this test. The deadlines vary, so that some pass just as the GOAWAY
-// arrives.
-func TestClients_CallEndsDuringGoAway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow")
-	}
+// stuckBody is a request body whose Read blocks until released is closed.
+type stuckBody struct {
+	released <-chan struct{}
+	onClose  func()
+}
+
+func (b stuckBody) Read([]byte) (int, error) {
+	<-b.released
+	return 0, io.EOF
+}
+
+func (b stuckBody) Close() error {
+	b.onClose()
+	return nil
+}
+
+// The GOAWAY closes the body, which ends the context while net/http still reads the body. A retry would race with that read.
+func TestClients_NoRetryOfACallThatEndsDuringGoAway(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -72,14 +81,24 @@ func TestClients_CallEndsDuringGoAway(t *testing.T) {
 			server.Go(func() { serveGoAway(conn) })
 		}
 	})
-	for call := range 2000 {
-		clients := NewClients(dialTCP)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(call%200)*10*time.Microsecond)
-		_, err := clients.Lease(listener.Addr().String()).Acquire(ctx, &pb.AcquireRequest{Name: "job", Owner: "owner"})
-		cancel()
-		clients.Close()
-		if err == nil {
-			t.Fatal("a call succeeded without a response")
+	released := make(chan struct{})
+	defer close(released)
+	clients := NewClients(dialTCP)
+	defer clients.Close()
+	for range 20 { // net/http may notice the end of the context before the GOAWAY
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+listener.Addr().String(), stuckBody{released, cancel})
+		if err != nil {
+			t.Fatal(err)
+		}
+		retried := false
+		r.GetBody = func() (io.ReadCloser, error) {
+			retried = true
+			return http.NoBody, nil
+		}
+		if _, err := clients.http.Do(r); !errors.Is(err, context.Canceled) || retried {
+			t.Fatalf("got %v, retried: %t; want %v and no retry", err, retried, context.Canceled)
 		}
 	}
 }
