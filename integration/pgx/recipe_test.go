@@ -32,7 +32,7 @@ func newService(t *testing.T) *service {
 	return &service{db: db, pool: pool}
 }
 
-const marks = fence.Table("fence_marks") // execute marks.Create() only once: it fails if the table exists
+const marks = fence.Table("fence_marks")
 
 func (s *service) closeOrders(ctx context.Context, run *jobs.Run) error {
 	tx, err := s.db.BeginTx(ctx, nil)

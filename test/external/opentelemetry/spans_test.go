@@ -22,7 +22,8 @@ import (
 
 // addSpans is the recipe in docs/guides/recipes.md.
 func addSpans(r *jobs.Runner, tracer trace.Tracer) {
-	r.Use(func(ctx context.Context, run *jobs.Run, next func(context.Context, *jobs.Run) error) error {
+	type jobFunc = func(context.Context, *jobs.Run) error
+	r.Use(func(ctx context.Context, run *jobs.Run, next jobFunc) error {
 		ctx, span := tracer.Start(ctx, run.Name, trace.WithNewRoot(), trace.WithAttributes(
 			attribute.String("job.kind", run.Kind),
 			attribute.Int("job.attempt", run.Attempt),

@@ -15,16 +15,13 @@ var (
 	wordWithDigit = regexp.MustCompile(`\S*\d\S*`)
 )
 
-// sampleJobs starts the jobs that the samples show.
+// sampleJobs starts the job that the sample of the first guide shows. The others show billingJobs.
 const sampleJobs = `cd "$TMPDIR"
 raftlease ls --timeout 1m
-raftlease run hello --owner 7400 --cron "@every 2s" -- true 2>/dev/null &
-raftlease run nightly --cron "30 2 * * *" -- true 2>/dev/null &
-raftlease run invoices --cron "0 3 * * *" -- false 2>/dev/null &
-for job in nightly invoices; do until raftlease jobs trigger $job; do sleep 0.1; done; done`
+raftlease run hello/report --owner 7400 --cron "@every 2s" -- true 2>/dev/null &`
 
 // A sample is a block of text with one command and its output from a real run. The command must still print each of those
-// lines, apart from the widths of columns and from words with a digit, such as times and IDs.
+// lines, apart from the widths of columns and from words with a digit, such as times and IDs. A line that ends in … is cut there.
 func TestDocuments_SamplesMatchTheOutput(t *testing.T) {
 	clitest.SkipIfShort(t, "runs a cluster with jobs")
 	t.Parallel()
@@ -36,6 +33,7 @@ func TestDocuments_SamplesMatchTheOutput(t *testing.T) {
 	s.runBlock("sh", "PATH=/usr/local/bin/:$PATH")
 	s.runBlock("ini", string(unit))
 	s.send(sampleJobs)
+	s.send(billingJobs)
 	found := 0
 	for _, text := range readDocuments(t) {
 		for _, m := range sampleBlock.FindAllStringSubmatch(strings.ReplaceAll(text, "/var/lib/", "restored-"), -1) {
@@ -64,7 +62,10 @@ func (s *shell) waitForSample(command, sample string) {
 		s.waitFor(before, "The command ends.")
 		output = s.output()[before:]
 		printed := maskLines(output)
-		return !slices.ContainsFunc(maskLines(sample), func(line string) bool { return line != "…" && !slices.Contains(printed, line) })
+		return !slices.ContainsFunc(maskLines(sample), func(line string) bool {
+			start, isCut := strings.CutSuffix(line, "…")
+			return !slices.ContainsFunc(printed, func(p string) bool { return p == line || (isCut && strings.HasPrefix(p, start)) })
+		})
 	})
 }
 

@@ -47,6 +47,7 @@ func newShell(t testing.TB) *shell {
 		names = append(names, fmt.Sprintf("127.0.0.1:%d", 7400+i), addr, fmt.Sprintf("host-%d:7400", i+1), addr)
 		names = append(names, fmt.Sprintf(" %d", 7400+i), strings.Replace(addr, "127.0.0.1:", " ", 1))
 	}
+	names = append(names, "127.0.0.1:7490", loopback.Addr(t)) // the jobs page
 	s.testEnvReplacer = strings.NewReplacer(append(names, ":$((port+80))", ":0", "/tmp/", dir+"/", "/etc/raftlease/", dir+"/", "/var/backups/", dir+"/", "/usr/local/bin/", dir+"/bin/")...)
 
 	// Stand-ins for the programs that the documents call.

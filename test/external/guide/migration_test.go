@@ -1,0 +1,224 @@
+package guide
+
+// This file has the code of the recipe for a migration in docs/guides/recipes.md.
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pressly/goose/v3"
+	_ "modernc.org/sqlite"
+
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+)
+
+func migrateInRun(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
+	job := lease.Job{Name: "billing/migrate"}
+	return lease.Run(ctx, store, job, func(ctx context.Context, _ lease.Grant) error {
+		_, err := provider.Up(ctx) // ctx ends if the lease is lost
+		return err
+	})
+}
+
+func registerMigration(r *jobs.Runner, provider *goose.Provider) {
+	sources := provider.ListSources()
+	version := fmt.Sprint(sources[len(sources)-1].Version) // of the newest migration
+	r.Startup("billing/migrate", version, func(ctx context.Context, _ *jobs.Run) error {
+		_, err := provider.Up(ctx)
+		return err
+	}, jobs.Options{Attempts: 3, Restartable: true})
+}
+
+func serveWhenReady(ctx context.Context, r *jobs.Runner, serve func(context.Context)) error {
+	failed := make(chan error, 1)
+	go func() { failed <- r.Run(ctx) }()
+	select {
+	case <-r.Ready():
+		go serve(ctx)
+	case err := <-failed:
+		return err
+	}
+	return <-failed
+}
+
+// migrateInStartup returns nil when the replica would begin to serve.
+func migrateInStartup(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	r := jobs.New(store, jobs.Config{Replica: fmt.Sprintf("%p", provider), Logger: slog.New(slog.DiscardHandler)})
+	registerMigration(r, provider)
+	return serveWhenReady(ctx, r, func(context.Context) { stop() })
+}
+
+var migrationRecipes = map[string]func(context.Context, jobs.Store, *goose.Provider) error{
+	"Run": migrateInRun, "Startup": migrateInStartup,
+}
+
+// migratedDatabase is a SQLite database that records the migrations which have run to their end.
+type migratedDatabase struct {
+	t        *testing.T
+	db       *sql.DB
+	store    *memstore.Store
+	mu       sync.Mutex
+	running  bool
+	finished []int64
+}
+
+func withMigratedDatabase(t *testing.T, f func(*testing.T, *migratedDatabase)) {
+	synctest.Test(t, func(t *testing.T) {
+		db, err := sql.Open("sqlite", t.TempDir()+"/billing.db")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		d := &migratedDatabase{t: t, db: db, store: memstore.New()}
+		defer d.store.Close()
+		f(t, d)
+	})
+}
+
+// newProvider returns a replica's goose with n migrations of a minute each. before is called as each one starts.
+func (d *migratedDatabase) newProvider(n int64, before func(version int64) error) *goose.Provider {
+	var migrations []*goose.Migration
+	for version := int64(1); version <= n; version++ {
+		up := func(ctx context.Context, _ *sql.DB) error { // without a transaction, whose lock would hide an overlap
+			if err := before(version); err != nil {
+				return err
+			}
+			return d.apply(ctx, version)
+		}
+		migrations = append(migrations, goose.NewGoMigration(version, &goose.GoFunc{RunDB: up}, nil))
+	}
+	provider, err := goose.NewProvider(goose.DialectSQLite3, d.db, nil, goose.WithGoMigrations(migrations...))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return provider
+}
+
+func (d *migratedDatabase) apply(ctx context.Context, version int64) error {
+	d.mu.Lock()
+	if d.running {
+		d.t.Errorf("migration %d starts beside another", version)
+	}
+	d.running = true
+	d.mu.Unlock()
+	select {
+	case <-time.After(time.Minute):
+	case <-ctx.Done():
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.running = false
+	if ctx.Err() == nil {
+		d.finished = append(d.finished, version)
+	}
+	return ctx.Err()
+}
+
+func (d *migratedDatabase) wantFinished(want ...int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Equal(d.finished, want) {
+		d.t.Errorf("the migrations %v have finished, want %v", d.finished, want)
+	}
+}
+
+func proceed(int64) error { return nil }
+
+func TestMigration_RunsOnceBeforeAnyReplicaServes(t *testing.T) {
+	for name, migrate := range migrationRecipes {
+		t.Run(name, func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				for _, want := range [][]int64{{1, 2, 3}, {1, 2, 3}, {1, 2, 3, 4, 5}} { // a first start, a restart and a new release
+					var replicas sync.WaitGroup
+					for range 3 {
+						provider := d.newProvider(int64(len(want)), proceed)
+						replicas.Go(func() {
+							if err := migrate(t.Context(), d.store, provider); err != nil {
+								t.Error(err)
+							}
+							d.wantFinished(want...)
+						})
+					}
+					replicas.Wait()
+				}
+			})
+		})
+	}
+}
+
+// partitionedStore is a store that grants and renews nothing while its replica is cut off.
+type partitionedStore struct {
+	jobs.Store
+	cutOff atomic.Bool
+}
+
+func (s *partitionedStore) Renew(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+	if s.cutOff.Load() {
+		return lease.Grant{}, lease.ErrUnavailable
+	}
+	return s.Store.Renew(ctx, g, ttl)
+}
+
+func (s *partitionedStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+	if s.cutOff.Load() {
+		return lease.Grant{}, lease.ErrUnavailable
+	}
+	return s.Store.Acquire(ctx, name, owner, ttl)
+}
+
+func TestMigration_StopsWhenItsLeaseIsLost(t *testing.T) {
+	for name, migrate := range migrationRecipes {
+		t.Run(name, func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				store := &partitionedStore{Store: d.store}
+				first := d.newProvider(5, func(version int64) error {
+					if version == 3 {
+						store.cutOff.Store(true)
+						time.AfterFunc(10*time.Minute, func() { store.cutOff.Store(false) })
+					}
+					return nil
+				})
+				var replica sync.WaitGroup
+				replica.Go(func() {
+					// A runner waits until another replica has finished the task.
+					if err := migrate(t.Context(), store, first); errors.Is(err, lease.ErrLost) != (name == "Run") {
+						t.Errorf("the replica that was cut off got the error %v", err)
+					}
+				})
+				time.Sleep(time.Minute)
+				if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
+					t.Error(err)
+				}
+				replica.Wait()
+				d.wantFinished(1, 2, 3, 4, 5)
+			})
+		})
+	}
+}
+
+func TestMigration_ThatFailsKeepsTheReplicaFromServing(t *testing.T) {
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		errSyntax, attempts := errors.New("syntax error"), 0
+		err := migrateInStartup(t.Context(), d.store, d.newProvider(1, func(int64) error {
+			attempts++
+			return errSyntax
+		}))
+		if err == nil || !strings.Contains(err.Error(), errSyntax.Error()) || attempts != 3 {
+			t.Errorf("got the error %v after %d attempts, want an error after 3", err, attempts)
+		}
+	})
+}
