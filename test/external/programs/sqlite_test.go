@@ -20,7 +20,7 @@ func documentedDSN(t *testing.T) string {
 	const guide = "../../../docs/guides/choosing-a-store.md"
 	text, err := os.ReadFile(guide)
 	must(t, err)
-	match := regexp.MustCompile(`Connect\(ctx, "sqlite", dir\+"(.+)"\)`).FindSubmatch(text)
+	match := regexp.MustCompile(`dsn := dir \+ "(.+)"\n.*Connect\(ctx, "sqlite", dsn\)`).FindSubmatch(text)
 	if match == nil {
 		t.Fatalf("%s does not connect to SQLite", guide)
 	}
