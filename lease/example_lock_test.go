@@ -16,7 +16,7 @@ func ExampleLock() {
 	defer store.Close()
 	ctx := context.Background()
 
-	h, err := lease.Lock(ctx, store, lease.Job{Name: "order/42", MaxWait: 2 * time.Second})
+	h, err := lease.Lock(ctx, store, lease.Job{Name: "orders/pay/42", MaxWait: 2 * time.Second})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -28,7 +28,7 @@ func ExampleLock() {
 		fmt.Println("charging the order with token", h.Grant().Token)
 	}
 
-	_, err = lease.Lock(ctx, store, lease.Job{Name: "order/42", NoWait: true})
+	_, err = lease.Lock(ctx, store, lease.Job{Name: "orders/pay/42", NoWait: true})
 	fmt.Println("a second request is refused:", errors.Is(err, lease.ErrHeld))
 
 	err = h.Unlock()

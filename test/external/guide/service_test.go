@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	_ "modernc.org/sqlite"
+
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
