@@ -163,3 +163,55 @@ func FuzzMessage(f *testing.F) {
 		}
 	})
 }
+
+// An idle member decodes heartbeats all day, so their cost must not grow with the number of entries that an append may have.
+func TestDecoder_HeartbeatIsCheap(t *testing.T) {
+	const runs = 2000
+	var heartbeat bytes.Buffer
+	if err := codec.NewEncoder(&heartbeat, msgpackHandle).Encode(&raft.AppendEntriesRequest{Term: 1}); err != nil {
+		t.Fatal(err)
+	}
+	messages := newDecoder(bufio.NewReader(bytes.NewReader(bytes.Repeat(heartbeat.Bytes(), runs))))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range runs {
+		if _, err := messages.readMessage(appendEntries); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / runs; each > 4<<10 {
+		t.Errorf("a heartbeat allocates %d bytes", each)
+	}
+}
+
+// The decoder reuses its buffer. Each message must have only its own entries, and one with too many is rejected.
+func TestDecoder_KeepsAppendsApart(t *testing.T) {
+	var stream bytes.Buffer
+	counts := []int{maxEntries, 0, 3, 0, 1, maxEntries + 1}
+	for term, count := range counts {
+		req := &raft.AppendEntriesRequest{}
+		for range count {
+			req.Entries = append(req.Entries, &raft.Log{Term: uint64(term)})
+		}
+		if err := codec.NewEncoder(&stream, msgpackHandle).Encode(req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	messages := newDecoder(bufio.NewReader(&stream))
+	var decoded []*raft.AppendEntriesRequest
+	for _, count := range counts {
+		message, err := messages.readMessage(appendEntries)
+		if (err != nil) != (count > maxEntries) {
+			t.Fatalf("%d entries: %v", count, err)
+		}
+		if err == nil {
+			decoded = append(decoded, message.(*raft.AppendEntriesRequest))
+		}
+	}
+	for term, req := range decoded {
+		if len(req.Entries) != counts[term] || (len(req.Entries) > 0 && req.Entries[0].Term != uint64(term)) {
+			t.Errorf("message %d has %d entries, or those of another message", term, len(req.Entries))
+		}
+	}
+}

@@ -142,6 +142,9 @@ var mutants = []mutant{
 		patch("internal/base/clock/timer.go", "return left - left/8", "return left"),
 	}},
 	{rule: 34, test: "TestTransport_EndedTermDelaysNoEntry", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
-		patch("internal/consensus/raftshim/parallel_append.go", "latest == nil || latest.term < term", "true"),
+		patch("internal/consensus/raftshim/follower.go", "latest == nil || latest.term < term", "true"),
+	}},
+	{rule: 35, test: "TestTransport_SendsNoEntryOfALaterLeader", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
+		patch("internal/consensus/raftshim/append.go", "at that index.\n\t\tif !t.leadsIn(req.Term) {", "at that index.\n\t\tif false {"),
 	}},
 }

@@ -6,6 +6,7 @@
 //
 //   - An append is an AppendEntries request. A heartbeat is an append without entries, previous entry or commit index.
 //   - An early append carries new entries to a voter while the leader is still writing them to its own disk.
+//   - An extended append has more entries than raft put into it.
 //   - An idle append has no entries and repeats a commit index that the follower already has.
 //   - A synthetic message is a request or response that this package creates for the local raft. No peer has sent it.
 //   - A local command is a request of the failure detector, such as to start an election. It runs in order with the
@@ -21,8 +22,8 @@
 //
 //   - server.go is the interface, [Server], and bootstrap.go writes a new cluster's first configuration.
 //   - Incoming messages: transport.go queues them, and deliver.go adjusts them and passes them to raft.
-//   - Outgoing messages: append.go decides when a server may receive entries, parallel_append.go sends early appends,
-//     and idle.go holds back idle ones.
+//   - Outgoing messages: append.go decides when a server may receive entries, extend.go lengthens full appends,
+//     parallel_append.go sends early ones, and idle.go holds back idle ones. follower.go keeps their state for each server.
 //   - Elections: election.go connects package failover to the local raft, and remote.go to the other servers.
 //     transfer.go transfers leadership.
 package raftshim

@@ -151,3 +151,19 @@ func TestLog_CompactsInSteps(t *testing.T) {
 		checkLogRange(t, s.Logs, c.wantFirst, c.wantLast)
 	}
 }
+
+// On a busy disk, the steps of a compaction alternate with appends, so a step must delete more than an append adds.
+func TestLog_CompactionOutpacesLongAppends(t *testing.T) {
+	const perAppend = 4096
+	s := mustOpen(t, &memoryDisk{}, Options{})
+	all := entries(1, 4*perAppend)
+	for _, e := range all {
+		e.Data = make([]byte, 1<<20/perAppend-entryOverhead)
+	}
+	for batch := range slices.Chunk(all, perAppend) {
+		must(t, s.Logs.StoreLogs(batch))
+	}
+	if got := s.log.deletionStepEnd(1, 3*perAppend); got != 2*perAppend {
+		t.Errorf("the first step deletes %d entries, want %d", got, 2*perAppend)
+	}
+}
