@@ -88,6 +88,17 @@ tests:
     exp_samples:
     - {value: 1, labels: 'ALERTS{alertname="RaftleaseDataTooLarge",alertstate="firing",severity="warning",job="o"}'}
 
+- name: a member catches up for a minute, and later lags for longer
+  interval: 15s
+  input_series:
+  - {series: 'raftlease_warning{job="o",instance="a",kind="lag"}', values: 1x4 0x15 1x20}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3m, exp_samples: []}
+  - expr: ALERTS{alertstate="firing"}
+    eval_time: 8m
+    exp_samples:
+    - {value: 1, labels: 'ALERTS{alertname="RaftleaseMemberLagging",alertstate="firing",severity="warning",job="o"}'}
+
 - name: a member keeps other settings
   interval: 15s
   input_series:

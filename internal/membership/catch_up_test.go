@@ -1,0 +1,32 @@
+package membership
+
+import (
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestCatchUpTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var target catchUpTarget
+		for _, round := range []struct {
+			what            string
+			after           time.Duration
+			serves          bool
+			committed, want uint64
+		}{
+			{"a restarted server knows no commit", 0, false, 0, math.MaxUint64},
+			{"nor does that count once it leads", busyInterval, true, 5000, 5000},
+			{"the previous round is recent", time.Second, true, 8000, 5000},
+			{"only one round counts", busyInterval, true, 9000, 8000},
+			{"the previous round is too old", 2 * time.Second, true, 20_000, 20_000},
+		} {
+			time.Sleep(round.after)
+			target.beginRound(round.serves, round.committed)
+			if target.index != round.want {
+				t.Errorf("%s: the target is %d, want %d", round.what, target.index, round.want)
+			}
+		}
+	})
+}
