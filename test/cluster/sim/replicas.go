@@ -129,6 +129,10 @@ type logWrite struct {
 	installsSnapshot        bool              // this write installs the snapshot
 	termsBefore, termsAfter map[uint64]uint64 // the terms of the log's entries, by index
 	changes                 map[uint64][]byte // the encoded entries by index; nil means a removal
+
+	// onlyAppends means that the write adds entries after the last one. The terms then begin with that entry, because
+	// reading a long log at every write would take most of a run's time.
+	onlyAppends bool
 }
 
 // entriesIn returns the encoded log entries among records, by index.
@@ -169,6 +173,9 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 	if len(snapshots) > 0 {
 		w.snapshot = entryID{snapshots[0].Index, snapshots[0].Term}
 	}
+	if last, ok := w.appendsAfter(stored); ok {
+		stored, w.onlyAppends = raftstore.Records{last: stored[last]}, true
+	}
 	for index, entry := range entriesIn(stored) {
 		w.termsBefore[index] = binary.BigEndian.Uint64(entry)
 	}
@@ -180,6 +187,15 @@ func decodeWrite(stored, changes raftstore.Records) (*logWrite, error) {
 		}
 	}
 	return w, nil
+}
+
+// appendsAfter returns the key of the last stored entry, if w only adds entries after that one. The stored log has no
+// gap, because every earlier write was checked.
+func (w *logWrite) appendsAfter(stored raftstore.Records) (key string, ok bool) {
+	keyOf := func(index uint64) string { return fmt.Sprintf("entry %020d", index) }
+	first := slices.Min(slices.Collect(maps.Keys(w.changes)))
+	key = keyOf(first - 1)
+	return key, !w.installsSnapshot && stored[key] != nil && stored[keyOf(first)] == nil
 }
 
 // checkWrite checks three invariants before a write takes effect. The log has no gap and continues from its snapshot.
@@ -201,7 +217,7 @@ func (r *replicaChecker) checkWrite(stored, changes raftstore.Records) error {
 
 func (l *ledger) checkWrite(w *logWrite) error {
 	all := slices.Sorted(maps.Keys(w.termsAfter))
-	if n := len(all); n > 0 && (all[0] > w.snapshot.index+1 || all[n-1]-all[0] >= uint64(n)) {
+	if n := len(all); n > 0 && ((all[0] > w.snapshot.index+1 && !w.onlyAppends) || all[n-1]-all[0] >= uint64(n)) {
 		return fmt.Errorf("the log of %s has a gap: snapshot at %d, entries %v", w.node, w.snapshot.index, all)
 	}
 	for _, index := range slices.Sorted(maps.Keys(w.changes)) {

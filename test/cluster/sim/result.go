@@ -30,7 +30,11 @@ type Result struct {
 
 // String returns a one-line summary.
 func (r Result) String() string {
-	return fmt.Sprintf("seed %d: %d faults of %v, %d elections, %d holds, %d operations", r.Seed, r.FaultsInjected, r.Faults,
+	load := ""
+	if r.SteadyLoad {
+		load = " under steady load"
+	}
+	return fmt.Sprintf("seed %d: %d faults of %v%s, %d elections, %d holds, %d operations", r.Seed, r.FaultsInjected, r.Faults, load,
 		r.Elections, r.Holds, r.Operations)
 }
 
