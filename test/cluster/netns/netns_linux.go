@@ -171,6 +171,19 @@ func (n *Net) Cut(from, to string, cut bool) error {
 	return n.hosts[to].run("", "nft", verb, "element", "inet", "cut", "from", "{ "+n.addrs[from]+" }")
 }
 
+// Lose makes a host drop this percentage of the packets that it receives, at random, from now on.
+func (n *Net) Lose(host string, percent int) error {
+	return n.hosts[host].run(fmt.Sprintf(lossRules, percent), "nft", "-f", "-")
+}
+
+const lossRules = `table inet loss {
+	chain input {
+		type filter hook input priority 0
+		iifname != "lo" numgen random mod 100 < %d drop
+	}
+}
+`
+
 // Dial connects from a host, or from the bridge if host is empty.
 func (n *Net) Dial(ctx context.Context, host, addr string) (c net.Conn, err error) {
 	err = n.namespaceOf(host).do(func() error {

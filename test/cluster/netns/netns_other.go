@@ -29,6 +29,9 @@ func (*Net) Start(string, *exec.Cmd) error { return errNotLinux }
 // Cut returns an error.
 func (*Net) Cut(string, string, bool) error { return errNotLinux }
 
+// Lose returns an error.
+func (*Net) Lose(string, int) error { return errNotLinux }
+
 // Dial returns an error.
 func (*Net) Dial(context.Context, string, string) (net.Conn, error) { return nil, errNotLinux }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -90,8 +89,7 @@ func (r *run) startCluster(ctx context.Context) error {
 		if r.fastTiming {
 			cfg.Timing = raftlease.TimingFast
 		}
-		on := host.Machine(name)
-		on.Network, on.Disk, on.Holder = nodeNetwork{r.network.Host(name), &r.network.crashed[i]}, &disk{writeTime: r.writeTimes[i]}, virtualClock{}
+		on := NewHost(name, r.network.Network, &Disk{WriteTime: r.writeTimes[i]}, &r.network.crashed[i])
 		node, err := raftlease.OpenOn(cfg, on)
 		if err != nil {
 			return err
