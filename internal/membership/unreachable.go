@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
@@ -65,6 +66,9 @@ func (w *waitStatus) describeUnreachable(addresses []string) string {
 	}
 	if !anyLasting {
 		return ""
+	}
+	if err := input.CheckGODEBUG("http2client", "http2server"); err != nil {
+		return fmt.Sprintf("cannot reach %s: members need HTTP/2: %v", strings.Join(failures, ", "), err)
 	}
 	text := fmt.Sprintf("cannot reach %s: start the node there; if it is running, open its port in the firewall, and %s, such as %s; %s",
 		strings.Join(failures, ", "), listenAdvice, w.cfg.withPort(""), advertiseAdvice)

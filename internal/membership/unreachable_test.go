@@ -52,6 +52,18 @@ func TestUnreachable_WarnsOnceWithErrorAndRemedy(t *testing.T) {
 	}
 }
 
+func TestUnreachable_BlamesNoFirewallWithoutHTTP2(t *testing.T) {
+	t.Setenv("GODEBUG", "http2client=0")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWaitStatus(&Config{Cluster: threeFounders, Listen: "a:7400"})
+		w.recordProbeResult("b:7400", net.ErrClosed)
+		time.Sleep(silenceLimit)
+		if got := w.describeUnreachable([]string{"b:7400"}); !strings.Contains(got, "http2client=0") || strings.Contains(got, "firewall") {
+			t.Errorf("the advice is %q, want the setting and no firewall", got)
+		}
+	})
+}
+
 // Errors that always differ do not flood the log, and a node that responds is no longer called unreachable.
 func TestUnreachable_ChangingErrors(t *testing.T) {
 	for _, last := range []error{nil, &secure.DeniedError{Reason: "wrong secret"}} {
