@@ -58,7 +58,7 @@ was executed), 70 outcome unknown, 74 lease lost, 75 lease held by another owner
 permission denied.`,
 		Example: `  raftlease demo --once
   raftlease node --dir /var/lib/raftlease --cluster alone
-  raftlease run nightly-report -- ./report
+  raftlease run orders/report -- ./report
   raftlease ls -o json`,
 		Args:          cobra.ArbitraryArgs,
 		SilenceUsage:  true,

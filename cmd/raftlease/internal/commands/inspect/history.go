@@ -37,7 +37,7 @@ member stores the history, and can return it even without a majority.
 The order is exact. The times come from the clock of the leader at the time, so
 after a leader change a lease may seem to end before it began. JSON has them in
 milliseconds since 1970.`,
-		Example: `  raftlease history nightly-report
+		Example: `  raftlease history orders/report
   raftlease history --since 1h
   raftlease history -o json | jq '.holdings[] | select(.end == "expired")'`,
 		Args: cobra.MaximumNArgs(1),

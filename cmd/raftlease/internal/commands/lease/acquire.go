@@ -33,9 +33,9 @@ Set the owner in the subshell, and pass the same value to renew, put and release
 The lease expires after its TTL unless it is renewed. This command does not renew it;
 "raftlease run" does. Exit code 75 means that another owner holds the lease.`,
 		Example: `  owner="$HOSTNAME/$$.$BASHPID"
-  raftlease acquire nightly-report --owner "$owner" --ttl 30s
-  raftlease acquire nightly-report --owner "$owner" --ttl 30s --wait 5m
-  token=$(raftlease acquire nightly-report --owner "$owner" -o json | jq .token)`,
+  raftlease acquire orders/report --owner "$owner" --ttl 30s
+  raftlease acquire orders/report --owner "$owner" --ttl 30s --wait 5m
+  token=$(raftlease acquire orders/report --owner "$owner" -o json | jq .token)`,
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithBackend(c, c.OpenStore, nil, func(ctx context.Context, backend cli.Store, args []string) error {
 			if err := checkAcquire(args[0], owner, ttl, maxWait); err != nil {

@@ -27,7 +27,7 @@ be dead, when its TTL is too long to wait for.
 
 With --token, only that grant is ended. Exit code 74 then means that it has already
 ended.`,
-		Example: "  raftlease get nightly-report\n  raftlease cluster break nightly-report --token 4119 --yes",
+		Example: "  raftlease get orders/report\n  raftlease cluster break orders/report --token 4119 --yes",
 		Args:    cobra.ExactArgs(1),
 		RunE: c.WithCluster(func(ctx context.Context, backend *client.Client, args []string) error {
 			if !yes {

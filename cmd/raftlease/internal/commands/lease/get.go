@@ -31,9 +31,9 @@ its own state. That works without a majority, but may be out of date and omits t
 remaining time.
 
 A lease that is free and has no data is not found (exit code 1).`,
-		Example: `  raftlease get nightly-report
-  raftlease get nightly-report --raw > checkpoint.json
-  raftlease get nightly-report -o json | jq .token`,
+		Example: `  raftlease get orders/report
+  raftlease get orders/report --raw > checkpoint.json
+  raftlease get orders/report -o json | jq .token`,
 		Args: cobra.ExactArgs(1),
 		RunE: c.WithStore(func(ctx context.Context, backend cli.Store, args []string) error {
 			var r lease.Record

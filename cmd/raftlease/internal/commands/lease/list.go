@@ -25,7 +25,7 @@ func newListCommand(c *cli.Invocation) *cobra.Command {
 that have data. With --stale, the member responds from its own state, which may be out
 of date.`,
 		Example: `  raftlease ls
-  raftlease ls reports/ -o json | jq -r '.leases[].name'`,
+  raftlease ls orders/ -o json | jq -r '.leases[].name'`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: c.WithStore(func(ctx context.Context, backend cli.Store, args []string) error {
 			prefix := cli.OptionalArg(args)

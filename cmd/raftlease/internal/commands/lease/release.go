@@ -22,7 +22,7 @@ func newReleaseCommand(c *cli.Invocation) *cobra.Command {
 
 Exit code 74 means that there is no such grant: it has already ended, or the owner or
 the token is wrong.`,
-		Example: `  raftlease release nightly-report --owner "$owner" --token 7`,
+		Example: `  raftlease release orders/report --owner "$owner" --token 7`,
 		Args:    cobra.ExactArgs(1),
 		RunE: c.WithStore(func(ctx context.Context, backend cli.Store, args []string) error {
 			g.Name = args[0]

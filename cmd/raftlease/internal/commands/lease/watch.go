@@ -28,7 +28,7 @@ If its member fails, the watch continues at another one without losing or repeat
 events. --after resumes after a log index. If those changes are no longer available, the
 watch starts again with the current state.`,
 		Example: `  raftlease watch
-  raftlease watch reports/ -o json | jq -c '[.kind, .name, .owner]'`,
+  raftlease watch orders/ -o json | jq -c '[.kind, .name, .owner]'`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: c.WithSignals(func(ctx context.Context, _ *cobra.Command, args []string) error {
 			return watchLeases(ctx, c, cli.OptionalArg(args), after)

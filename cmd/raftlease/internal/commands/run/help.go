@@ -56,11 +56,11 @@ The manual's page docs/reference/run.md covers signals, the terminal, service ma
 and the slots of --once. Read it before you use macOS or Windows, where a program can
 outlive its lease.`
 
-const examples = `  raftlease run nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
-  raftlease run nightly-report --ttl 30s -- /usr/local/bin/report --all
-  raftlease run migrate --no-wait -- ./migrate up
-  raftlease run poller --on-lost "logger -t poller lost" -- ./poll
-  raftlease run import --slots 3 -- ./import --from queue
-  raftlease run --shards orders --count 16 -- ./consume --partition {shard}
-  0 3 * * *    raftlease run nightly --once 24h --max 2h -- /opt/nightly
-  0 3-8 * * *  raftlease run backup --once 24h --until-success -- /opt/backup`
+const examples = `  raftlease run orders/nightly --cron "30 2 * * *" --zone Europe/Berlin -- /usr/local/bin/nightly
+  raftlease run orders/report --ttl 30s -- /usr/local/bin/report --all
+  raftlease run orders/migrate --no-wait -- ./migrate up
+  raftlease run orders/poller --on-lost "logger -t poller lost" -- ./poll
+  raftlease run orders/import --slots 3 -- ./import --from queue
+  raftlease run --shards orders/events --count 16 -- ./consume --partition {shard}
+  0 3 * * *    raftlease run orders/nightly --once 24h --max 2h -- /opt/nightly
+  0 3-8 * * *  raftlease run orders/backup --once 24h --until-success -- /opt/backup`

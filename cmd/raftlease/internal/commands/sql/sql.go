@@ -27,8 +27,8 @@ database's clock is set forward, and after a failover or a restore that lost com
 Fencing protects against all three.`,
 		Example: `  raftlease sql create --store sqlite:leases.db
   owner="$HOSTNAME/$$.$BASHPID"
-  raftlease acquire nightly-report --owner "$owner" --store sqlite:leases.db
-  RAFTLEASE_STORE=postgres://app@db/app raftlease run nightly-report -- ./report`,
+  raftlease acquire orders/report --owner "$owner" --store sqlite:leases.db
+  RAFTLEASE_STORE=postgres://app@db/app raftlease run orders/report -- ./report`,
 		Args: cobra.ArbitraryArgs,
 		RunE: c.RunCommandGroup,
 	}
