@@ -1,6 +1,7 @@
 package wait
 
 import (
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -17,22 +18,23 @@ const (
 //
 // The zero value has reported nothing. Assign it when the outage ends.
 type Causes struct {
-	last    string // the text of the last reported error, without its digits
-	reports int
-	nextAt  time.Time // the earliest time of the next report
+	reported []string  // the text of each reported error, without the words that contain a digit
+	nextAt   time.Time // the earliest time of the next report
 }
 
-// ShouldReport reports whether err is the first error, or has a new cause and the pause has passed. If so, it counts err
-// as reported. Errors that differ only in numbers, such as ports and durations, have the same cause.
+// ShouldReport reports whether err is the first error, or has a cause that is new in this outage and the pause has passed.
+// If so, it counts err as reported. Errors that differ only in words with numbers, such as the addresses of a cluster's
+// members and durations, have the same cause.
 func (c *Causes) ShouldReport(err error) bool {
 	if time.Now().Before(c.nextAt) {
 		return false
 	}
-	cause := strings.Join(strings.FieldsFunc(err.Error(), unicode.IsDigit), "")
-	if c.reports > 0 && cause == c.last {
+	hasDigit := func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) }
+	cause := strings.Join(slices.DeleteFunc(strings.Fields(err.Error()), hasDigit), " ")
+	if slices.Contains(c.reported, cause) {
 		return false
 	}
-	c.last, c.nextAt = cause, time.Now().Add(firstCausePause<<min(c.reports, maxCauseDoublings))
-	c.reports++
+	c.nextAt = time.Now().Add(firstCausePause << min(len(c.reported), maxCauseDoublings))
+	c.reported = append(c.reported, cause)
 	return true
 }
