@@ -87,7 +87,8 @@ func checkMisreading(fields []string) error {
 // spaces, so it would read 15m. Groups of thousands, as in "86 400s", are one number.
 func checkSplitNumber(expression string) error {
 	for _, number := range splitNumber.FindAllString(expression, -1) {
-		if _, err := input.Integer(number); err != nil {
+		whole, fraction, _ := strings.Cut(number, ".")
+		if _, err := input.Integer(whole); err != nil || strings.HasSuffix(whole, " ") || strings.Contains(fraction, " ") {
 			return fmt.Errorf(`a unit after each number, such as "@every 1h 5m", and no space inside a number, as in %q`, number)
 		}
 	}

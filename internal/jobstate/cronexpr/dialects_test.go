@@ -24,6 +24,7 @@ func TestParse_RejectsWhatItWouldMisread(t *testing.T) {
 		"0 9-5 * * *":         "not 9-5",
 		"0 0 1,28-3 * *":      "not 28-3",
 		"0 15 10 ? * 6#3":     "such as FRI#3",
+		"@every 1.5 5m":       `"1.5 5"`,
 		"@every 1 5m":         `"1 5"`,
 		"@every 1h 2\t30s":    `"2 30"`,
 		"@every 1 .5h":        "a unit after each number",
