@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -104,13 +105,20 @@ func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn stri
 	return sqlstore.MySQL, "mysql", dsn, err
 }
 
-var tlsParameter = regexp.MustCompile(`(?i)(^|;)[\w-]*(ssl|tls|encrypt|certificate)[\w-]*=`)
+var (
+	tlsParameter = regexp.MustCompile(`(?i)^[\w-]*(ssl|tls|encrypt|certificate)[\w-]*=`)
+	// optionalTLS matches the parameters that demand no protection.
+	optionalTLS = regexp.MustCompile(`(?i)^((ssl[-_]?mode|tls|encrypt)=(disabled?|false|no|0|preferred|optional)|trustservercertificate=(true|yes|1))$`)
+)
 
-// dropsTLSParameter reports whether u.Query would silently omit a TLS parameter, as it omits every parameter that contains
-// a semicolon or an invalid escape. The connection would then have less protection than the URL asks for.
+// dropsTLSParameter reports whether u.Query would silently omit a parameter that demands TLS, as it omits every parameter
+// that contains a semicolon or an invalid escape. The connection would then have less protection than the URL asks for.
 func dropsTLSParameter(u *url.URL) bool {
-	for parameter := range strings.SplitSeq(u.RawQuery, "&") {
-		if _, err := url.ParseQuery(parameter); err != nil && tlsParameter.MatchString(parameter) {
+	demandsTLS := func(parameter string) bool {
+		return tlsParameter.MatchString(parameter) && !optionalTLS.MatchString(parameter)
+	}
+	for text := range strings.SplitSeq(u.RawQuery, "&") {
+		if _, err := url.ParseQuery(text); err != nil && slices.ContainsFunc(strings.Split(text, ";"), demandsTLS) {
 			return true
 		}
 	}
