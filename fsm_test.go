@@ -18,7 +18,7 @@ import (
 	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 const ttl = 10 * time.Second

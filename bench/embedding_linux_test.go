@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/process"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

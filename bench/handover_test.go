@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // BenchmarkNode_HandOver passes a lease to the first of 50 waiters, which are spread over all nodes. For

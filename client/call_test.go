@@ -14,7 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // clientCall is one method call of the client. Its name is the verb that a fake member passes to its hooks.

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"

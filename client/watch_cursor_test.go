@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // eventHistory is the sequence of events that the members of a cluster report to a watch.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 func TestFounders_SplitsAndSortsLists(t *testing.T) {

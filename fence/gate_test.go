@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/borrow"
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/borrow"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/seed"
 	"pgregory.net/rapid"
 )
 

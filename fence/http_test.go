@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // startGuardedServer runs a resource that is guarded by the lease "x/ü y".

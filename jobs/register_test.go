@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 func noJobs(*jobs.Runner, string) {}

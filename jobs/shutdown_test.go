@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // G11: a run outlasts the TTL after the shutdown has begun, while loops move and no other run starts.

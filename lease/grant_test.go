@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 	"pgregory.net/rapid"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // distantStore is one replica's connection to a store that must be polled. It counts and delays the requests.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/seed"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // An unavailable store delays a call for at most MaxWait, however long the TTL is.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/goroutines"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/goroutines"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // randomLatency returns an interceptor that delays the request and the response by up to maxDelay each. The call is

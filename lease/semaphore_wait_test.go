@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // As many callers as there are permits arrive together, as in a fan-out.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // Replicas join, leave, crash, freeze and are replaced. All shards keep running and stay evenly distributed, with

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 func TestStore_CloseEndsEveryCall(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // G6: the error shows whether a statement may have been executed.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // stallingDB is a database whose driver ignores its context in the step that is named at.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 func TestCompare_RunsEveryLockPerKey(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/borrow"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/kit/borrow"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // election tracks the leaders among several replicas of a controller.

@@ -13,8 +13,8 @@ import (
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/borrow"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	"github.com/raftlease/raftlease/test/kit/borrow"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // candidates are replicas that compete for one lease, each with its own scheduler.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // The classic cause of a double run: the job finishes before the next replica's clock reaches the tick.

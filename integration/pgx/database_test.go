@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 var (

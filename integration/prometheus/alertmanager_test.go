@@ -15,9 +15,9 @@ import (
 
 	"github.com/prometheus/common/model"
 
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // startAlertmanager runs Alertmanager with the shipped route and a webhook as its receiver, and returns the URL of its API.

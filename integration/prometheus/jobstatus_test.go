@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // scrape returns the samples of c by name and label values, such as "raftlease_job_paused hourly".

@@ -20,8 +20,8 @@ import (
 	"github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/jobs"
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/nodetest"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 	"github.com/raftlease/raftlease/transport/secure"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // These tests need Raft, so they run whole nodes in virtual time. test/membership has the longer scenarios.

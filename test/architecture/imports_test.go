@@ -55,18 +55,18 @@ func TestImportRules_HaveNoCycle(t *testing.T) {
 	}
 }
 
-// Without test/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
+// Without test/kit/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
 func TestImports_SynctestRequiresBubble(t *testing.T) {
 	inBubbles, imported := map[string]bool{}, map[string]bool{}
 	for path, source := range readRepoFiles(t, "_test.go") {
 		dir := filepath.Dir(path)
 		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
-		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/test/bubble\"\n") ||
-			strings.Contains(source, "\t\""+module+"/test/nodetest\"\n") // nodetest imports test/bubble
+		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/test/kit/bubble\"\n") ||
+			strings.Contains(source, "\t\""+module+"/test/kit/nodetest\"\n") // nodetest imports test/kit/bubble
 	}
 	for dir, in := range inBubbles {
 		if in && !imported[dir] && filepath.Base(dir) != "bubble" {
-			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/test/bubble")
+			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/test/kit/bubble")
 		}
 	}
 	if len(imported) == 0 {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var (

@@ -3,7 +3,7 @@ package auth
 import (
 	"testing"
 
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 func TestMain(m *testing.M) { nodetest.Main(m) }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // binaryCluster is a cluster of processes of the raftlease command, with a client.

@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // renewer renews grants through a client until it is stopped, and fails the test if one is lost before its deadline.

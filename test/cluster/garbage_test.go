@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // Thousands of connections send garbage to the leader. It must remain the leader, and free the connections' resources

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/cluster/netns"
-	"github.com/raftlease/raftlease/test/cluster/relay"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/relay"
 	"github.com/raftlease/raftlease/transport"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/cluster/netns"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 var (

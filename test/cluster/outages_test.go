@@ -15,7 +15,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/test/cluster/netns"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // serviceHosts names the network namespaces. Six are enough for a rolling update of five nodes.

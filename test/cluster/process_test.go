@@ -17,10 +17,10 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/test/cluster/oracle"
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/timing"
 	"github.com/raftlease/raftlease/transport"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 var _ lease.OwnerNamer = (*raftlease.Node)(nil)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/cluster/relay"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/relay"
 )
 
 // The latest release is upgraded member by member and rolled back, under load and with node c 35 ms away. Node c misses

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	records "github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/test/golden"
+	"github.com/raftlease/raftlease/test/kit/golden"
 )
 
 // The JSON of a cluster record must not change: the SQL and Kubernetes registries store it, and members relay it to

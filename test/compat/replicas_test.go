@@ -14,7 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // buildOf returns the build of a replica, whose name starts with "old" for the first release that has package jobs, with

@@ -17,8 +17,8 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/holder"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/holder"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // holderSpecEnv names the environment variable that makes this test binary run the holders' jobs instead of tests. Its

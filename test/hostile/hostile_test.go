@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 var fullSize = flag.Bool("hostile.full", false, "run every load at full size, and check the latency of renewals")

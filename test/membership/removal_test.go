@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/membership"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 

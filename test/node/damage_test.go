@@ -17,8 +17,8 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/boltstore"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 var (

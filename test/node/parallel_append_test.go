@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // startOnFaultyDisks starts all nodes of c on faulty disks with the given write delay.

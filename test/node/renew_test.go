@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/network/wire"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport"
 	"github.com/raftlease/raftlease/transport/rpc"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"

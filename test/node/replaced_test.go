@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // readKeptBackup returns the only backup in the directory of node id, and checks that it has today's data.

@@ -13,7 +13,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // sharedID is the ID of several nodes. It defaults to the host name, which nodes on one host or from one image share.

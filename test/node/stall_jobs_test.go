@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // workLog records when each unit of work was done.

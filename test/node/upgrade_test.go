@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 

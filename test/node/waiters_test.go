@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // Every node lists all waiters, including those that wait through another node, and also after a leader change.

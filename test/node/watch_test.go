@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/nodetest"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // A replacement cluster starts a new log. A watch that resumes from an index of the old cluster must get the current

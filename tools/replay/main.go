@@ -192,7 +192,7 @@ func run(binary string, seed uint64) (string, error) {
 	return string(line), nil
 }
 
-// execute runs the test binary in a fixed environment, and returns its output. The limits of test/timing apply, because
+// execute runs the test binary in a fixed environment, and returns its output. The limits of test/kit/timing apply, because
 // no run can miss them by chance.
 func execute(binary string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), runLimit)

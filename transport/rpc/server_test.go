@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/raftlease/raftlease/internal/network/admission/httplimit"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/borrow"
+	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 func TestFiles_AcceptsFormattingVariants(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/seed"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 func TestTimeouts_CancelOnTimeUnlessStopped(t *testing.T) {

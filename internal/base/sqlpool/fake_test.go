@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 var bg = context.Background()

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func TestSleepOrWake_ReturnsAtTheFirstEvent(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 const ms = time.Millisecond

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/golden"
+	"github.com/raftlease/raftlease/test/kit/golden"
 )
 
 func timeAtHour(hour int) time.Time { return time.Date(2027, 1, 2, hour, 4, 5, 6e6, time.UTC) }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // The record is locked, and the next call lasts until the deadline.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/golden"
+	"github.com/raftlease/raftlease/test/kit/golden"
 )
 
 func TestGolden_Mark(t *testing.T) {

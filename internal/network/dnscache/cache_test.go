@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // dnsResponse is the response of a fake name server. A response without addresses makes the lookup fail.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/seed"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func (n *fakeNode) Jobs() []jobrecord.Status { return slices.Clone(n.jobs) }

@@ -18,8 +18,8 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/node/host"
-	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/cluster/scenario"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 

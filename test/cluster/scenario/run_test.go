@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // G9: the majority needs a voter that returns elsewhere, while its former address is silent. Recent load has extended the

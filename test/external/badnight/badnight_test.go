@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var enabled = flag.Bool("badnight", false, "run TestBadNight, which takes about two minutes for each store")

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 const workingTree = "working-tree"
@@ -34,7 +34,7 @@ const (
 
 // sharedPackages are copied from the working tree into a release, so that all builds run the same program.
 var sharedPackages = []string{
-	"test/external/burst", "test/external/rig", "test/cluster/relay", "test/loopback", "test/poll", "test/process", "test/servers",
+	"test/external/burst", "test/external/rig", "test/kit/relay", "test/kit/loopback", "test/kit/poll", "test/kit/process", "test/kit/servers",
 }
 
 // No fault in a burst costs the candidate clearly more than it costs a release, on either store.

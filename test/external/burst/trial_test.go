@@ -17,9 +17,9 @@ import (
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // settleLimit is how long the jobs have for their outcomes after a fault. Those that take longer count as they are.

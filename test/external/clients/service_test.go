@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // service is the processes that run one recipe.

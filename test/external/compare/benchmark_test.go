@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore measures latency and throughput, with one owner and with many concurrent owners. Unlike in the

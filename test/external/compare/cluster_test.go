@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // clusterName is the name of the cluster in its registry.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/guides/choosing-a-store.md")

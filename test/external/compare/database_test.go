@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // database is the SQL store of a testbed.

@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // nightlyScenario is a fault that occurs after a nightly job has finished.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // childProcess is a process of the test: a worker or a node.

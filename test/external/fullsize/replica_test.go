@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 func TestMain(m *testing.M) { rig.Main(m, runReplica) }

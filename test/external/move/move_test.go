@@ -18,9 +18,9 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var enabled = flag.Bool("move", false, "run TestMove, which takes more than a minute")

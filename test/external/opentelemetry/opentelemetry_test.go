@@ -15,7 +15,7 @@ import (
 	"github.com/raftlease/raftlease/integration/prometheus"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // The metrics of jobs reach an OpenTelemetry reader.

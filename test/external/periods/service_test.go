@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var enabled = flag.Bool("periods", false, "run the rehearsals, which take about two minutes together")

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/nodetest"
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/servers"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // The stores take turns, because starting a process for each call takes much CPU.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/seed"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 const (

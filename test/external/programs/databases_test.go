@@ -16,8 +16,8 @@ import (
 	_ "github.com/lib/pq"
 
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/cluster/relay"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/relay"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // database is a server that all tests share. Each deployment has its own table.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // service runs one loop on every replica of a deployment.

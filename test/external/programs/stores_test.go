@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/nodetest"
-	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/test/kit/poll"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // Command runs the raftlease command, and returns its output.

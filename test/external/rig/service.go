@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/loopback"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // waitLimit bounds every wait. It is long enough for a slow machine.

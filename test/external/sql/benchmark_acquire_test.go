@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore_AcquireAgainstUpsert compares the first and a later acquire of a name with a bare

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore_ReleaseNotifies measures the cost of notifications when 16 callers acquire and release concurrently

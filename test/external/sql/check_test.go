@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/timing"
+	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // G7: a transaction's writes after Check are exclusive, even if the lease expires before the commit.

@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 func registry(db *sql.DB) cluster.Registry {

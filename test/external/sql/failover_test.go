@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/fence"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // switchableDialer simulates a DNS name that is pointed at another server: new connections go to the current socket,

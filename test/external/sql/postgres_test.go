@@ -5,7 +5,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // sharedPostgres is started by the first test that needs it.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // contenderEnv passes a JSON-encoded contender to a child process of this test binary.

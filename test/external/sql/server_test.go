@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // countingStore is a store that counts its Acquire calls.

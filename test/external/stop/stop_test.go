@@ -17,8 +17,8 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/external/rig"
-	"github.com/raftlease/raftlease/test/process"
-	"github.com/raftlease/raftlease/test/seed"
+	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/test/kit/seed"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/raftlease/raftlease/sqlstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // database/sql connects for waiting calls one at a time and without a deadline, so a mute server would stop the pool.

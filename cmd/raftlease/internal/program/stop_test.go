@@ -14,7 +14,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // fakeJob is a program that ignores SIGTERM. It records when it gets each signal.

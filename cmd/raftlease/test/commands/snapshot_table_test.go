@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands/snapshot"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/internal/node/backup"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // putAndRelease stores data under a name, and returns the token that wrote it.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

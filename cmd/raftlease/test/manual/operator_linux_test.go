@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/poll"
-	"github.com/raftlease/raftlease/test/process"
+	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
-	_ "github.com/raftlease/raftlease/test/bubble"
 	"github.com/raftlease/raftlease/test/jobmodel"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // The store reads the time with julianday('now'), which must return virtual time.

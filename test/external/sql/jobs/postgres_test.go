@@ -15,7 +15,7 @@ import (
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/servers"
+	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // refusalCounter is a log that counts the lines with PostgreSQL's error code for too many connections.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/poll"
+	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // Eventually waits for a condition, and fails the test after WaitTimeout.

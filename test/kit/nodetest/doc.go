@@ -2,4 +2,4 @@
 // virtual time on a network in memory. Set RAFTLEASE_TEST_LOG to see their logs.
 package nodetest
 
-import _ "github.com/raftlease/raftlease/test/bubble" // for the tests in virtual time
+import _ "github.com/raftlease/raftlease/test/kit/bubble" // for the tests in virtual time

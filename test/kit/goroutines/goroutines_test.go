@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/goroutines"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/goroutines"
 )
 
 func TestCount_IgnoresEndedGoroutinesDuringACollection(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/loopback"
+	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // Build builds the raftlease command of this workspace, and returns the path of the program.

@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/raftlease/raftlease/test/bubble"
-	"github.com/raftlease/raftlease/test/cluster/relay"
+	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	"github.com/raftlease/raftlease/test/kit/relay"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
