@@ -86,7 +86,7 @@ func runIsolated() (code int, err error) {
 	programs := filepath.Join(dir, "bin")
 	build := []string{"build", "-o", programs + "/", "../../examples/orders"}
 	if *jobsEnabled {
-		build = append(build, "../../cmd/raftlease", "../external/move")
+		build = append(build, "../../cmd/raftlease", "../external/rehearsal/move")
 	}
 	if err := runProgram("", "go", build...); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))

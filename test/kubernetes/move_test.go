@@ -17,7 +17,7 @@ import (
 )
 
 // TestJobs_MoveFromSQL moves a Deployment from PostgreSQL to Raft, by the steps of docs/operations/moving-stores.md and
-// docs/operations/kubernetes.md. The service is test/external/move, whose jobs fail if its fence rejects a token.
+// docs/operations/kubernetes.md. The service is test/external/rehearsal/move, whose jobs fail if its fence rejects a token.
 func TestJobs_MoveFromSQL(t *testing.T) {
 	if !*jobsEnabled {
 		t.Skip("slow: runs only with -lab and -lab.jobs; see make kubernetes-jobs")

@@ -1,2 +1,0 @@
-// Package badnight rehearses the repair of many failed cron jobs, by the procedure in docs/operations/jobs.md.
-package badnight

@@ -1,2 +1,0 @@
-// Package fullsize rehearses the life of a service with the supported number of cron jobs, under the shipped limits.
-package fullsize
