@@ -34,8 +34,8 @@ func newBinaryCluster(t *testing.T, path string, ids ...string) *binaryCluster {
 	return b
 }
 
-// TestBinary runs clusters of the raftlease command, as users do.
-func TestBinary(t *testing.T) {
+// TestCommand_KeepsLeasesThroughOperations runs clusters of the raftlease command, as users do.
+func TestCommand_KeepsLeasesThroughOperations(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}

@@ -44,7 +44,7 @@ type service struct {
 // testRandomOperations performs routine operations while holders compete for leases. There must always be one
 // cluster, holders must not overlap (G1), tokens must increase (G2), no lease may be lost early (G3), and the
 // voters must recover (G5). The time until leases are served again depends on the machine, so this test only logs
-// it, and TestYear bounds it.
+// it, and TestOperations_KeepOneHolder bounds it.
 func testRandomOperations(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	seed := seed.Or(t, *operationSeed)

@@ -13,12 +13,12 @@ import (
 )
 
 var (
-	loadDuration = flag.Duration("busy.for", 0, "how long each load lasts; 0 skips the tests")
-	workers      = flag.Int("busy.workers", 32, "compute-bound goroutines in each replica")
+	loadDuration = flag.Duration("cpuload.for", 0, "how long each load lasts; 0 skips the tests")
+	workers      = flag.Int("cpuload.workers", 32, "compute-bound goroutines in each replica")
 )
 
 // With default settings, no lease is lost when every replica suddenly starts many compute-bound goroutines.
-func TestLoad(t *testing.T) {
+func TestCPULoad_LosesNoLease(t *testing.T) {
 	if *loadDuration == 0 {
 		t.Skip("takes all cores: run make busy")
 	}

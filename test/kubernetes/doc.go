@@ -12,9 +12,12 @@
 //
 // The lab runs only on request, as root on Linux:
 //
-//	go test ./test/kubernetes -v -timeout 30m -lab                                       # the fixed scenarios
-//	go test ./test/kubernetes -v -timeout 30m -lab -run TestJobs -lab.jobs -parallel 6   # deployments and a change of store during a run
-//	go test ./test/kubernetes -v -timeout 3h -lab -run TestRandom -lab.operations 200    # random operations
+//	# the fixed scenarios
+//	go test ./test/kubernetes -v -timeout 30m -lab
+//	# deployments and a change of store during a run
+//	go test ./test/kubernetes -v -timeout 30m -lab -run TestJobs_ -lab.jobs -parallel 6
+//	# random operations
+//	go test ./test/kubernetes -v -timeout 3h -lab -run TestOperations_EndInAHealthyService -lab.operations 200
 //
 // It needs ip and nft, and etcd, kube-apiserver, kube-controller-manager, kube-scheduler and kubectl on the
 // PATH. It runs in private network, mount and PID namespaces, so it reaches nothing else and leaves no

@@ -20,14 +20,14 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-var jobsEnabled = flag.Bool("lab.jobs", false, "run TestJobs, which takes several minutes")
+var jobsEnabled = flag.Bool("lab.jobs", false, "run the tests of jobs, which take several minutes")
 
 // invoicesPerRun is the number of invoices in one run of the example's cron job. Each takes a second.
 const invoicesPerRun = 60
 
-// TestJobs changes the deployment while the example's cron job runs. The run must succeed in its first attempt, and
+// TestJobs_SurviveDeployments changes the deployment while the example's cron job runs. The run must succeed in its first attempt, and
 // continue from its checkpoint when it moves.
-func TestJobs(t *testing.T) {
+func TestJobs_SurviveDeployments(t *testing.T) {
 	if !*jobsEnabled {
 		t.Skip("slow: runs only with -lab and -lab.jobs; see make kubernetes-jobs")
 	}

@@ -16,13 +16,13 @@ import (
 )
 
 var (
-	operationCount = flag.Int("lab.operations", 0, "number of random operations in TestRandom, over all its sites")
+	operationCount = flag.Int("lab.operations", 0, "number of random operations in TestOperations_EndInAHealthyService, over all its sites")
 	labSeed        = flag.Uint64("lab.seed", 0, "seed of their order; overrides RAFTLEASE_SEED")
 )
 
-// TestRandom runs operations in random order. After each, the service must become healthy without help,
+// TestOperations_EndInAHealthyService runs operations in random order. After each, the service must become healthy without help,
 // except in the states that docs/operations/kubernetes.md lists under "When a person must act".
-func TestRandom(t *testing.T) {
+func TestOperations_EndInAHealthyService(t *testing.T) {
 	if *operationCount == 0 {
 		t.Skip("slow: runs only with -lab and -lab.operations; see make kubernetes-random")
 	}

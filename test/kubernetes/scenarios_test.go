@@ -19,9 +19,9 @@ func (s *site) assertSameCluster(before, after clusterView) {
 	}
 }
 
-// TestScenarios runs ordinary operations that could make a service lose its cluster. Every scenario begins with a first
+// TestOperations_KeepTheCluster runs ordinary operations that could make a service lose its cluster. Every scenario begins with a first
 // install, in which the pods learn their addresses late.
-func TestScenarios(t *testing.T) {
+func TestOperations_KeepTheCluster(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
 		machines   int

@@ -1,6 +1,6 @@
 // Package overload tests overload protection. It sends floods and malformed traffic to three real
 // nodes on loopback while holders renew their leases. Under every load no lease may be lost, no
-// election may occur, no node may crash, and memory must stay bounded. With -hostile.full the loads
+// election may occur, no node may crash, and memory must stay bounded. With -overload.full the loads
 // have their full size, and the 99th percentile of renewal latency must stay under 500 ms.
 //
 // At full size, the holders renew 100 leases with a TTL of 5 s. They connect before the floods begin. The loads are

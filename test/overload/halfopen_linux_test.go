@@ -15,7 +15,7 @@ func init() {
 }
 
 // openHalfOpenConns queues size waiters and then drops all packets to them, as if their hosts had disappeared. With
-// -hostile.full, the test waits until the member has ended their calls.
+// -overload.full, the test waits until the member has ended their calls.
 func openHalfOpenConns(t testing.TB, c *cluster, to *node, size int) {
 	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	var conns []*net.TCPConn

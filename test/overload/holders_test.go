@@ -227,7 +227,7 @@ func (c *cluster) awaitRenewals(t testing.TB) {
 }
 
 // sustainLoad blocks until the holders have renewed some leases, so that the caller's load overlaps with renewals. With
-// -hostile.full, it waits at least one second.
+// -overload.full, it waits at least one second.
 func (c *cluster) sustainLoad(t testing.TB) {
 	if *fullSize {
 		<-time.After(time.Second)

@@ -88,7 +88,7 @@ func floodWithRepeatedAcquires(t testing.TB, c *cluster, to *node, size int) {
 	floodHTTP(t, c, to, size, "LeaseService/Acquire", &pb.AcquireRequest{Name: g.Name, Owner: g.Owner, Ttl: durationpb.New(time.Minute)})
 }
 
-// floodHTTP sends the same request many times on each of n HTTP/2 connections. With -hostile.full, it sends more
+// floodHTTP sends the same request many times on each of n HTTP/2 connections. With -overload.full, it sends more
 // requests than the node can read before the connections are closed.
 func floodHTTP(t testing.TB, c *cluster, to *node, n int, procedure string, m proto.Message) {
 	body, err := proto.Marshal(m)

@@ -93,7 +93,7 @@ func openStalledConns(t testing.TB, c *cluster, to *node, size int) {
 	c.sustainLoad(t)
 }
 
-// openIdleConns opens size connections that each send one request and stay open. With -hostile.full, they exceed the
+// openIdleConns opens size connections that each send one request and stay open. With -overload.full, they exceed the
 // connection limit, and the node must close the older connection of a waiting acquire.
 func openIdleConns(t testing.TB, c *cluster, to *node, size int) {
 	const acquire = `{"name": "idlers/%s", "owner": %q, "ttl": "600s", "wait": true}`
@@ -115,7 +115,7 @@ func openIdleConns(t testing.TB, c *cluster, to *node, size int) {
 }
 
 // sendHeadersSlowly sends header fields one at a time on size connections, and never ends the headers (slowloris). With
-// -hostile.full, it continues until the member has closed every connection.
+// -overload.full, it continues until the member has closed every connection.
 func sendHeadersSlowly(t testing.TB, c *cluster, to *node, size int) {
 	conns := make([]net.Conn, size)
 	for i := range conns {

@@ -11,11 +11,11 @@ import (
 	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
-var fullSize = flag.Bool("hostile.full", false, "run every load at full size, and check the latency of renewals")
+var fullSize = flag.Bool("overload.full", false, "run every load at full size, and check the latency of renewals")
 
-var loadOtherCluster = flag.Bool("hostile.bystander", false, "load a second cluster instead, to measure the effect of the shared machine alone")
+var loadOtherCluster = flag.Bool("overload.bystander", false, "load a second cluster instead, to measure the effect of the shared machine alone")
 
-var prebuiltProgram = flag.String("hostile.program", "", "path of a raftlease binary to test instead of building one")
+var prebuiltProgram = flag.String("overload.program", "", "path of a raftlease binary to test instead of building one")
 
 // Limits that must hold under every load. In addition, no load may cause a lost lease, an election or a crash.
 const (
@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 	if programPath != "" {
 		os.Exit(m.Run())
 	}
-	dir, err := os.MkdirTemp("", "hostile")
+	dir, err := os.MkdirTemp("", "overload")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -56,7 +56,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// attack is one kind of hostile load on a member. run receives fullSize with -hostile.full, and shortSize otherwise.
+// attack is one kind of hostile load on a member. run receives fullSize with -overload.full, and shortSize otherwise.
 // Each attack defines what its size counts.
 type attack struct {
 	name                string
@@ -159,7 +159,7 @@ func (c cluster) forSubtest(t testing.TB) *cluster {
 }
 
 // checkWithstands runs the attack a against the leader of target and then against a follower, and checks that c stays
-// within all limits. With -hostile.full, it repeats the attack until minLatencySamples renewals have been timed.
+// within all limits. With -overload.full, it repeats the attack until minLatencySamples renewals have been timed.
 func (c *cluster) checkWithstands(a attack, target *cluster) {
 	t, size := c.t, a.shortSize
 	if *fullSize {

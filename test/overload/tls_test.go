@@ -171,7 +171,7 @@ func startUnfinishedHandshakes(t testing.TB, c *cluster, to *node, size int) {
 // floods the remaining nodes with TLS handshakes.
 func TestAttacks_HellosWhileTheLeaderDies(t *testing.T) {
 	if !*fullSize {
-		t.Skip("needs -hostile.full: a small flood causes no delay")
+		t.Skip("needs -overload.full: a small flood causes no delay")
 	}
 	k := newSecrets(t)
 	c := startCluster(t, k.node)

@@ -127,7 +127,7 @@ func (c *cluster) runRPCCallers(t testing.TB, to *node, n int, call func(context
 }
 
 // runCallers starts n callers, which repeat their call without a pause until 16 calls have succeeded. With
-// -hostile.full, they continue for longer than the holders' TTL.
+// -overload.full, they continue for longer than the holders' TTL.
 func (c *cluster) runCallers(t testing.TB, n int, caller func(ctx context.Context, i int) func() error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -11,13 +11,13 @@ import (
 	"github.com/raftlease/raftlease/test/kit/process"
 )
 
-var enabled = flag.Bool("badnight", false, "run TestBadNight, which takes about two minutes for each store")
+var enabled = flag.Bool("bulkrepair", false, "run TestRepair_SendsEveryInvoiceOnce, which takes about two minutes for each store")
 
 // All tenants fail half-way through three scheduled times, and the service misses a fourth. After one command, every
 // invoice is sent exactly once, and no job has a problem that would keep an alert firing.
-func TestBadNight(t *testing.T) {
+func TestRepair_SendsEveryInvoiceOnce(t *testing.T) {
 	if !*enabled {
-		t.Skip("slow: runs only with -badnight; see make badnight")
+		t.Skip("slow: runs only with -bulkrepair; see make badnight")
 	}
 	rig.OnBothStores(t, rehearse)
 }

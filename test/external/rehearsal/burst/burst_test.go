@@ -19,7 +19,7 @@ import (
 const workingTree = "working-tree"
 
 var (
-	releases  = flag.String("burst.releases", "", "comma-separated commits to compare with; empty skips TestBurst")
+	releases  = flag.String("burst.releases", "", "comma-separated commits to compare with; empty skips TestBurst_IsNoWorseThanARelease")
 	candidate = flag.String("burst.candidate", workingTree, "the commit to judge")
 	maxTrials = flag.Int("burst.parallel", 12, "number of trials at a time; they mostly wait")
 )
@@ -38,7 +38,7 @@ var sharedPackages = []string{
 }
 
 // No fault in a burst costs the candidate clearly more than it costs a release, on either store.
-func TestBurst(t *testing.T) {
+func TestBurst_IsNoWorseThanARelease(t *testing.T) {
 	if *releases == "" {
 		t.Skip("slow: runs only with -burst.releases; see make regressions")
 	}

@@ -23,8 +23,8 @@ import (
 )
 
 var (
-	services = flag.Int("stop.services", 2, "how many services TestStop_KeepsTheData runs; -parallel limits how many at once")
-	stops    = flag.Int("stop.rounds", 2, "how often it stops each service")
+	services = flag.Int("fullstop.services", 2, "how many services TestStop_KeepsTheData runs; -parallel limits how many at once")
+	stops    = flag.Int("fullstop.rounds", 2, "how often it stops each service")
 )
 
 func TestMain(m *testing.M) { rig.Main(m, runReplica) }

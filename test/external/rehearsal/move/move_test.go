@@ -23,7 +23,7 @@ import (
 	"github.com/raftlease/raftlease/test/kit/process"
 )
 
-var enabled = flag.Bool("move", false, "run TestMove, which takes more than a minute")
+var enabled = flag.Bool("move", false, "run TestMove_KeepsJobsAndTokens, which takes more than a minute")
 
 var eventually = poll.Every(100*time.Millisecond, 3*time.Minute)
 
@@ -41,7 +41,7 @@ type service struct {
 // forgottenRelease is the release of the replica that was not moved. It does not know about seals.
 const forgottenRelease = "be943853"
 
-func TestMove(t *testing.T) {
+func TestMove_KeepsJobsAndTokens(t *testing.T) {
 	if !*enabled {
 		t.Skip("slow: runs only with -move; see make move")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/test/kit/process"
 )
 
-var enabled = flag.Bool("periods", false, "run the rehearsals, which take about two minutes together")
+var enabled = flag.Bool("reschedule", false, "run the rehearsals, which take about two minutes together")
 
 var eventually = poll.Every(500*time.Millisecond, 3*time.Minute)
 
@@ -25,7 +25,7 @@ type service struct {
 // onBothStores runs rehearse on Raft and on PostgreSQL, in parallel, with a service that has not started.
 func onBothStores(t *testing.T, rehearse func(*testing.T, *service)) {
 	if !*enabled {
-		t.Skip("slow: runs only with -periods; see make periods")
+		t.Skip("slow: runs only with -reschedule; see make periods")
 	}
 	t.Parallel()
 	rig.OnBothStores(t, func(t *testing.T, s *rig.Service) {

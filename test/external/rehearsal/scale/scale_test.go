@@ -22,9 +22,9 @@ import (
 )
 
 var (
-	tenants = flag.Int("fullsize.tenants", 0, "number of tenants in TestFullSize; 0 skips the test")
+	tenants = flag.Int("scale.tenants", 0, "number of tenants in TestScale_SendsEveryInvoiceOnce; 0 skips the test")
 	// With 5,000 tenants, a night keeps two cores busy for about 15 s. The repair needs the rest to catch up.
-	night = flag.Duration("fullsize.night", 30*time.Second, "time between two nights, in whole seconds; the test takes about 16 nights")
+	night = flag.Duration("scale.night", 30*time.Second, "time between two nights, in whole seconds; the test takes about 16 nights")
 )
 
 const (
@@ -40,9 +40,9 @@ var eventually = poll.Every(500*time.Millisecond, 5*time.Minute)
 
 // Three replicas without disks go through a rollout, bad nights for a fifth of the tenants, a stop of all replicas and
 // the repair. Every invoice is sent exactly once (G11, G12), within the memory limit of the shipped manifests.
-func TestFullSize(t *testing.T) {
+func TestScale_SendsEveryInvoiceOnce(t *testing.T) {
 	if *tenants == 0 {
-		t.Skip("slow: runs only with -fullsize.tenants; see make fullsize")
+		t.Skip("slow: runs only with -scale.tenants; see make fullsize")
 	}
 	s := newService(t)
 	defer s.logUsage()

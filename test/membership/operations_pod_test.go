@@ -20,7 +20,7 @@ type pod struct {
 	place        *clustertest.Place
 	stopRequests chan stopRequest
 
-	// Guarded by yearSim.mu.
+	// Guarded by operationsSim.mu.
 	host    string
 	cluster raftlease.Cluster
 	node    *raftlease.Node // nil while none is open
@@ -34,31 +34,31 @@ type stopRequest struct {
 }
 
 // addPod starts a new pod with these founders or, if there are none, with the registry.
-func (y *yearSim) addPod(founders ...string) *pod {
-	y.lastNumber++
-	p := &pod{id: fmt.Sprint("p", y.lastNumber), stopRequests: make(chan stopRequest, 100)}
-	p.host, p.place = p.id, y.Memory.Start(p.id)
+func (sim *operationsSim) addPod(founders ...string) *pod {
+	sim.lastNumber++
+	p := &pod{id: fmt.Sprint("p", sim.lastNumber), stopRequests: make(chan stopRequest, 100)}
+	p.host, p.place = p.id, sim.Memory.Start(p.id)
 	p.cluster = cluster.Recorded(p.place)
 	if len(founders) > 0 {
 		p.cluster = raftlease.Founders(founders...)
 	}
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	y.pods, y.allPods = append(y.pods, p), append(y.allPods, p)
-	y.goroutines.Go(func() { y.runPod(p) })
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.pods, sim.allPods = append(sim.pods, p), append(sim.allPods, p)
+	sim.goroutines.Go(func() { sim.runPod(p) })
 	return p
 }
 
 // deletePod stops a pod permanently.
-func (y *yearSim) deletePod(p *pod, crash bool) {
-	y.pods = slices.DeleteFunc(y.pods, func(other *pod) bool { return other == p })
+func (sim *operationsSim) deletePod(p *pod, crash bool) {
+	sim.pods = slices.DeleteFunc(sim.pods, func(other *pod) bool { return other == p })
 	p.stopRequests <- stopRequest{crash: crash, permanent: true}
 }
 
 // prepareMove returns a function that gives a stopped pod a new address.
-func (y *yearSim) prepareMove(p *pod) func() {
-	y.lastNumber++
-	host := fmt.Sprint(p.id, "-", y.lastNumber)
+func (sim *operationsSim) prepareMove(p *pod) func() {
+	sim.lastNumber++
+	host := fmt.Sprint(p.id, "-", sim.lastNumber)
 	return func() {
 		p.host = host
 		p.place.Move(host)
@@ -66,14 +66,14 @@ func (y *yearSim) prepareMove(p *pod) func() {
 }
 
 // wipeDisk gives a stopped pod an empty disk.
-func (y *yearSim) wipeDisk(p *pod) { _ = os.RemoveAll(filepath.Join(y.Dir, p.id)) }
+func (sim *operationsSim) wipeDisk(p *pod) { _ = os.RemoveAll(filepath.Join(sim.Dir, p.id)) }
 
 // runPod keeps a node open until the pod is deleted.
-func (y *yearSim) runPod(p *pod) {
+func (sim *operationsSim) runPod(p *pod) {
 	for {
-		n := y.openNode(p)
-		s := y.awaitStop(p, n)
-		y.stopNode(p, n, s)
+		n := sim.openNode(p)
+		s := sim.awaitStop(p, n)
+		sim.stopNode(p, n, s)
 		if s.permanent {
 			return
 		}
@@ -83,7 +83,7 @@ func (y *yearSim) runPod(p *pod) {
 
 // awaitStop waits until a stop is requested for the pod or its node stops by itself, and returns the request, if any.
 // It does not wait if n is nil.
-func (y *yearSim) awaitStop(p *pod, n *raftlease.Node) (s stopRequest) {
+func (sim *operationsSim) awaitStop(p *pod, n *raftlease.Node) (s stopRequest) {
 	if n == nil {
 		select {
 		case s = <-p.stopRequests:
@@ -94,65 +94,65 @@ func (y *yearSim) awaitStop(p *pod, n *raftlease.Node) (s stopRequest) {
 	select {
 	case s = <-p.stopRequests:
 	case <-n.Done():
-		y.logf("%s stopped by itself: %v", p.id, n.Err())
+		sim.logf("%s stopped by itself: %v", p.id, n.Err())
 	}
 	return s
 }
 
 // openNode opens the node of a pod and starts its job. It returns nil if the node fails to open.
-func (y *yearSim) openNode(p *pod) *raftlease.Node {
-	y.mu.Lock()
+func (sim *operationsSim) openNode(p *pod) *raftlease.Node {
+	sim.mu.Lock()
 	host, in := p.host, p.cluster
-	y.mu.Unlock()
-	n, err := y.OpenAt(p.id, host, in)
+	sim.mu.Unlock()
+	n, err := sim.OpenAt(p.id, host, in)
 	if err != nil {
-		y.logf("%s does not open: %v", p.id, err)
+		sim.logf("%s does not open: %v", p.id, err)
 		return nil
 	}
-	y.logf("%s is open at %s", p.id, host)
-	y.mu.Lock()
-	defer y.mu.Unlock()
+	sim.logf("%s is open at %s", p.id, host)
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	p.node = n
-	y.jobsStarted++
-	rng := rand.New(rand.NewPCG(y.seed, y.jobsStarted))
-	y.goroutines.Go(func() { y.runJob(n, rng) })
-	y.goroutines.Go(func() { y.probeAvailability(n) })
+	sim.jobsStarted++
+	rng := rand.New(rand.NewPCG(sim.seed, sim.jobsStarted))
+	sim.goroutines.Go(func() { sim.runJob(n, rng) })
+	sim.goroutines.Go(func() { sim.probeAvailability(n) })
 	return n
 }
 
 // stopNode closes the node of a pod, if one is open.
-func (y *yearSim) stopNode(p *pod, n *raftlease.Node, s stopRequest) {
+func (sim *operationsSim) stopNode(p *pod, n *raftlease.Node, s stopRequest) {
 	if s.crash {
-		y.Network.Crash(p.host)
+		sim.Network.Crash(p.host)
 	} else if s.permanent {
 		p.place.SetLeaving(true)
 	}
-	y.mu.Lock()
+	sim.mu.Lock()
 	p.node = nil
-	y.mu.Unlock()
+	sim.mu.Unlock()
 	if n != nil {
 		err := n.Close()
-		y.logf("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.permanent, err)
+		sim.logf("%s is closed; crash %t, gone %t, error %v", p.id, s.crash, s.permanent, err)
 	}
 	if s.permanent {
 		p.place.End()
 	}
 	if s.beforeRestart != nil {
-		y.mu.Lock()
-		defer y.mu.Unlock()
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
 		s.beforeRestart()
 	}
 }
 
 // nodeOf returns the node of a pod, or nil while none is open.
-func (y *yearSim) nodeOf(p *pod) *raftlease.Node {
-	y.mu.Lock()
-	defer y.mu.Unlock()
+func (sim *operationsSim) nodeOf(p *pod) *raftlease.Node {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	return p.node
 }
 
 // runJob competes for the shared lease until the node closes. It either releases each grant or lets it expire.
-func (y *yearSim) runJob(n *raftlease.Node, rng *rand.Rand) {
+func (sim *operationsSim) runJob(n *raftlease.Node, rng *rand.Rand) {
 	for i := 0; ; i++ {
 		select {
 		case <-n.Done():
@@ -162,12 +162,12 @@ func (y *yearSim) runJob(n *raftlease.Node, rng *rand.Rand) {
 		ttl := 2 * time.Second << rng.IntN(5)
 		ctx, cancel := nodetest.WithTimeout(time.Minute)
 		g, err := n.AcquireWait(ctx, "job", fmt.Sprint(n.Owner(), "/", i), ttl)
-		for renewals := rng.IntN(4); err == nil && y.checkGrant(g) && renewals > 0; renewals-- {
+		for renewals := rng.IntN(4); err == nil && sim.checkGrant(g) && renewals > 0; renewals-- {
 			time.Sleep(ttl / 5)
 			g, err = n.Renew(ctx, g, ttl)
 		}
 		if err == nil && rng.IntN(4) > 0 {
-			y.recordRelease(g)
+			sim.recordRelease(g)
 			_ = n.Release(ctx, g)
 		}
 		cancel()

@@ -20,13 +20,13 @@ import (
 )
 
 var (
-	yearRuns = flag.Int("year.runs", 2, "number of simulated services of each kind")
-	yearSeed = flag.Uint64("year.seed", 0, "seed of the first service; overrides RAFTLEASE_SEED")
+	operationRuns = flag.Int("operations.runs", 2, "number of simulated services of each kind")
+	operationSeed = flag.Uint64("operations.seed", 0, "seed of the first service; overrides RAFTLEASE_SEED")
 )
 
-// yearSim simulates, within minutes, the operations that a platform performs on a service in a year. The seed alone
+// operationsSim simulates, within minutes, the operations that a platform performs on a service in a year. The seed alone
 // determines the sequence of operations, whatever their results are.
-type yearSim struct {
+type operationsSim struct {
 	*nodetest.Replicas
 	seed       uint64
 	rng        *rand.Rand // chooses the operations
@@ -51,68 +51,68 @@ type yearSim struct {
 
 // G1, G2, G5: under routine platform operations in any order, there are never two holders, tokens increase, a majority
 // serves within 5 s, and every replica becomes ready once all faults are repaired.
-func TestYear(t *testing.T) {
+func TestOperations_KeepOneHolder(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	first := seed.Or(t, *yearSeed)
+	first := seed.Or(t, *operationSeed)
 	for _, kind := range []struct {
 		name     string
-		scenario func(y *yearSim) error
+		scenario func(sim *operationsSim) error
 	}{
-		{"pods with a registry", (*yearSim).runWithRegistry},
-		{"founders whose list changes", (*yearSim).runWithFounders},
+		{"pods with a registry", (*operationsSim).runWithRegistry},
+		{"founders whose list changes", (*operationsSim).runWithFounders},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			grants, outage := 0, time.Duration(0)
-			for i := range uint64(*yearRuns) {
-				y := runYear(t, first+i, kind.scenario) // ends the test on a failure
-				grants, outage = grants+y.grantCount, max(outage, y.worstOutage)
+			for i := range uint64(*operationRuns) {
+				sim := runOperations(t, first+i, kind.scenario) // ends the test on a failure
+				grants, outage = grants+sim.grantCount, max(outage, sim.worstOutage)
 			}
-			t.Logf("%d from seed %d on: %d grants, a majority served within %v, nothing wrong", *yearRuns, first, grants, outage)
+			t.Logf("%d from seed %d on: %d grants, a majority served within %v, nothing wrong", *operationRuns, first, grants, outage)
 		})
 	}
 }
 
-// runYear runs scenario with this seed, and returns the finished simulation.
-func runYear(t *testing.T, seed uint64, scenario func(y *yearSim) error) (y *yearSim) {
+// runOperations runs scenario with this seed, and returns the finished simulation.
+func runOperations(t *testing.T, seed uint64, scenario func(sim *operationsSim) error) (sim *operationsSim) {
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.Memory = clustertest.NewMemory(seed)
-		y = &yearSim{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), startedAt: time.Now(), heldGrants: map[uint64]lease.Grant{}}
+		sim = &operationsSim{Replicas: s, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), startedAt: time.Now(), heldGrants: map[uint64]lease.Grant{}}
 		ctx, cancel := context.WithCancel(t.Context())
-		y.goroutines.Go(func() { y.watchAvailability(ctx) })
-		err := scenario(y)
+		sim.goroutines.Go(func() { sim.watchAvailability(ctx) })
+		err := scenario(sim)
 		cancel()
 		if err != nil {
 			t.Errorf("%v; the record is %+v", err, s.Memory.Record())
-			for _, p := range y.pods {
-				if n := y.nodeOf(p); n != nil {
-					y.logf("%+v", n.Status())
+			for _, p := range sim.pods {
+				if n := sim.nodeOf(p); n != nil {
+					sim.logf("%+v", n.Status())
 				}
 			}
 		}
-		for _, p := range slices.Clone(y.pods) {
-			y.deletePod(p, false)
+		for _, p := range slices.Clone(sim.pods) {
+			sim.deletePod(p, false)
 		}
-		y.goroutines.Wait()
-		if t.Failed() || *yearRuns == 1 {
-			t.Logf("event log; reproduce with go test . -run 'TestYear$' -v -year.runs=1 -year.seed=%d:\n%s", seed, strings.Join(y.eventLog, "\n"))
+		sim.goroutines.Wait()
+		if t.Failed() || *operationRuns == 1 {
+			t.Logf("event log; reproduce with go test . -run 'TestOperations_KeepOneHolder$' -v -operations.runs=1 -operations.seed=%d:\n%s", seed, strings.Join(sim.eventLog, "\n"))
 		}
 	})
-	return y
+	return sim
 }
 
 // awaitReady waits until every pod is ready. A pod with a list of founders must also see exactly those founders as the
 // voters.
-func (y *yearSim) awaitReady(timeout time.Duration) error {
+func (sim *operationsSim) awaitReady(timeout time.Duration) error {
 	ctx, cancel := nodetest.WithTimeout(timeout)
 	defer cancel()
-	for _, p := range y.pods {
-		if err := y.awaitNode(ctx, p, func(n *raftlease.Node) error { return errors.Join(n.Ready(ctx), checkFoundersVote(n)) }); err != nil {
+	for _, p := range sim.pods {
+		if err := sim.awaitNode(ctx, p, func(n *raftlease.Node) error { return errors.Join(n.Ready(ctx), checkFoundersVote(n)) }); err != nil {
 			return fmt.Errorf("%s is not ready after %v: %w", p.id, timeout, err)
 		}
 	}
-	y.logf("all are ready")
+	sim.logf("all are ready")
 	return nil
 }
 
@@ -132,17 +132,17 @@ func checkFoundersVote(n *raftlease.Node) error {
 }
 
 // awaitStarted waits for the startup probe of a pod, as a rolling update does, for at most 30 s.
-func (y *yearSim) awaitStarted(p *pod) {
+func (sim *operationsSim) awaitStarted(p *pod) {
 	ctx, cancel := nodetest.WithTimeout(30 * time.Second)
 	defer cancel()
-	_ = y.awaitNode(ctx, p, (*raftlease.Node).Started)
+	_ = sim.awaitNode(ctx, p, (*raftlease.Node).Started)
 }
 
 // awaitNode waits until a pod has a node for which ok returns nil.
-func (y *yearSim) awaitNode(ctx context.Context, p *pod, ok func(n *raftlease.Node) error) error {
+func (sim *operationsSim) awaitNode(ctx context.Context, p *pod, ok func(n *raftlease.Node) error) error {
 	for {
 		err := errors.New("no node is open")
-		if n := y.nodeOf(p); n != nil {
+		if n := sim.nodeOf(p); n != nil {
 			err = ok(n)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -154,50 +154,50 @@ func (y *yearSim) awaitNode(ctx context.Context, p *pod, ok func(n *raftlease.No
 
 // checkGrant reports whether a grant that has just arrived is still valid. If so, it fails the test if another grant is
 // valid too, or if another owner has had this token or a larger one.
-func (y *yearSim) checkGrant(g lease.Grant) bool {
-	y.mu.Lock()
-	defer y.mu.Unlock()
+func (sim *operationsSim) checkGrant(g lease.Grant) bool {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	if g.Check() != nil {
 		return false // the response was in flight for too long
 	}
-	if g.Token < y.lastToken || g.Token == y.lastToken && y.lastOwner != g.Owner {
-		y.failLocked("%s has token %d after %s had %d", g.Owner, g.Token, y.lastOwner, y.lastToken)
+	if g.Token < sim.lastToken || g.Token == sim.lastToken && sim.lastOwner != g.Owner {
+		sim.failLocked("%s has token %d after %s had %d", g.Owner, g.Token, sim.lastOwner, sim.lastToken)
 	}
-	for token, other := range y.heldGrants {
+	for token, other := range sim.heldGrants {
 		if token != g.Token && other.Check() == nil {
-			y.failLocked("%s has token %d, and %s still holds %d", g.Owner, g.Token, other.Owner, token)
+			sim.failLocked("%s has token %d, and %s still holds %d", g.Owner, g.Token, other.Owner, token)
 		}
 	}
-	if g.Token != y.lastToken {
-		y.grantCount++
-		y.logfLocked("%s has token %d for %v", g.Owner, g.Token, g.TTL)
+	if g.Token != sim.lastToken {
+		sim.grantCount++
+		sim.logfLocked("%s has token %d for %v", g.Owner, g.Token, g.TTL)
 	}
-	y.lastToken, y.lastOwner, y.heldGrants[g.Token] = g.Token, g.Owner, g
+	sim.lastToken, sim.lastOwner, sim.heldGrants[g.Token] = g.Token, g.Owner, g
 	return true
 }
 
 // recordRelease records that the holder of a grant has stopped using it.
-func (y *yearSim) recordRelease(g lease.Grant) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	delete(y.heldGrants, g.Token)
+func (sim *operationsSim) recordRelease(g lease.Grant) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	delete(sim.heldGrants, g.Token)
 }
 
 // logf adds to the event log, which is printed if the test fails.
-func (y *yearSim) logf(format string, args ...any) {
-	y.mu.Lock()
-	defer y.mu.Unlock()
-	y.logfLocked(format, args...)
+func (sim *operationsSim) logf(format string, args ...any) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.logfLocked(format, args...)
 }
 
-// logfLocked is logf for callers that hold y.mu.
-func (y *yearSim) logfLocked(format string, args ...any) {
-	y.eventLog = append(y.eventLog, fmt.Sprintf("%8.3fs ", time.Since(y.startedAt).Seconds())+fmt.Sprintf(format, args...))
+// logfLocked is logf for callers that hold sim.mu.
+func (sim *operationsSim) logfLocked(format string, args ...any) {
+	sim.eventLog = append(sim.eventLog, fmt.Sprintf("%8.3fs ", time.Since(sim.startedAt).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// failLocked fails the test. The caller must hold y.mu.
-func (y *yearSim) failLocked(format string, args ...any) {
-	y.T.Helper()
-	y.T.Errorf(format, args...)
-	y.logfLocked("WRONG: "+format, args...)
+// failLocked fails the test. The caller must hold sim.mu.
+func (sim *operationsSim) failLocked(format string, args ...any) {
+	sim.T.Helper()
+	sim.T.Errorf(format, args...)
+	sim.logfLocked("WRONG: "+format, args...)
 }

@@ -16,30 +16,30 @@ const maxOutage = 5 * time.Second
 
 // watchAvailability fails the test if an unchanged majority of the voters is connected, but serves no call for
 // maxOutage (G5). It returns when ctx ends.
-func (y *yearSim) watchAvailability(ctx context.Context) {
+func (sim *operationsSim) watchAvailability(ctx context.Context) {
 	var majority []*raftlease.Node
 	var since time.Time
 	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-		y.mu.Lock()
-		if now := y.connectedMajority(); now == nil || !slices.Equal(now, majority) {
+		sim.mu.Lock()
+		if now := sim.connectedMajority(); now == nil || !slices.Equal(now, majority) {
 			majority, since = now, time.Now()
 		}
-		outage := min(time.Since(since), time.Since(y.lastServedAt))
-		y.worstOutage = max(y.worstOutage, outage)
+		outage := min(time.Since(since), time.Since(sim.lastServedAt))
+		sim.worstOutage = max(sim.worstOutage, outage)
 		if outage > maxOutage {
-			y.failLocked("nothing was served for %v, while a majority of the voters was up and connected", maxOutage)
+			sim.failLocked("nothing was served for %v, while a majority of the voters was up and connected", maxOutage)
 			for _, n := range majority {
-				y.logfLocked("%+v", n.Status())
+				sim.logfLocked("%+v", n.Status())
 			}
 			since = time.Now()
 		}
-		y.mu.Unlock()
+		sim.mu.Unlock()
 	}
 }
 
 // probeAvailability keeps acquiring or renewing a dedicated lease at n until the node closes. It records when a call
 // last succeeded.
-func (y *yearSim) probeAvailability(n *raftlease.Node) {
+func (sim *operationsSim) probeAvailability(n *raftlease.Node) {
 	var g lease.Grant
 	for {
 		select {
@@ -47,9 +47,9 @@ func (y *yearSim) probeAvailability(n *raftlease.Node) {
 			return
 		case <-time.After(500 * time.Millisecond):
 		}
-		y.mu.Lock()
-		due := time.Since(y.lastServedAt) >= 500*time.Millisecond
-		y.mu.Unlock()
+		sim.mu.Lock()
+		due := time.Since(sim.lastServedAt) >= 500*time.Millisecond
+		sim.mu.Unlock()
 		if !due {
 			continue
 		}
@@ -65,17 +65,17 @@ func (y *yearSim) probeAvailability(n *raftlease.Node) {
 			g = lease.Grant{}
 			continue
 		}
-		y.mu.Lock()
-		y.lastServedAt = time.Now()
-		y.mu.Unlock()
+		sim.mu.Lock()
+		sim.lastServedAt = time.Now()
+		sim.mu.Unlock()
 	}
 }
 
 // connectedMajority returns the voters that are open and reach each other. It returns nil unless they are a majority
 // according to the latest log of the latest cluster, and that cluster is not waiting for the leases of its predecessor.
-// The caller must hold y.mu.
-func (y *yearSim) connectedMajority() []*raftlease.Node {
-	open := slices.DeleteFunc(slices.Clone(y.allPods), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
+// The caller must hold sim.mu.
+func (sim *operationsSim) connectedMajority() []*raftlease.Node {
+	open := slices.DeleteFunc(slices.Clone(sim.allPods), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
 	if len(open) == 0 {
 		return nil
 	}
@@ -96,11 +96,11 @@ func (y *yearSim) connectedMajority() []*raftlease.Node {
 	}
 	// Other nodes find a pod that has moved only through the registry.
 	up := slices.DeleteFunc(open, func(p *pod) bool {
-		return !slices.Contains(voters, nodetest.Parts(p.node).Members.ServerID()) || y.registryFaulty && p.host != p.id
+		return !slices.Contains(voters, nodetest.Parts(p.node).Members.ServerID()) || sim.registryFaulty && p.host != p.id
 	})
 	var connected []*raftlease.Node
 	for _, p := range up {
-		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(y.partitionedPairs, [2]string{p.host, other.host}) }) {
+		if !slices.ContainsFunc(up, func(other *pod) bool { return slices.Contains(sim.partitionedPairs, [2]string{p.host, other.host}) }) {
 			connected = append(connected, p.node)
 		}
 	}
