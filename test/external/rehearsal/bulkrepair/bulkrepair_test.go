@@ -11,18 +11,19 @@ import (
 	"github.com/raftlease/raftlease/test/kit/process"
 )
 
-var enabled = flag.Bool("bulkrepair", false, "run TestRepair_SendsEveryInvoiceOnce, which takes about two minutes for each store")
+var tenantCount = flag.Int("bulkrepair.tenants", 0, "number of tenants, such as 1000; 0 skips the test, which takes about two minutes for each store")
 
 // All tenants fail half-way through three scheduled times, and the service misses a fourth. After one command, every
 // invoice is sent exactly once, and no job has a problem that would keep an alert firing.
 func TestRepair_SendsEveryInvoiceOnce(t *testing.T) {
-	if !*enabled {
-		t.Skip("slow: runs only with -bulkrepair; see make badnight")
+	if *tenantCount == 0 {
+		t.Skip("slow: runs only with -bulkrepair.tenants; see make badnight")
 	}
 	rig.OnBothStores(t, rehearse)
 }
 
 func rehearse(t *testing.T, s *rig.Service) {
+	tenants := *tenantCount
 	// A cron expression can have four times at uneven distances only within one minute. The long gap lets the first three fail.
 	first := time.Now().Add(75 * time.Second).Truncate(time.Minute)
 	fourth := first.Add(55 * time.Second)
@@ -30,7 +31,7 @@ func rehearse(t *testing.T, s *rig.Service) {
 	var sent rig.Ledger
 	record := process.DecodeJSON(sent.Add)
 
-	s.Deploy(replica{Schedule: schedule, ProviderDown: true}, record, 0, 1, 2)
+	s.Deploy(replica{Tenants: tenants, Schedule: schedule, ProviderDown: true}, record, 0, 1, 2)
 	time.Sleep(time.Until(first))
 	s.Await("three failures", "invoices/", tenants, func(job jobs.Status) bool { return job.Counts.Failed >= 3 })
 	s.StopAll()
@@ -38,7 +39,7 @@ func rehearse(t *testing.T, s *rig.Service) {
 		t.Fatal("the machine is too slow: the service did not stop before the fourth time")
 	}
 	time.Sleep(time.Until(fourth.Add(time.Second)))
-	s.Deploy(replica{Schedule: schedule}, record, 0, 1, 2)
+	s.Deploy(replica{Tenants: tenants, Schedule: schedule}, record, 0, 1, 2)
 	s.Await("the missed time", "invoices/", tenants, func(job jobs.Status) bool { return job.Counts.Succeeded == 1 })
 
 	if n := len(s.List("invoices/", "--state", "unfinished")); n != tenants {

@@ -14,7 +14,6 @@ import (
 )
 
 const (
-	tenants         = 1000
 	invoicesPerTime = 2
 )
 
@@ -22,6 +21,7 @@ func TestMain(m *testing.M) { rig.Main(m, runReplica) }
 
 // replica configures one process of the billing service.
 type replica struct {
+	Tenants      int
 	Schedule     string
 	ProviderDown bool // every run fails half-way
 }
@@ -31,7 +31,7 @@ func jobName(tenant int) string { return fmt.Sprint("invoices/tenant-", tenant+1
 // runReplica runs one job for each tenant until SIGTERM.
 func runReplica(ctx context.Context, store lease.CommonStore, r replica) error {
 	runner := jobs.New(store, jobs.Config{MaxRuns: 8})
-	for i := range tenants {
+	for i := range r.Tenants {
 		runner.Cron(jobName(i), r.Schedule, r.sendInvoices, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour})
 	}
 	return runner.Run(ctx)
