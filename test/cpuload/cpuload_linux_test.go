@@ -20,7 +20,7 @@ var (
 // With default settings, no lease is lost when every replica suddenly starts many compute-bound goroutines.
 func TestCPULoad_LosesNoLease(t *testing.T) {
 	if *loadDuration == 0 {
-		t.Skip("takes all cores: run make busy")
+		t.Skip("takes all cores: run .ci/run cpuload")
 	}
 	for _, c := range []struct {
 		name                   string

@@ -29,7 +29,7 @@ const invoicesPerRun = 60
 // continue from its checkpoint when it moves.
 func TestJobs_SurviveDeployments(t *testing.T) {
 	if !*jobsEnabled {
-		t.Skip("slow: runs only with -lab and -lab.jobs; see make kubernetes-jobs")
+		t.Skip("slow: runs only with -lab and -lab.jobs; see .ci/run kubernetes-all")
 	}
 	for _, c := range []struct {
 		name               string

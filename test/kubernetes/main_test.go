@@ -56,7 +56,7 @@ func checkHost() error {
 	case testing.Short():
 		return errors.New("slow: runs a Kubernetes control plane")
 	case !*labEnabled:
-		return errors.New("the Kubernetes lab runs only with -lab; see make kubernetes")
+		return errors.New("the Kubernetes lab runs only with -lab; see .ci/run kubernetes")
 	case os.Geteuid() != 0:
 		return errors.New("the Kubernetes lab needs root to create network namespaces")
 	}

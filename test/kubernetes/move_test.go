@@ -20,7 +20,7 @@ import (
 // docs/operations/kubernetes.md. The service is test/external/rehearsal/move, whose jobs fail if its fence rejects a token.
 func TestJobs_MoveFromSQL(t *testing.T) {
 	if !*jobsEnabled {
-		t.Skip("slow: runs only with -lab and -lab.jobs; see make kubernetes-jobs")
+		t.Skip("slow: runs only with -lab and -lab.jobs; see .ci/run kubernetes-all")
 	}
 	s := newSite(t, deployment, 3)
 	runtime.LockOSThread() // the server ends with the thread that starts it, which onDiscardedThread must not get

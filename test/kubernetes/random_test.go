@@ -24,7 +24,7 @@ var (
 // except in the states that docs/operations/kubernetes.md lists under "When a person must act".
 func TestOperations_EndInAHealthyService(t *testing.T) {
 	if *operationCount == 0 {
-		t.Skip("slow: runs only with -lab and -lab.operations; see make kubernetes-random")
+		t.Skip("slow: runs only with -lab and -lab.operations; see .ci/run kubernetes-all")
 	}
 	seed := seed.Or(t, *labSeed)
 	t.Logf("-lab.seed=%d", seed)

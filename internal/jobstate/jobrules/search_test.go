@@ -52,7 +52,7 @@ func optionSets() (names []string, sets map[string]Replica) {
 }
 
 // The search visits every order of events on the real rules and the real stored form, and checks G10, G11 and G12 from the
-// user's side. "make job-search" runs it with more disturbances.
+// user's side. ".ci/run search" runs it with more disturbances.
 func TestSearch(t *testing.T) {
 	previous := debug.SetGCPercent(400)
 	t.Cleanup(func() { debug.SetGCPercent(previous) })

@@ -17,7 +17,7 @@ var tenantCount = flag.Int("bulkrepair.tenants", 0, "number of tenants, such as 
 // invoice is sent exactly once, and no job has a problem that would keep an alert firing.
 func TestRepair_SendsEveryInvoiceOnce(t *testing.T) {
 	if *tenantCount == 0 {
-		t.Skip("slow: runs only with -bulkrepair.tenants; see make badnight")
+		t.Skip("slow: runs only with -bulkrepair.tenants; see .ci/run rehearsals")
 	}
 	rig.OnBothStores(t, rehearse)
 }

@@ -43,7 +43,7 @@ const forgottenRelease = "be943853"
 
 func TestMove_KeepsJobsAndTokens(t *testing.T) {
 	if !*enabled {
-		t.Skip("slow: runs only with -move; see make move")
+		t.Skip("slow: runs only with -move; see .ci/run rehearsals")
 	}
 	programs := buildPrograms(t)
 	for name, test := range map[string]func(*testing.T, *service){"there and back": moveThereAndBack, "repair of a fence": repairFence} {

@@ -25,7 +25,7 @@ type service struct {
 // onBothStores runs rehearse on Raft and on PostgreSQL, in parallel, with a service that has not started.
 func onBothStores(t *testing.T, rehearse func(*testing.T, *service)) {
 	if !*enabled {
-		t.Skip("slow: runs only with -reschedule; see make periods")
+		t.Skip("slow: runs only with -reschedule; see .ci/run rehearsals")
 	}
 	t.Parallel()
 	rig.OnBothStores(t, func(t *testing.T, s *rig.Service) {

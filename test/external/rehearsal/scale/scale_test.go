@@ -42,7 +42,7 @@ var eventually = poll.Every(500*time.Millisecond, 5*time.Minute)
 // the repair. Every invoice is sent exactly once (G11, G12), within the memory limit of the shipped manifests.
 func TestScale_SendsEveryInvoiceOnce(t *testing.T) {
 	if *tenants == 0 {
-		t.Skip("slow: runs only with -scale.tenants; see make fullsize")
+		t.Skip("slow: runs only with -scale.tenants; see .ci/run rehearsals")
 	}
 	s := newService(t)
 	defer s.logUsage()
