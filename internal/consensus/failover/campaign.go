@@ -80,8 +80,8 @@ func (d *Detector) backOffCampaign() {
 
 // wantsElection reports whether this server should ask for pre-votes now. d.mu is held.
 func (d *Detector) wantsElection(v View) bool {
-	return !v.Leads && !v.Ineligible && slices.Contains(v.Voters, d.cfg.Self) &&
-		d.lostLeader() && time.Now().After(d.campaignDeferredUntil) &&
+	mayCampaign := !v.Leads && !v.Ineligible && slices.Contains(v.Voters, d.cfg.Self)
+	return mayCampaign && d.lostLeader() && time.Now().After(d.campaignDeferredUntil) &&
 		d.hasMajority(v, func(id string) bool { return !d.isUnreachable(id, v.Term) })
 }
 

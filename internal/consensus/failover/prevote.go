@@ -22,8 +22,9 @@ func (d *Detector) PreVote(candidate string, term uint64, log Position) (granted
 	v := d.cfg.Raft.View()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// A leader that asks for votes has stepped down or restarted.
-	leaderless := d.lostLeader() || d.pendingVotes == 0 && (d.leaderRefused || candidate == d.leader && term > d.term)
+	leaderCampaigns := candidate == d.leader && term > d.term // so it has stepped down or restarted
+	leaderGone := d.pendingVotes == 0 && (d.leaderRefused || leaderCampaigns)
+	leaderless := d.lostLeader() || leaderGone
 	if v.Leads || !leaderless {
 		if term > v.Term && slices.Contains(v.Voters, candidate) {
 			d.probeSuspectedPaths(v)
