@@ -198,7 +198,8 @@ func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err 
 		return nil, damagef("invalid page %d", id)
 	}
 	kind, count := nativeEndian.Uint16(b[8:]), int(nativeEndian.Uint16(b[10:]))
-	if kind != pageKindBranch && kind != pageKindLeaf || count == 0 || pageHeaderSize+count*elementHeaderSize > len(b) {
+	hasElements := (kind == pageKindBranch || kind == pageKindLeaf) && count > 0
+	if !hasElements || pageHeaderSize+count*elementHeaderSize > len(b) {
 		return nil, damagef("invalid page %d", id)
 	}
 	for i := range count {
@@ -209,7 +210,9 @@ func (v *boltFileVerifier) readElements(id uint64, b []byte) (first []byte, err 
 		}
 		begin := uint64(nativeEndian.Uint32(at))
 		// The first key must start right after the last element header. Checking that detects a damaged element count.
-		if keySize == 0 || begin < elementHeaderSize || i == 0 && begin != uint64(count*elementHeaderSize) || begin+keySize+valueSize > uint64(len(e)) {
+		firstKeyMisplaced := i == 0 && begin != uint64(count*elementHeaderSize)
+		outOfBounds := begin < elementHeaderSize || begin+keySize+valueSize > uint64(len(e))
+		if keySize == 0 || firstKeyMisplaced || outOfBounds {
 			return nil, damagef("page %d, invalid element %d", id, i)
 		}
 		key, value := e[begin:begin+keySize:begin+keySize], e[begin+keySize:begin+keySize+valueSize:begin+keySize+valueSize]
