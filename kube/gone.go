@@ -16,7 +16,11 @@ func (r *registry) Gone(ctx context.Context, place string) (bool, error) {
 	case strings.ToLower(pods.kind):
 		var p pod
 		found, err := r.api.get(ctx, pods, name, &p)
-		return err == nil && (!found || p.Metadata.UID != uid || p.terminated() || p.rejected() && r.rejectionIsFinal(ctx, uid)), err
+		if err != nil {
+			return false, err
+		}
+		deleted := !found || p.Metadata.UID != uid
+		return deleted || p.terminated() || (p.rejected() && r.rejectionIsFinal(ctx, uid)), nil
 	case strings.ToLower(claims.kind):
 		var claim objectHeader
 		found, err := r.api.get(ctx, claims, name, &claim)

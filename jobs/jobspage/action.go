@@ -49,7 +49,8 @@ func (a action) validate() error {
 	case "resume", "trigger", "cancel":
 	case "rerun", "dismiss":
 		// Package jobs reads a zero bound as open, so a missing field would select more than the user has seen.
-		if (a.From.IsZero() || a.Through.Before(a.From)) && (a.Verb == "rerun" || a.Owed || !a.All) {
+		needsRange := a.Verb == "rerun" || a.Owed || !a.All
+		if needsRange && (a.From.IsZero() || a.Through.Before(a.From)) {
 			f.Add("from and through", a.From.Format(time.RFC3339)+" and "+a.Through.Format(time.RFC3339), "two times, the earlier one first")
 		}
 	default:
@@ -79,7 +80,8 @@ func (a action) logAttrs() []any {
 // execute applies a valid action. It returns a sentence for the user, which holds only if the error is nil.
 func (a action) execute(ctx context.Context, store jobs.Store) (string, error) {
 	record, err := jobstore.Read(ctx, store, a.Job)
-	if err == nil && !record.Removed.IsZero() && (record.Current == nil || a.Verb == "trigger" || a.Verb == "rerun") {
+	startsRun := a.Verb == "trigger" || a.Verb == "rerun"
+	if err == nil && !record.Removed.IsZero() && (record.Current == nil || startsRun) {
 		err = errors.New("the job was removed")
 	} else if err == nil && record.Kind == "" {
 		err = errors.New("no runner has registered a job with this name")

@@ -119,7 +119,9 @@ func oneTypoApart(a, b string) bool {
 	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
-	return len(a) <= 1 && len(b) <= 1 || len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
+	differInOneByte := len(a) <= 1 && len(b) <= 1
+	swapped := len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
+	return differInOneByte || swapped
 }
 
 // normalizeField returns v as protojson expects it for f. Values of a wrong type are left for

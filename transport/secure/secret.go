@@ -106,8 +106,9 @@ func parseSecret(text string) (secret, error) {
 	label := data[:strings.LastIndexByte(data, '.')+1]
 	name := strings.TrimSuffix(label, ".")
 	b, err := base64.RawURLEncoding.Strict().DecodeString(data[len(label):])
-	if err != nil || len(b) != size+checksumSize || string(b[size:]) != string(checksum(kind, label, b[:size])) ||
-		label != "" && (role != Client || !IsName(name)) {
+	intact := err == nil && len(b) == size+checksumSize && string(b[size:]) == string(checksum(kind, label, b[:size]))
+	validLabel := label == "" || (role == Client && IsName(name))
+	if !intact || !validLabel {
 		return secret{}, &ConfigError{"Secret", "damaged (truncated or mistyped)", fmt.Sprintf("an exact copy of all %d characters",
 			len(secretPrefix+kind)+1+len(label)+base64.RawURLEncoding.EncodedLen(size+checksumSize))}
 	}

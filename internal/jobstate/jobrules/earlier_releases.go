@@ -35,8 +35,9 @@ func isObsolete(r *jobrecord.Record, t jobrecord.Task) bool {
 	isLater := func(o *jobrecord.Result) bool {
 		return o != nil && !o.Manual && o.ScheduledAt.After(t.ScheduledAt) && o.Started.After(t.At)
 	}
-	return r.Kind != jobrecord.KindCron && !t.ScheduledAt.IsZero() ||
-		!t.Manual && !isScheduled(t) && !r.EveryTime && (isLater(r.LastSuccess) || isLater(r.LastFailure))
+	kindChanged := r.Kind != jobrecord.KindCron && !t.ScheduledAt.IsZero()
+	yieldsToLaterTimes := !t.Manual && !isScheduled(t) && !r.EveryTime
+	return kindChanged || (yieldsToLaterTimes && (isLater(r.LastSuccess) || isLater(r.LastFailure)))
 }
 
 // reconcileOutcomes notes the outcomes that fafea46 and b5e3cb4 have recorded, as far as the record still has them.
@@ -109,8 +110,8 @@ func reconcilePeriodEnd(r *jobrecord.Record) {
 func mayHideClosedTime(r *jobrecord.Record) bool {
 	isOther := func(o *jobrecord.Result) bool { return o != nil && (o.Manual || o.ScheduledAt.IsZero()) }
 	n := r.Counts
-	return n.Succeeded+n.Failed+n.Interrupted+n.Crashed+n.Skipped+n.Canceled > uint64(len(r.Recent)) &&
-		(r.PeriodEnd.IsZero() || isOther(r.LastSuccess) || isOther(r.LastFailure)) &&
+	hasDroppedResults := n.Succeeded+n.Failed+n.Interrupted+n.Crashed+n.Skipped+n.Canceled > uint64(len(r.Recent))
+	return hasDroppedResults && (r.PeriodEnd.IsZero() || isOther(r.LastSuccess) || isOther(r.LastFailure)) &&
 		!slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return !isOther(&o) })
 }
 

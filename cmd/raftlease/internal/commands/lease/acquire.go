@@ -77,7 +77,9 @@ func acquire(ctx context.Context, c *cli.Invocation, backend cli.Store, name, ow
 		for err == nil && g.Remaining() <= 0 && waitCtx.Err() == nil {
 			g, err = acquireWait(waitCtx, backend, name, owner, ttl)
 		}
-		if err == nil && g.Remaining() > 0 || err != nil && (waitCtx.Err() == nil || ctx.Err() != nil || errors.Is(err, lease.ErrInvalid)) {
+		granted := err == nil && g.Remaining() > 0
+		failedForGood := err != nil && (waitCtx.Err() == nil || ctx.Err() != nil || errors.Is(err, lease.ErrInvalid))
+		if granted || failedForGood {
 			return g, err
 		}
 		limit = min(limit, FinalAttemptTimeout)
