@@ -84,7 +84,7 @@ func (c Config) checkCluster(f *lease.Faults) {
 	if _, resigns := c.Cluster.Registry().(cluster.Resigner); c.Ephemeral && !resigns {
 		f.Add("Ephemeral", c.Ephemeral, "false, unless the cluster record is in a database; Kubernetes detects ephemeral volumes itself")
 	}
-	if c.Voters < 0 || c.Voters > 0 && c.Voters%2 == 0 {
+	if c.Voters < 0 || (c.Voters > 0 && c.Voters%2 == 0) {
 		f.Add("Voters", c.Voters, "an odd number, because an even one tolerates no additional failure")
 	}
 	for i, addr := range founders {
@@ -100,7 +100,7 @@ func (c Config) checkCluster(f *lease.Faults) {
 
 // isIDRune reports whether a node ID may contain r.
 func isIDRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
+	return (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || strings.ContainsRune("._-", r)
 }
 
 func checkID(f *lease.Faults, field, id string) {

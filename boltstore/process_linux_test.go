@@ -175,7 +175,7 @@ func TestDiscarded_CrashAtEachStep(t *testing.T) {
 				must(t, os.CopyFS(crashed.Path, os.DirFS(d.Path)))
 				_, killed = crashed.traceOpen(t, "-e", "trace="+call, "-e", fmt.Sprintf("inject=%s:signal=KILL:when=%d", call, n))
 				crashed.checkBackups(t, 1, 2, 4)
-				if t.Failed() || n == 1 && !killed {
+				if t.Failed() || (n == 1 && !killed) {
 					t.Fatalf("at %s number %d, killed: %t", call, n, killed)
 				}
 			}

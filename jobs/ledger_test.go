@@ -154,7 +154,7 @@ func (a *account) visitRows(start, end time.Time, visit func(time.Time, *ledgerR
 func (a *account) audit(end time.Time) {
 	var wrong []string
 	a.visitRows(a.signedUp.Add(-10*day), time.Now(), func(at time.Time, r *ledgerRow) {
-		if r.billed > r.atMost || r.billed < r.atLeast && at.Before(end) {
+		if r.billed > r.atMost || (r.billed < r.atLeast && at.Before(end)) {
 			wrong = append(wrong, fmt.Sprintf("%s %+v", formatRowTime(at), *r))
 		}
 	})

@@ -32,7 +32,7 @@ func (s *service) startReport(options jobs.Options) (repaired *atomic.Bool) {
 func (s *service) wantRerun(at time.Time, want string) {
 	s.t.Helper()
 	got, err := jobs.Rerun(s.t.Context(), s.store, "report", at)
-	if err != nil && !strings.Contains(err.Error(), want) || err == nil && got.Format("15:04") != want {
+	if (err != nil && !strings.Contains(err.Error(), want)) || (err == nil && got.Format("15:04") != want) {
 		s.t.Errorf("Rerun(%v): %v, %v; want %q", at, got, err, want)
 	}
 	time.Sleep(5 * time.Second)

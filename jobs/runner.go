@@ -165,7 +165,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	end(nil)
 	background.Wait()
 	cause := context.Cause(r.active)
-	if ctx.Err() != nil && errors.Is(cause, context.Cause(ctx)) || errors.Is(cause, errInterrupted) {
+	if (ctx.Err() != nil && errors.Is(cause, context.Cause(ctx))) || errors.Is(cause, errInterrupted) {
 		return nil
 	}
 	return fmt.Errorf("run jobs: %w", cause)

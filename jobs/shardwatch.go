@@ -92,7 +92,7 @@ func (w *shardWatch) handle(e lease.Event) {
 	switch {
 	case prefix == "" || e.Kind == lease.EventData || e.Kind == lease.EventExtended:
 		return
-	case e.Kind == lease.EventGranted || e.Kind == lease.EventState && e.Record.Held():
+	case e.Kind == lease.EventGranted || (e.Kind == lease.EventState && e.Record.Held()):
 		if w.held[prefix] == nil {
 			w.held[prefix] = map[string]lease.Record{}
 		}

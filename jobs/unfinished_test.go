@@ -116,7 +116,7 @@ func TestUnfinished_CountWhatDoesNotFit(t *testing.T) {
 			}
 			sleepUntil(210*time.Minute + 30*time.Second)
 			status := s.wantStatus("report", "idle {105 105 0 0 0}")
-			if n := len(status.Unfinished); n+status.UnfinishedDropped != 105 || !full && n != jobrecord.MaxRanges {
+			if n := len(status.Unfinished); n+status.UnfinishedDropped != 105 || (!full && n != jobrecord.MaxRanges) {
 				t.Errorf("%d ranges are listed, and %d times dropped", n, status.UnfinishedDropped)
 			}
 			if n, err := jobs.DismissUnfinished(t.Context(), s.store, "report", time.Time{}, time.Time{}); n != 105 || err != nil {

@@ -83,7 +83,7 @@ func (p *planner) yields(r *jobrecord.Record, now time.Time, task jobrecord.Task
 		return false
 	}
 	// At first, the records may not show yet what the others have started.
-	return hasPeer() || !isRetry && now.Sub(task.At) < p.runner.noticeTime()+turnSpread
+	return hasPeer() || (!isRetry && now.Sub(task.At) < p.runner.noticeTime()+turnSpread)
 }
 
 // busyPeers returns the other replicas that are running a cron job or have just done so, apart from broken ones.

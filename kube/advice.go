@@ -46,7 +46,7 @@ func (r *registry) adviseOnPod(ctx context.Context, namespace, name string) stri
 // same effect, so a pod with readiness gates counts as unreachable only once it is being evicted.
 func (p *pod) unreachable() bool {
 	evicted := slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Reason == "DeletionByTaintManager" })
-	return p.hasCondition("Ready", "False") && (evicted || p.hasCondition("ContainersReady", "True") && len(p.Spec.ReadinessGates) == 0)
+	return p.hasCondition("Ready", "False") && (evicted || (p.hasCondition("ContainersReady", "True") && len(p.Spec.ReadinessGates) == 0))
 }
 
 func (p *pod) hasCondition(kind, status string) bool {

@@ -97,7 +97,7 @@ func faultyCalls(t *testing.T, s *apitest.Server, r *registry, place string) []f
 		}
 		was := record
 		record = latest
-		if errors.Is(err, cluster.ErrChanged) || err == nil && !latest.Equal(next) || !latest.Equal(was) && !latest.Equal(next) {
+		if errors.Is(err, cluster.ErrChanged) || (err == nil && !latest.Equal(next)) || (!latest.Equal(was) && !latest.Equal(next)) {
 			return fmt.Sprintf("error %v, and the record is %+v", err, latest)
 		}
 		return ""

@@ -59,7 +59,7 @@ func TestPlace_OfADirectory(t *testing.T) {
 			s.Put("persistentvolumeclaims", newClaimForPod("a"))
 			place, err := newRegistry(t, s, "a").Place(backgroundCtx, replicaIn(dataDir))
 			uid := strings.Split(place+"//", "/")[2]
-			if got := strings.Replace(place, uid, "UID", 1) + fmt.Sprint(err); !strings.Contains(got, c.want) || err == nil && got != c.want+"<nil>" {
+			if got := strings.Replace(place, uid, "UID", 1) + fmt.Sprint(err); !strings.Contains(got, c.want) || (err == nil && got != c.want+"<nil>") {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})

@@ -61,7 +61,7 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 			return cluster.ErrChanged
 		}
 		err = r.write(ctx, m.withRecord(string(text)))
-		outdated := hasStatus(err, http.StatusConflict) || fromCache && hasStatus(err, http.StatusNotFound)
+		outdated := hasStatus(err, http.StatusConflict) || (fromCache && hasStatus(err, http.StatusNotFound))
 		if !outdated {
 			return err
 		}

@@ -101,7 +101,7 @@ func (o *slotRun) run(ctx context.Context, store Store, job Job, f func(context.
 		if o.slotDone {
 			return tenureEnd{}
 		}
-		if errors.Is(err, ErrInvalid) || err != nil && waitCtx.Err() != nil {
+		if errors.Is(err, ErrInvalid) || (err != nil && waitCtx.Err() != nil) {
 			return tenureEnd{err: fmt.Errorf("run once under lease %q: %w", job.Name, err)}
 		}
 		markWait += 4 * time.Since(readStart)

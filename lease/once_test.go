@@ -69,7 +69,7 @@ func TestOnce_AtTheSameMoment(t *testing.T) {
 							time.Sleep(time.Hour)
 							return nil
 						})
-						if took := time.Since(start); err != nil || didRun != (took > time.Hour) || took > time.Second && !didRun {
+						if took := time.Since(start); err != nil || didRun != (took > time.Hour) || (took > time.Second && !didRun) {
 							t.Errorf("ran: %v, %v after %v", didRun, err, took)
 						}
 					})

@@ -58,7 +58,7 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil && !errors.Is(err, context.Canceled) || errors.Is(err, lease.ErrLost) {
+		if (err != nil && !errors.Is(err, context.Canceled)) || errors.Is(err, lease.ErrLost) {
 			t.Error(err)
 		}
 		assertFree(t, s, "x")

@@ -456,7 +456,7 @@ func TestRun_RenewingStops(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 				func() {
 					defer func() {
-						if r := recover(); (r != nil) != (c.name == "panic") || r != nil && r != "boom" {
+						if r := recover(); (r != nil) != (c.name == "panic") || (r != nil && r != "boom") {
 							t.Errorf("recovered %v", r)
 						}
 						assertFree(t, s, "x") // released before the panic reaches the caller

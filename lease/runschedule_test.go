@@ -84,7 +84,7 @@ func TestRunSchedule_OneWrongClockStopsNoOtherReplica(t *testing.T) {
 				time.Sleep(150 * time.Minute)
 				h.startReplica(c.lasts, fixedClockOffset(c.offset))
 				h.replicas.Wait()
-				if h.onTimeRuns != c.onTime || c.reported != 0 && !slices.Contains(h.skippedHours, c.reported) {
+				if h.onTimeRuns != c.onTime || (c.reported != 0 && !slices.Contains(h.skippedHours, c.reported)) {
 					t.Errorf("%d runs on time, want %d; reported as skipped: %v", h.onTimeRuns, c.onTime, h.skippedHours)
 				}
 			})

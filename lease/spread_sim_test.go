@@ -146,7 +146,7 @@ func (m *simReplica) runShard(ctx context.Context, shard string, g lease.Grant) 
 func (w *spreadSim) updateIdle(shard string) {
 	busy := false
 	for m, g := range w.grants[shard] {
-		busy = busy || m.isRunning() && g.Check() == nil
+		busy = busy || (m.isRunning() && g.Check() == nil)
 	}
 	since, idle := w.idleSince[shard]
 	switch {

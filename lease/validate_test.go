@@ -76,7 +76,7 @@ func TestCheckName_AnyString(t *testing.T) {
 		}
 		ok := CheckName(s) == nil
 		clean := len(s) > 0 && len(s) <= 255 && utf8.ValidString(s) && strings.TrimSpace(s) == s &&
-			!strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || r >= 0x7f && r < 0xa0 })
+			!strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || (r >= 0x7f && r < 0xa0) })
 		if ok != clean {
 			t.Errorf("%q: valid %v, want %v", s, ok, clean)
 		}

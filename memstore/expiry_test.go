@@ -218,7 +218,7 @@ func TestStore_MatchesModel(t *testing.T) {
 				issuedGrants = append(issuedGrants, g)
 			case 1:
 				_, err := s.Renew(bg, old, ttl)
-				if oldIsLive != (err == nil) || !oldIsLive && !errors.Is(err, lease.ErrLost) {
+				if oldIsLive != (err == nil) || (!oldIsLive && !errors.Is(err, lease.ErrLost)) {
 					t.Fatalf("renew %+v: %v, the live one is %+v (%v)", old, err, m, ok)
 				}
 				if oldIsLive {

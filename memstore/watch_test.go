@@ -129,7 +129,7 @@ func TestStore_ReportsEveryKindOfEvent(t *testing.T) {
 			t.Errorf("%s\nwant %s", got, want)
 		}
 		for i, token := range []uint64{a.Token, a.Token, a.Token, a.Token, b.Token, b.Token, c.Token, c.Token} {
-			if r := events[i].Record; r.Token != token || i > 1 && string(r.Data) != "d" {
+			if r := events[i].Record; r.Token != token || (i > 1 && string(r.Data) != "d") {
 				t.Errorf("%s: token %d, data %q, want %d and d", events[i].Kind, r.Token, r.Data, token)
 			}
 		}

@@ -76,7 +76,7 @@ func (c *call) retry(ctx context.Context, e statementEffect, attempt func(ctx co
 		class, dead := c.classify(err), errors.Is(err, driver.ErrBadConn)
 		c.noteFailure(e, err)
 		retryable := class == classRetryable
-		if dead || class == classReadOnly && !c.dialect.embedded {
+		if dead || (class == classReadOnly && !c.dialect.embedded) {
 			// After a switchover every pooled connection may lead to the old primary. When new
 			// connections fail too, the database has no primary and the caller has to know.
 			replaced++
@@ -98,7 +98,7 @@ func (c *call) retry(ctx context.Context, e statementEffect, attempt func(ctx co
 
 // noteFailure sets mayHaveWritten if a write that failed with err may have been executed.
 func (c *call) noteFailure(e statementEffect, err error) {
-	if e == effectWrite && (c.classify(err) == classUnknown || errors.Is(err, driver.ErrBadConn) && !errors.As(err, new(notSentError))) {
+	if e == effectWrite && (c.classify(err) == classUnknown || (errors.Is(err, driver.ErrBadConn) && !errors.As(err, new(notSentError)))) {
 		c.mayHaveWritten = true
 	}
 }

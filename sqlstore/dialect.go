@@ -123,7 +123,7 @@ func checkTable(f *lease.Faults, name string) {
 }
 
 func isIdentifier(s string) bool {
-	if s == "" || len(s) > maxIdentifierLen || s[0] >= '0' && s[0] <= '9' {
+	if s == "" || len(s) > maxIdentifierLen || (s[0] >= '0' && s[0] <= '9') {
 		return false
 	}
 	return strings.IndexFunc(s, func(r rune) bool {

@@ -86,7 +86,7 @@ type pruneFailures struct {
 func (f *pruneFailures) record(s *Store, err error) {
 	f.count++
 	rejected := s.isRejected(err) && !s.isMissingTable(err) && !isSealed(err)
-	if rejected && !f.loggedRejection || f.count >= lastingFailures && !f.logged {
+	if (rejected && !f.loggedRejection) || (f.count >= lastingFailures && !f.logged) {
 		f.logged, f.loggedRejection = true, rejected
 		slog.Warn("cannot delete the old rows of the lease table", "table", s.config.Table, "error", err)
 	}

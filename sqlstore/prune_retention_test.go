@@ -96,7 +96,7 @@ func TestRetention_LogsEachLastingFailureOnce(t *testing.T) {
 			time.Sleep(2 * period)
 			s.Close()
 		})
-		if c.cause == "" && log.Len() > 0 || c.cause != "" && !regexp.MustCompile(`^(.*`+c.cause+`.*\n){2}$`).Match(log.Bytes()) {
+		if (c.cause == "" && log.Len() > 0) || (c.cause != "" && !regexp.MustCompile(`^(.*`+c.cause+`.*\n){2}$`).Match(log.Bytes())) {
 			t.Errorf("%+v, twice: the log is:\n%s", c, &log)
 		}
 	}

@@ -135,7 +135,7 @@ func TestPrefixRange(t *testing.T) {
 		for len(longest)+4 <= lease.MaxNameLen {
 			longest += "\U0010ffff"
 		}
-		if first != prefix || longest >= end || prefix == "a" && end >= "b" {
+		if first != prefix || longest >= end || (prefix == "a" && end >= "b") {
 			t.Errorf("names that begin with %q: got %q to %q", prefix, first, end)
 		}
 	}

@@ -138,7 +138,7 @@ func runWithFaults(t *testing.T, seed uint64) (o outcomes) {
 	b.Close()
 	m.Close()
 	for id, times := range handled {
-		if times > 1 || times < 0 && times != -1000 {
+		if times > 1 || (times < 0 && times != -1000) {
 			t.Errorf("call %d was handled %d times", id, times)
 		}
 	}

@@ -108,7 +108,7 @@ func (m *Mux) routeMember(conn unroutedConn, protocol byte) {
 		log := m.cfg.Logger.Debug
 		// RefusedNotFormed and RefusedNode are routine and need no warning: members dial nodes that are still starting,
 		// and former servers whose address was reused. A member that stops may hang up in the middle of its hello.
-		routine := refusal == RefusedNotFormed || refusal == RefusedNode || refusal == RefusedHello && isHangUp(err)
+		routine := refusal == RefusedNotFormed || refusal == RefusedNode || (refusal == RefusedHello && isHangUp(err))
 		if !routine && m.refusalLogLimiter.ShouldLog(conn.RemoteAddr()) {
 			log = m.cfg.Logger.Warn
 		}

@@ -59,7 +59,7 @@ func TestCheckTable_RefusesStaleTokens(t *testing.T) {
 		for _, c := range []struct{ token, highest uint64 }{{7, 0}, {7, 0}, {6, 7}, {lease.MaxToken, 0}, {7, lease.MaxToken}} {
 			err := pgx.BeginFunc(bg, pool, func(tx pgx.Tx) error { return pgxfence.CheckTable(bg, tx, marks, "job", c.token) })
 			stale, isStale := errors.AsType[*fence.StaleError](err)
-			if c.highest == 0 && err != nil || c.highest != 0 && (!isStale || stale.Highest != c.highest) {
+			if (c.highest == 0 && err != nil) || (c.highest != 0 && (!isStale || stale.Highest != c.highest)) {
 				t.Errorf("token %d: error %v, want that %d was seen", c.token, err, c.highest)
 			}
 		}

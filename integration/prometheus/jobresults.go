@@ -20,7 +20,7 @@ const (
 // The first 100 names get their own time series, and all others share the name "(other)". To group many jobs, such
 // as one per tenant, wrap the method and pass the name of the group.
 func (j *Jobs) ObserveResult(name, kind string, result jobs.Result, _ error) {
-	if kind != "cron" && kind != "startup" || result.Started.IsZero() {
+	if (kind != "cron" && kind != "startup") || result.Started.IsZero() {
 		return
 	}
 	name = j.timingLabel(strings.Clone(name)) // the series keep their labels, and the caller may reuse its memory

@@ -56,7 +56,7 @@ func (n *localNode) knownAddresses() (listed []string, own string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	founders := n.cfg.Cluster.Founders()
-	if slices.Contains(founders, n.address) || len(founders) == 0 && n.addressVerified {
+	if slices.Contains(founders, n.address) || (len(founders) == 0 && n.addressVerified) {
 		own = n.address
 	}
 	return n.listedAddresses, own
@@ -65,7 +65,7 @@ func (n *localNode) knownAddresses() (listed []string, own string) {
 // isProxyAddress reports whether source, the origin of a connection as the node at peer saw it, belongs to a sidecar
 // proxy of that node. An inbound sidecar connects from loopback or from the peer's own address.
 func isProxyAddress(source, peer string) bool {
-	return source == peer || isLoopback(source) && !isLoopback(peer)
+	return source == peer || (isLoopback(source) && !isLoopback(peer))
 }
 
 // withPort joins host and the port on which this node listens.

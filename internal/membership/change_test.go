@@ -21,7 +21,7 @@ func TestCheckMajority(t *testing.T) {
 		{"this server gives up its vote", votingMembers("b", "c"), responsesFrom("b"), "c at c:7400"},
 	} {
 		err := checkMajority(c.voters, "a", c.responses)
-		if !containsOrBothEmpty(errorText(err), c.missing) || err != nil && !errors.Is(err, lease.ErrInvalid) {
+		if !containsOrBothEmpty(errorText(err), c.missing) || (err != nil && !errors.Is(err, lease.ErrInvalid)) {
 			t.Errorf("%s: got %v, want %q to be missing", c.name, err, c.missing)
 		}
 	}

@@ -49,7 +49,7 @@ func TestCheckCopy(t *testing.T) {
 	} {
 		c.known.ID = self
 		err := m.resolver.checkDirectoryNotCopied(t.Context(), fakePeers{"b:7400": {Members: []Member{{Server: c.known}}}})
-		if !containsOrBothEmpty(errorText(err), c.want) || err != nil && !errors.Is(err, raftstore.ErrDirectory) {
+		if !containsOrBothEmpty(errorText(err), c.want) || (err != nil && !errors.Is(err, raftstore.ErrDirectory)) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}

@@ -149,5 +149,5 @@ func (r serverReport) supersedes(known Server) bool {
 			r.Zone != known.Zone || r.MaxFormatLevel != known.MaxFormatLevel
 	}
 	// A build of format level 0 omits the level when it relays a report.
-	return r.MaxFormatLevel > known.MaxFormatLevel || known.Address == "" && r.Address != ""
+	return r.MaxFormatLevel > known.MaxFormatLevel || (known.Address == "" && r.Address != "")
 }

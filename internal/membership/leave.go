@@ -96,7 +96,7 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 		raftChanged := r.Change()
 		members := r.Members()
 		if !slices.Equal(members.VoterIDs(), previous.VoterIDs()) ||
-			restart == leavesPermanently && !slices.Equal(members.All(), previous.All()) {
+			(restart == leavesPermanently && !slices.Equal(members.All(), previous.All())) {
 			previous = members
 			stallTimer.Reset(startWait(restart))
 		}
@@ -127,7 +127,7 @@ func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout 
 		}
 		select {
 		case result := <-statuses:
-			if restart != restartUnknown || polled && result == restartUnknown {
+			if restart != restartUnknown || (polled && result == restartUnknown) {
 				continue
 			}
 			restart, polled = result, true
@@ -182,7 +182,7 @@ func (d *departure) needsNoVote(ctx context.Context, r *replica.Replica) bool {
 func (d *departure) isLastToStop(members replica.Members, canSave func() bool) bool {
 	others := slices.DeleteFunc(members.All(), func(id string) bool { return id == d.ids.serverID() })
 	mayRun := func(id string) bool { return d.roster.silentFor(id) < d.cfg.extendTimeout(voteHandoverTimeout) }
-	return len(others) == 0 || !slices.ContainsFunc(others, mayRun) && canSave()
+	return len(others) == 0 || (!slices.ContainsFunc(others, mayRun) && canSave())
 }
 
 // announceLeaving sets whether this server reports itself as leaving in probes, and wakes Run to act on the change.

@@ -162,7 +162,7 @@ func (n *localNode) graceDeadline() time.Time {
 // isEphemeral reports whether this node's volume is known to end with its replica.
 func (n *localNode) isEphemeral() bool {
 	classifier, ok := n.cfg.Cluster.Registry().(cluster.Classifier)
-	return n.cfg.Ephemeral || ok && classifier.IsEphemeral(n.describe().Place)
+	return n.cfg.Ephemeral || (ok && classifier.IsEphemeral(n.describe().Place))
 }
 
 func (n *localNode) isLeaving() bool {

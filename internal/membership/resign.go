@@ -29,7 +29,7 @@ func (m *Membership) Resign(saved bool) {
 	}
 	voter := hasMember(m.roster.voters(), id.ServerID)
 	started := m.local.currentReplica() != nil
-	waiting := !started || voter && len(m.roster.voters()) > 1 && !m.local.hasSeenLeader()
+	waiting := !started || (voter && len(m.roster.voters()) > 1 && !m.local.hasSeenLeader())
 	if waiting && (voter || id.Member) && !id.ResetOnStart && m.local.isLeavingForGood() {
 		m.cfg.Logger.Warn("keeping this data directory, because the node has not rejoined its cluster, which may need the data; " +
 			"start the node with it again, or, " + goneAdvice)
@@ -86,7 +86,7 @@ func (m *Membership) disableDirectory(saved bool) error {
 	}
 	leaderless := m.local.currentReplica() == nil || m.local.timeWithoutLeader() >= voteHandoverTimeout
 	mark := m.ids.markForReset
-	if !saved && (voter || id.Member && leaderless) {
+	if !saved && (voter || (id.Member && leaderless)) {
 		m.cfg.Logger.Error("discarding this data directory, which may have the last copy of the lease data, "+
 			"so that the next cluster can form without an operator", "dir", m.cfg.Dir)
 		mark = m.ids.markForBackupAndReset

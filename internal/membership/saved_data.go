@@ -108,7 +108,7 @@ func (rs *clusterResolver) inheritData(own *cluster.Record, previous cluster.Rec
 			return saved, nil
 		}
 	}
-	if unreadable != nil || previous.Cluster != own.Cluster && mayHaveHeldData(previous) {
+	if unreadable != nil || (previous.Cluster != own.Cluster && mayHaveHeldData(previous)) {
 		own.DataLost = rs.cfg.Date().Unix()
 	}
 	return nil, unreadable

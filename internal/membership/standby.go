@@ -54,7 +54,7 @@ func otherStandbys(members []Member, self string) []Member {
 		hasVoter[s.Address] = hasVoter[s.Address] || s.Voter
 	}
 	return slices.DeleteFunc(slices.Clone(members), func(s Member) bool {
-		return s.Voter || s.ID == self || s.Address != "" && hasVoter[s.Address]
+		return s.Voter || s.ID == self || (s.Address != "" && hasVoter[s.Address])
 	})
 }
 
@@ -66,7 +66,7 @@ func (d *discovery) skippedStandbys() []Member {
 	d.mu.Lock()
 	reported := d.leaderReportsStandbys
 	d.mu.Unlock()
-	if r == nil || !reported || r.Leader() == "" && d.local.timeWithoutLeader() >= electionTime {
+	if r == nil || !reported || (r.Leader() == "" && d.local.timeWithoutLeader() >= electionTime) {
 		return nil
 	}
 	return otherStandbys(d.roster.members(), d.ids.serverID())

@@ -24,7 +24,7 @@ func TestCheckExpiry(t *testing.T) {
 		{day, -time.Second, "expired at 2029-12-31T23:59:59Z"},
 	} {
 		err := checkExpiry(Credentials{NotBefore: now.Add(c.left - c.life), NotAfter: now.Add(c.left)}, now)
-		if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.HasPrefix(err.Error(), c.want)) {
 			t.Errorf("%v of %v left: got %v, want %q", c.left, c.life, err, c.want)
 		}
 	}

@@ -93,7 +93,7 @@ func normalizeSecrets(text string) string { return strings.Join(input.List(text)
 // or set fails, WatchSecret passes the error to report once, and keeps trying. It returns at once if no file is named,
 // or if the file is a pipe, which can be read only once.
 func (c *Credentials) WatchSecret(ctx context.Context, name Namer, current string, set func(string) error, report func(error)) {
-	if s, err := os.Stat(c.SecretFile); c.SecretFile == "" || err == nil && !s.Mode().IsRegular() {
+	if s, err := os.Stat(c.SecretFile); c.SecretFile == "" || (err == nil && !s.Mode().IsRegular()) {
 		return
 	}
 	reported := ""

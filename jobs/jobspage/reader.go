@@ -50,7 +50,7 @@ func (r *reader) get(ctx context.Context) snapshot {
 	r.mu.Lock()
 	latest, reading := r.latest, r.reading
 	// During an outage each read lasts until its timeout, so report the last failure without waiting for the next.
-	if time.Now().Before(r.expires) || reading != nil && latest.err != nil {
+	if time.Now().Before(r.expires) || (reading != nil && latest.err != nil) {
 		r.mu.Unlock()
 		return latest
 	}

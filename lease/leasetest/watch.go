@@ -53,7 +53,7 @@ func (e *env) assertIndexesIncrease(events []lease.Event) {
 	for i := 1; i < len(events); i++ {
 		before, v := events[i-1], events[i]
 		opening := v.Kind == lease.EventState || v.Kind == lease.EventSynced
-		if v.Index < before.Index || v.Index == before.Index && !opening {
+		if v.Index < before.Index || (v.Index == before.Index && !opening) {
 			e.Errorf("event %q after %q, want a higher index", formatEvent(v), formatEvent(before))
 		}
 	}

@@ -212,7 +212,7 @@ func TestFounders_Holds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := search(f, maxStates, f.checkTwoClusters)
-			if r.violation != "" || !r.exhaustive && !*searchWideBounds {
+			if r.violation != "" || (!r.exhaustive && !*searchWideBounds) {
 				t.Error(r)
 			}
 			t.Log(r)

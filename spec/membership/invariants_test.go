@@ -107,7 +107,7 @@ func TestRecorded_Holds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := search(r, maxStates, r.checkAll)
-			if f.violation != "" || !f.exhaustive && !*searchWideBounds {
+			if f.violation != "" || (!f.exhaustive && !*searchWideBounds) {
 				t.Error(f)
 			}
 			t.Log(f)

@@ -11,7 +11,7 @@ type logEntry struct {
 }
 
 func (e logEntry) newerThan(f logEntry) bool {
-	return e.term > f.term || e.term == f.term && e.index > f.index
+	return e.term > f.term || (e.term == f.term && e.index > f.index)
 }
 
 // The states of a server.

@@ -117,7 +117,7 @@ func (r registryModel) addLeaderEvents(w registryState, p serverNumber, add func
 		add(to, "%d appends the voters %v, unchanged", p, voters)
 		return
 	}
-	if w.servers[p].cluster != 0 || !r.ignoreTerm && w.record.term > s.term || s.plannedVoters != 0 && !r.overlapChanges {
+	if w.servers[p].cluster != 0 || (!r.ignoreTerm && w.record.term > s.term) || (s.plannedVoters != 0 && !r.overlapChanges) {
 		return
 	}
 	r.addRecordWriteEvents(w, w, p, voters, 0, add)
@@ -153,7 +153,7 @@ func (r registryModel) planVoteChange(w registryState, p, q serverNumber, add fu
 		*n = server{state: stateMember, lastEntry: s.lastEntry} // it joins and catches up first
 	}
 	alive := to.aliveMembers(0)
-	if next == 0 || q == p && !r.demoteSelf || next.has(q) && !alive.has(q) || !next.hasMajorityIn(alive) {
+	if next == 0 || (q == p && !r.demoteSelf) || (next.has(q) && !alive.has(q)) || !next.hasMajorityIn(alive) {
 		return
 	}
 	to.servers[p].plannedVoters = next

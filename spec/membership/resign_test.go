@@ -46,10 +46,10 @@ func (m resignModel) next(w resignWorld, add func(resignWorld, string, ...any)) 
 
 	to = w
 	to.step++
-	to.disturbed = w.disturbed || !w.up && w.step != stepMark
+	to.disturbed = w.disturbed || (!w.up && w.step != stepMark)
 	switch w.step {
 	case stepCheck:
-		if !w.up && m.without != "check first" || m.without == "resign with a vote" {
+		if (!w.up && m.without != "check first") || m.without == "resign with a vote" {
 			to.step = stepExited
 		}
 		add(to, "the voter checks the registry")

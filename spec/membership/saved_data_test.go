@@ -190,7 +190,7 @@ func (m savedDataModel) nextWhileRunning(w dataWorld, p serverNumber, add func(d
 		if readable { // the claim of a restored directory has no copy
 			s.data = record.saved
 		}
-		s.reported = record.reported || record.saved != noData && !readable && m.without != "report unreadable"
+		s.reported = record.reported || (record.saved != noData && !readable && m.without != "report unreadable")
 		step(phaseLead, "%v fills its directory")
 	case phase == phaseUndo && !owns && m.without == "check on return":
 		step(phaseServe, "%v ignores the record")

@@ -136,7 +136,7 @@ func TestDocuments_CitePathsThatExist(t *testing.T) {
 		for _, m := range citedPath.FindAllStringSubmatch(text, -1) {
 			target := strings.TrimRight(m[1], "./")
 			top, _, hasDir := strings.Cut(m[1], "/")
-			if hasDir && !exists(repoRoot, top) || slices.Contains(generatedPaths, target) {
+			if (hasDir && !exists(repoRoot, top)) || slices.Contains(generatedPaths, target) {
 				continue
 			}
 			cited++

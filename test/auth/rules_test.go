@@ -175,7 +175,7 @@ func TestRules_AuthorizeByClientName(t *testing.T) {
 						}},
 					} {
 						err := call.do()
-						if may := slices.Contains(call.may, g.Name); may && err != nil || !may && !errors.Is(err, lease.ErrDenied) {
+						if may := slices.Contains(call.may, g.Name); (may && err != nil) || (!may && !errors.Is(err, lease.ErrDenied)) {
 							t.Errorf("%q at the %s: %s %s: got %v, allowed: %v", caller.name, at, what, g.Name, err, may)
 						}
 					}

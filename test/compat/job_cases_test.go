@@ -187,7 +187,7 @@ func (c jobCase) play(t *testing.T, store *memstore.Store) (stop func(crash bool
 		early := c.kind() == "cron" && run.ScheduledAt.Hour() < 3 && c.behavior != "fail-always"
 		triggered := run.ScheduledAt.Minute() != 0
 		switch {
-		case err != nil || early || c.behavior == "succeed" || c.behavior == "block-scheduled" && triggered:
+		case err != nil || early || c.behavior == "succeed" || (c.behavior == "block-scheduled" && triggered):
 			return err
 		case c.behavior == "block" || c.behavior == "block-scheduled":
 			<-ctx.Done()

@@ -55,7 +55,7 @@ func TestCPULoad_LosesNoLease(t *testing.T) {
 				if delay, _ := strconv.ParseFloat(s[2], 64); s[3] != "<nil>" || delay < 0.05 {
 					t.Errorf("status %q, want a live grant and a scheduling delay", s)
 				}
-				if n := strings.Count(r.Log(), "CPU starvation"); n > 1 || n == 0 && c.workers >= 32 {
+				if n := strings.Count(r.Log(), "CPU starvation"); n > 1 || (n == 0 && c.workers >= 32) {
 					t.Errorf("%d warnings of CPU starvation", n)
 				}
 			}

@@ -221,14 +221,14 @@ func (w *world) checkStart(h history, r jobrecord.Result) {
 	due, isFirst := r.ScheduledAt.Add(h.finalRecord.Offset()), h.runsFor(r.ScheduledAt)[0] == r
 	previous := h.runsFor(r.ScheduledAt)[max(slices.Index(h.runsFor(r.ScheduledAt), r)-1, 0)]
 	goesBeforeRequest := !isFirst && (w.restarts(previous) || !w.wasCalled(previous)) && overlapsAny(slices.Concat(w.triggers, w.reruns), time.Time{}, r.Started)
-	if paused(r.Started) && !goesBeforeRequest || isFirst && paused(due) && !w.mayHaveEveryTime(due, r.Started) {
+	if (paused(r.Started) && !goesBeforeRequest) || (isFirst && paused(due) && !w.mayHaveEveryTime(due, r.Started)) {
 		w.t.Errorf("%+v ignores a pause", r)
 	}
 	inTime := slices.ContainsFunc(h.epochs, func(e epoch) bool {
 		isLatest := w.mayHaveEveryTime(due, r.Started) || r.Started.Sub(due) < e.period || e.until.Before(r.Started)
 		return isLatest && e.from.Before(due) && r.ScheduledAt.Truncate(e.period).Equal(r.ScheduledAt)
 	})
-	if late := r.Started.Sub(due); isFirst && (!inTime || late < 0 || w.options.CatchUp > 0 && late > w.options.CatchUp+reactionTime) {
+	if late := r.Started.Sub(due); isFirst && (!inTime || late < 0 || (w.options.CatchUp > 0 && late > w.options.CatchUp+reactionTime)) {
 		w.t.Errorf("%+v starts at a wrong time", r)
 	}
 }
@@ -260,7 +260,7 @@ func (w *world) checkHook(h history) {
 	}
 	for token, r := range h.runs {
 		mayMiss := w.wrongClocks || w.disturbed(r.Ended, r.Ended.Add(ttl))
-		if n := received[token]; n > 1 || n == 0 && !mayMiss {
+		if n := received[token]; n > 1 || (n == 0 && !mayMiss) {
 			w.t.Errorf("the hook received %+v %d times", r, n)
 		}
 	}
@@ -276,7 +276,7 @@ func (w *world) checkReports(h history) {
 		counts[r.Outcome]++
 		logged := slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
 		called := w.wasCalled(r)
-		if r.Outcome == jobrecord.Succeeded && !called || r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "") {
+		if (r.Outcome == jobrecord.Succeeded && !called) || (r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "")) {
 			w.t.Errorf("%+v: called %t, logged %t", r, called, logged)
 		}
 	}

@@ -23,7 +23,7 @@ func (w *world) checkSharedCursor(earlier, c *call) {
 	sharesIt := func(x *call) bool {
 		return !w.mayHaveEveryTime(x.start, c.start) && !w.mayHaveEveryTime(x.scheduledAt, c.start)
 	}
-	if w.wrongClocks && len(w.everyTime) > 0 || !sharesIt(earlier) || !sharesIt(c) {
+	if (w.wrongClocks && len(w.everyTime) > 0) || !sharesIt(earlier) || !sharesIt(c) {
 		return
 	}
 	if c.found.token < earlier.saved.token {

@@ -26,7 +26,7 @@ func (c command) covers(t time.Time) bool {
 	if !c.bounds.from.IsZero() && !within(t, c.bounds.from, c.bounds.until) {
 		return false
 	}
-	return c.tries > 1 || c.accepted && (c.scheduledAt.IsZero() || c.scheduledAt.Equal(t))
+	return c.tries > 1 || (c.accepted && (c.scheduledAt.IsZero() || c.scheduledAt.Equal(t)))
 }
 
 type operation func(context.Context, jobs.Store) (time.Time, error)

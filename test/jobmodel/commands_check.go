@@ -91,7 +91,7 @@ func (w *world) checkRequests(h history) {
 		served := slices.ContainsFunc(h.ordered, func(r jobrecord.Result) bool {
 			return r.Manual && c.covers(r.ScheduledAt) && (w.wrongClocks || r.Ended.After(c.from)) && (!isTrigger || r.ScheduledAt.Before(c.until.Add(atOnce)))
 		})
-		dropped := w.droppedByCancel(h, c.from) || !isTrigger && (c.scheduledAt.IsZero() || covered(w.dismissals, c.scheduledAt, c.from, w.end))
+		dropped := w.droppedByCancel(h, c.from) || (!isTrigger && (c.scheduledAt.IsZero() || covered(w.dismissals, c.scheduledAt, c.from, w.end)))
 		if (c.accepted || isTrigger) && !served && !dropped {
 			w.t.Errorf("no run follows the %s at %v", c.what, c.from)
 		}
@@ -130,7 +130,7 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 
 // restarts reports whether r must start again as the same attempt, by G11 or because its function was never called.
 func (w *world) restarts(r jobrecord.Result) bool {
-	return r.Outcome == jobrecord.Interrupted && (w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error()) || !w.wasCalled(r))
+	return r.Outcome == jobrecord.Interrupted && ((w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error())) || !w.wasCalled(r))
 }
 
 func (w *world) wasCalled(r jobrecord.Result) bool {
@@ -148,7 +148,7 @@ func (w *world) checkAttempts(h history) {
 		next, followed := h.nextOfSameTime(r)
 		isRerun := next.Manual && next.Attempt == 1 && slices.ContainsFunc(w.reruns, func(c command) bool {
 			isBackfill := !c.bounds.from.IsZero() // it runs the time again, whatever has run since the request
-			return c.covers(at) && (w.wrongClocks || (isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded))
+			return c.covers(at) && (w.wrongClocks || ((isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded)))
 		})
 		skippedEarly := w.wrongClocks && r.Manual && !next.Manual
 		reportedLate := r.Outcome == jobrecord.Crashed && !w.wasCalled(r) && next.Attempt == r.Attempt && next.Manual == r.Manual
@@ -163,10 +163,10 @@ func (w *world) checkAttempts(h history) {
 			return !o.Manual && cmp.Or(o.Through, o.ScheduledAt).After(at) && o.ScheduledAt.Before(deadline) && !strings.Contains(o.Error, "paused")
 		})
 		paused := !w.restarts(r) && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.overlaps(r.Started, deadline) })
-		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute)
-		late = late || w.options.CatchUp > 0 && !w.wasCalled(r) && deadline.Sub(at) > w.options.CatchUp
-		excused := late || (superseded || paused) && !r.Manual && !w.hasEveryTime(r.Started, deadline) || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
-		if followed && next.Started.After(deadline) && !isRerun || (!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end) {
+		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || (r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute))
+		late = late || (w.options.CatchUp > 0 && !w.wasCalled(r) && deadline.Sub(at) > w.options.CatchUp)
+		excused := late || ((superseded || paused) && !r.Manual && !w.hasEveryTime(r.Started, deadline)) || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
+		if (followed && next.Started.After(deadline) && !isRerun) || ((!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end)) {
 			w.t.Errorf("%+v got no further attempt by %v", r, deadline)
 		}
 	}

@@ -56,7 +56,7 @@ func callWithFaults[T any](l *link, call func() (T, error)) (result T, err error
 	if l.callsUntilDeath.Load() > 0 && l.callsUntilDeath.Add(-1) == 0 {
 		l.dead.Store(true)
 	}
-	if l.dead.Load() || l.lossy.Load() && l.callCount.Add(1)%7 == 0 {
+	if l.dead.Load() || (l.lossy.Load() && l.callCount.Add(1)%7 == 0) {
 		return result, lease.ErrUnknownOutcome
 	}
 	return response, err

@@ -285,7 +285,7 @@ func (w *tenants) jobFunc(ctx context.Context, r *registration, run *jobs.Run) e
 		}
 	})
 	defer w.withLock(func() { c.end = time.Now() })
-	if got := string(run.LastCheckpoint()); got != "" && got != r.job || run.Name != r.job || run.Kind != r.definition.kind {
+	if got := string(run.LastCheckpoint()); (got != "" && got != r.job) || run.Name != r.job || run.Kind != r.definition.kind {
 		w.t.Errorf("%s, a %s job, is called as %s, a %s job, with the checkpoint %.40q", r.job, r.definition.kind, run.Name, run.Kind, got)
 	}
 	_ = run.Checkpoint(ctx, []byte(r.job)) // fails during a fault

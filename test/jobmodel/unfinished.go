@@ -92,7 +92,7 @@ func (w *world) checkPeriods(h history) {
 		})
 		isTrigger := at.Nanosecond() != 0
 		switch {
-		case c.periodStart.After(at) || c.periodStart.IsZero() || isTrigger && !c.periodStart.Equal(at) || !c.manual && c.periodStart.Equal(at):
+		case c.periodStart.After(at) || c.periodStart.IsZero() || (isTrigger && !c.periodStart.Equal(at)) || (!c.manual && c.periodStart.Equal(at)):
 			w.t.Errorf("the call %+v has an impossible period", *c)
 		case isClosed && !isFinished && !want.IsZero() && !w.wrongClocks && !c.periodStart.Equal(want):
 			w.t.Errorf("the period of the call %+v does not start at %v", *c, want)

@@ -107,7 +107,7 @@ func (w *randomWalk) step() {
 	// Always scale if there are no replicas, because no other operation makes sense then. Usually scale if there are
 	// many replicas, because a rollout then takes minutes.
 	rolls := op.name == "rollout" || op.name == "rollback"
-	if n := w.rand.IntN(10); w.replicas == 0 || n == 0 || w.replicas >= manyReplicas && (n < 6 || rolls) {
+	if n := w.rand.IntN(10); w.replicas == 0 || n == 0 || (w.replicas >= manyReplicas && (n < 6 || rolls)) {
 		op = allOperations[0]
 	}
 	if w.replicas < manyReplicas {

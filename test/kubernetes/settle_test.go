@@ -19,7 +19,7 @@ import (
 func (s *site) runningPods() []*pod {
 	return slices.DeleteFunc(s.kubelet.list(), func(p *pod) bool {
 		m := s.machine(p)
-		return p.terminated() || m != nil && !m.reachable()
+		return p.terminated() || (m != nil && !m.reachable())
 	})
 }
 

@@ -213,7 +213,7 @@ func (p *process) runProbes(c container, ip string) {
 			p.terminate(30 * time.Second)
 		}
 		passed, failed := p.readiness.run(c, c.ReadinessProbe, ip)
-		p.ready = passed || p.ready && !failed
+		p.ready = passed || (p.ready && !failed)
 	}
 }
 

@@ -96,7 +96,7 @@ func (sim *operationsSim) connectedMajority() []*raftlease.Node {
 	}
 	// Other nodes find a pod that has moved only through the registry.
 	up := slices.DeleteFunc(open, func(p *pod) bool {
-		return !slices.Contains(voters, nodetest.Parts(p.node).Members.ServerID()) || sim.registryFaulty && p.host != p.id
+		return !slices.Contains(voters, nodetest.Parts(p.node).Members.ServerID()) || (sim.registryFaulty && p.host != p.id)
 	})
 	var connected []*raftlease.Node
 	for _, p := range up {

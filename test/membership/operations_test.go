@@ -160,7 +160,7 @@ func (sim *operationsSim) checkGrant(g lease.Grant) bool {
 	if g.Check() != nil {
 		return false // the response was in flight for too long
 	}
-	if g.Token < sim.lastToken || g.Token == sim.lastToken && sim.lastOwner != g.Owner {
+	if g.Token < sim.lastToken || (g.Token == sim.lastToken && sim.lastOwner != g.Owner) {
 		sim.failLocked("%s has token %d after %s had %d", g.Owner, g.Token, sim.lastOwner, sim.lastToken)
 	}
 	for token, other := range sim.heldGrants {

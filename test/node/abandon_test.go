@@ -63,7 +63,7 @@ func cancelWhenGranted(t *testing.T, leader *raftlease.Node, meanwhile func(), a
 func assertOwner(t *testing.T, n *raftlease.Node, name, want string) {
 	t.Helper()
 	r, err := n.Get(t.Context(), name)
-	if err != nil && !errors.Is(err, lease.ErrNotFound) || r.Owner != want {
+	if (err != nil && !errors.Is(err, lease.ErrNotFound)) || r.Owner != want {
 		t.Errorf("%q is held by %q with error %v, want %q", name, r.Owner, err, want)
 	}
 }

@@ -234,7 +234,7 @@ func TestNode_WithoutAMajority(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		_, err := leader.Renew(ctx, g, nodetest.TTL)
-		if errors.Is(err, lease.ErrLost) || !errors.Is(err, lease.ErrUnavailable) && !errors.Is(err, lease.ErrUnknownOutcome) {
+		if errors.Is(err, lease.ErrLost) || (!errors.Is(err, lease.ErrUnavailable) && !errors.Is(err, lease.ErrUnknownOutcome)) {
 			t.Errorf("renew: %v, want unavailable or unknown", err)
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {

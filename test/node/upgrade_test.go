@@ -68,7 +68,7 @@ func makeLeader(c *nodetest.Cluster, id string) {
 func assertAcquireAll(t *testing.T, s lease.MultiStore, older string) {
 	t.Helper()
 	_, err := s.AcquireAll(nodetest.Context(t), []string{"one", "two"}, "owner", time.Hour)
-	if older == "" && err != nil || older != "" && (!errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), older+" at ")) {
+	if (older == "" && err != nil) || (older != "" && (!errors.Is(err, lease.ErrUnavailable) || !strings.Contains(err.Error(), older+" at "))) {
 		t.Fatalf("acquire all with the older member %q: %v", older, err)
 	}
 }

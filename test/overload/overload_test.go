@@ -171,7 +171,7 @@ func (c *cluster) checkWithstands(a attack, target *cluster) {
 	peak := target.watchMemory()
 	defer peak()
 	began, rounds := time.Now(), 0
-	for ; rounds == 0 || *fullSize && c.holders.sampleCount() < minLatencySamples && time.Since(began) < waitTimeout; rounds++ {
+	for ; rounds == 0 || (*fullSize && c.holders.sampleCount() < minLatencySamples && time.Since(began) < waitTimeout); rounds++ {
 		a.run(t, target, leader, size)
 		a.run(t, target, follower, size)
 	}

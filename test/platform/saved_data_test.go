@@ -40,7 +40,7 @@ func (p *platform) assertData(name, want string) {
 	defer cancel()
 	for _, one := range p.pods {
 		got, err := one.Get(ctx, name)
-		if err != nil && !errors.Is(err, lease.ErrNotFound) || string(got.Data) != want {
+		if (err != nil && !errors.Is(err, lease.ErrNotFound)) || string(got.Data) != want {
 			p.t.Fatalf("%s reads %.40q, %v under %s; want %.40q", one.name, got.Data, err, name, want)
 		}
 	}

@@ -18,7 +18,7 @@ func (p *platform) awaitWarning(n *pod, kind, text string) {
 	p.await(func() error {
 		all := n.Status().Warnings
 		i := slices.IndexFunc(all, func(w cluster.Warning) bool { return w.Kind == kind })
-		if (i < 0) != (text == "") || i >= 0 && !strings.Contains(all[i].Text, text) {
+		if (i < 0) != (text == "") || (i >= 0 && !strings.Contains(all[i].Text, text)) {
 			return fmt.Errorf("%s warns of %+v, want %s %q", n.name, all, kind, text)
 		}
 		return nil

@@ -70,7 +70,7 @@ func TestJudge_FailureRatesOfWaiting(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	build := func(starvingSeed uint64) runner {
 		return func(_ context.Context, seed uint64) (result, error) {
-			if seed == starvingSeed || seed%5 == 0 && rng.IntN(2) == 0 {
+			if seed == starvingSeed || (seed%5 == 0 && rng.IntN(2) == 0) {
 				return waitsOf(1, 30), nil
 			}
 			return waitsOf(1, 1), nil

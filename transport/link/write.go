@@ -95,7 +95,7 @@ func (c *Conn) writeLoop() {
 // awaitFrames blocks until no write is in progress, and either frames are queued or c has ended. It returns false
 // if c has ended. c.mu must be held; it is released while waiting.
 func (c *Conn) awaitFrames() bool {
-	for c.writing || len(c.writeQueue) == 0 && c.err == nil {
+	for c.writing || (len(c.writeQueue) == 0 && c.err == nil) {
 		c.wakeWriter.Wait()
 	}
 	return c.err == nil

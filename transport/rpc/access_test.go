@@ -49,7 +49,7 @@ func TestServer_AuthorizesByRole(t *testing.T) {
 				if refused != (role < call.needs) {
 					t.Errorf("%s: got %v", call.name, err)
 				}
-				if refused && (!strings.Contains(err.Error(), call.needs.String()) || role == secure.Stranger && !strings.Contains(err.Error(), "mask")) {
+				if refused && (!strings.Contains(err.Error(), call.needs.String()) || (role == secure.Stranger && !strings.Contains(err.Error(), "mask"))) {
 					t.Errorf("%s: the error does not give the reason: %v", call.name, err)
 				}
 			}

@@ -219,7 +219,7 @@ func FuzzLink_Answer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		err := decodeResponse(b, &pb.AcquireResponse{})
-		if err == nil && b[0] != linkSucceeded || Detail(err) != nil && b[0] != linkRefused || errors.Is(err, errDeclined) && b[0] != linkDeclined {
+		if (err == nil && b[0] != linkSucceeded) || (Detail(err) != nil && b[0] != linkRefused) || (errors.Is(err, errDeclined) && b[0] != linkDeclined) {
 			t.Errorf("%q is read as %v", b, err)
 		}
 	})

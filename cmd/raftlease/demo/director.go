@@ -201,7 +201,7 @@ func (d *director) activeHolder() (tenure, bool) {
 // agreedLeader returns the leader, and whether all nodes follow it.
 func (d *director) agreedLeader() (leader string, ok bool) {
 	for _, p := range d.clusterGroup.members {
-		if p.killed || p.state.Leader == "" || leader != "" && p.state.Leader != leader {
+		if p.killed || p.state.Leader == "" || (leader != "" && p.state.Leader != leader) {
 			return "", false
 		}
 		leader = p.state.Leader

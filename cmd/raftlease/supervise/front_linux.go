@@ -163,7 +163,7 @@ func (f *front) startKeeper() (pid int, err error) {
 // front resumes.
 func (f *front) handleSignal(s unix.Signal) {
 	terminal := f.fromTerminal(s)
-	if terminal && s == unix.SIGINT || s == unix.SIGTERM || s == unix.SIGHUP {
+	if (terminal && s == unix.SIGINT) || s == unix.SIGTERM || s == unix.SIGHUP {
 		f.stopSignal = s
 	}
 	switch {

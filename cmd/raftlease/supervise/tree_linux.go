@@ -184,7 +184,7 @@ func (t *processTree) reap(pid int, changed func(unix.Signal), reportError func(
 				defer t.killAfter(*grace, reportError)()
 			}
 		}
-		if !exited || t.termSent.Load() && !t.killSent.Load() {
+		if !exited || (t.termSent.Load() && !t.killSent.Load()) {
 			continue
 		}
 		alreadyKilled := t.killSent.Load()

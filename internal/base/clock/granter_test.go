@@ -68,7 +68,7 @@ func TestSlower_IsNeverFast(t *testing.T) {
 			got := now()
 			for _, r := range readings {
 				elapsed := got - r.got
-				if elapsed < 0 || elapsed > p.monotonic-r.monotonic || !brokenRaw && elapsed > p.raw-r.raw+unnoticedSlew {
+				if elapsed < 0 || elapsed > p.monotonic-r.monotonic || (!brokenRaw && elapsed > p.raw-r.raw+unnoticedSlew) {
 					t.Fatalf("%v passed in %v monotonic and %v raw", elapsed, p.monotonic-r.monotonic, p.raw-r.raw)
 				}
 			}

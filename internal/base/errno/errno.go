@@ -20,5 +20,5 @@ var windowsCodes = map[syscall.Errno][]syscall.Errno{
 // Is reports whether err matches posix, or on Windows a code with the same meaning.
 func Is(err error, posix syscall.Errno) bool {
 	code, _ := errors.AsType[syscall.Errno](err)
-	return errors.Is(err, posix) || runtime.GOOS == "windows" && slices.Contains(windowsCodes[posix], code)
+	return errors.Is(err, posix) || (runtime.GOOS == "windows" && slices.Contains(windowsCodes[posix], code))
 }

@@ -152,7 +152,7 @@ func (g *driverGate) leave(t *ticket, inTime bool) {
 		if t.probes != nil && !t.urgent {
 			t.probes.probes--
 		}
-		if g.abandoned == 0 || inTime && t.probes == g.outage {
+		if g.abandoned == 0 || (inTime && t.probes == g.outage) {
 			g.outage = nil
 		}
 	})
@@ -182,7 +182,7 @@ func (g *driverGate) update(change func()) {
 		if g.outage != nil {
 			delay = g.untilNextProbe(size)
 		}
-		onlyUrgent := full || delay > 0 || g.issued == size-1 && g.leavesLastConnection(size)
+		onlyUrgent := full || delay > 0 || (g.issued == size-1 && g.leavesLastConnection(size))
 		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.outage != nil) })
 		if next < 0 && onlyUrgent {
 			if delay > 0 {

@@ -127,7 +127,7 @@ func (p *Pool) leaveShare(c *Conn, inTime bool) {
 	}
 	share.writes--
 	share.nextTrial = share.firstTrial
-	if share.writes == 0 || inTime && !share.firstTrial.IsZero() {
+	if share.writes == 0 || (inTime && !share.firstTrial.IsZero()) {
 		delete(p.shares.rows, c.row)
 	}
 	if share.changed != nil {

@@ -146,7 +146,7 @@ func (d *Detector) isProbeNeeded(id string, term uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	holdsOff := time.Since(d.steppedDownAt) < timeoutsBeforeNextCampaign*d.cfg.Timeout
-	return v.Term <= term && (id == d.leader || slices.Contains(v.Voters, id) && (v.Leads || holdsOff))
+	return v.Term <= term && (id == d.leader || (slices.Contains(v.Voters, id) && (v.Leads || holdsOff)))
 }
 
 func (d *Detector) setUnreachable(id string, term uint64, unreachable bool) {

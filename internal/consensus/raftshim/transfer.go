@@ -62,11 +62,11 @@ func (t *raftTransport) transferTo(to string, term uint64) bool {
 	ended := func() bool { return !t.leadsIn(term) }
 	caughtUp := pollUntil(t.cfg.Running, catchUpTimeout+t.cfg.Lag.Extra(), func() bool {
 		matched, _ := t.replicationProgress(to, term)
-		return ended() || t.proposals.idle() && matched >= t.raft.LastIndex()
+		return ended() || (t.proposals.idle() && matched >= t.raft.LastIndex())
 	})
 	// Continue if proposals are still in flight, because the cause is probably the leader's own slow disk. The target
 	// has then already received those entries (see sendEarly). If the target lacks them, it merely loses the election.
-	if ended() || !caughtUp && t.proposals.idle() {
+	if ended() || (!caughtUp && t.proposals.idle()) {
 		return ended()
 	}
 	failed := t.sendTimeoutNow(to)

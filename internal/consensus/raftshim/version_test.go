@@ -28,7 +28,7 @@ func TestVersionAdvice(t *testing.T) {
 		"pinned to later":  {debug.Module{Path: raftModule, Version: testedVersion, Replace: &debug.Module{Version: later}}, true},
 	} {
 		got := versionAdvice([]*debug.Module{&c.module})
-		if namesBoth := strings.Contains(got, later) && strings.Contains(got, testedVersion); namesBoth != c.untested || !c.untested && got != "" {
+		if namesBoth := strings.Contains(got, later) && strings.Contains(got, testedVersion); namesBoth != c.untested || (!c.untested && got != "") {
 			t.Errorf("%s: the advice is %q", name, got)
 		}
 	}

@@ -184,7 +184,7 @@ func TestQuorumCheck_AsksTheFastestVoterFirst(t *testing.T) {
 				c.change(e)
 				began := time.Now()
 				err := e.confirm(t, "a", 3)
-				if (err == nil) != c.ok || len(e.requestCounts) != c.asked || c.ok && time.Since(began) > fastestVoterTimeout {
+				if (err == nil) != c.ok || len(e.requestCounts) != c.asked || (c.ok && time.Since(began) > fastestVoterTimeout) {
 					t.Errorf("got %v after %v from %v, want confirmed %v and %d asked", err, time.Since(began), e.requestCounts, c.ok, c.asked)
 				}
 			})

@@ -55,7 +55,7 @@ func checkPopulated(t testing.TB, s *Store) {
 		t.Errorf("promised %d, identity %+v", s.Stable.Promised(), s.Identity())
 	}
 	index, state := newestSnapshot(t, s)
-	if index == 500 && state != strings.Repeat("newer ", 1000) || index == 200 && state != strings.Repeat("older ", 1000) || index == 0 {
+	if (index == 500 && state != strings.Repeat("newer ", 1000)) || (index == 200 && state != strings.Repeat("older ", 1000)) || index == 0 {
 		t.Errorf("snapshot at %d: got %.20s", index, state)
 	}
 }

@@ -112,7 +112,7 @@ func (s *snapshotStore) checkNewestExists() {
 	_ = s.watchdog.runWithTimeout("check the newest snapshot", func() error {
 		newest := s.newest()
 		files, err := s.vol.Files()
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(files, newest.ID) {
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && !slices.Contains(files, newest.ID)) {
 			if newest.ID != "" && !newest.damaged {
 				s.logger.Warn("taking a new snapshot", "err", s.markDamaged(newest, errFileMissing))
 			}

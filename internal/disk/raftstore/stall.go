@@ -55,7 +55,7 @@ func (w *writeWatchdog) reportLateWrite(operation string, stalled bool) {
 	if old.Problem == "" {
 		w.logger.Warn("disk is stalled, waiting for it", "operation", operation, "waited", w.timeout, "limit", longTimeoutFactor*w.timeout)
 	}
-	if old.Problem == "" || stalled && !old.Stalled {
+	if old.Problem == "" || (stalled && !old.Stalled) {
 		w.setCondition(fmt.Sprintf("its disk is stalled: a write has taken more than %v", w.timeout), stalled)
 	}
 }

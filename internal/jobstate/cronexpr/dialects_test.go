@@ -65,7 +65,7 @@ func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 		"@daily":           "",
 	} {
 		s, err := parse(expression, nil, time.LoadLocation)
-		if err != nil || !strings.Contains(s.Warning, want) || want == "" && s.Warning != "" {
+		if err != nil || !strings.Contains(s.Warning, want) || (want == "" && s.Warning != "") {
 			t.Errorf("%q: warning %q and error %v, want the warning %q", expression, s.Warning, err, want)
 		}
 	}

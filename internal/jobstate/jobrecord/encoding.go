@@ -137,7 +137,7 @@ func (r Record) EncodeWithin(previous []byte, size int) ([]byte, error) {
 			return data, err
 		case r.countHistoryRanges() > latestRanges:
 			r.dropOldestRange()
-		case len(r.Recent) > 1 || len(r.Recent) == 1 && !r.SkippedLate():
+		case len(r.Recent) > 1 || (len(r.Recent) == 1 && !r.SkippedLate()):
 			r.Recent = r.Recent[:len(r.Recent)-1]
 		case len(lengths) > 0:
 			r.LastSuccess, r.LastFailure = shorten(r.LastSuccess, lengths[0]), shorten(r.LastFailure, lengths[0])

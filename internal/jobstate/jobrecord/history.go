@@ -44,7 +44,7 @@ func DropHistory(data []byte, omit Omission) []byte {
 // neededResults returns how many of the newest results are more than history.
 func (r *Record) neededResults() int {
 	unnoted := func(o Result) bool {
-		return KindOf(o) == KindCron && (o.Token > r.Noted.Token || o.Outcome == Skipped && r.Counts.Skipped > r.Noted.Skipped)
+		return KindOf(o) == KindCron && (o.Token > r.Noted.Token || (o.Outcome == Skipped && r.Counts.Skipped > r.Noted.Skipped))
 	}
 	switch {
 	case (!r.IsHealthy() || len(r.Parked) > 0) && slices.ContainsFunc(r.Recent, unnoted):

@@ -61,7 +61,7 @@ func TestDropHistory_KeepsTheResultsThatTheRulesNeed(t *testing.T) {
 		"a manual run and no request":       {manual, `"counts":{}`, 0},
 	} {
 		r := dropFrom(t, `{"format":1,"kind":"cron","recent":[`+c.newest+`,`+success+`],`+c.fields+`}`, OmitResults)
-		if len(r.Recent) != c.want || c.newest == late && !strings.HasPrefix(r.Recent[0].Error, ReasonLate) {
+		if len(r.Recent) != c.want || (c.newest == late && !strings.HasPrefix(r.Recent[0].Error, ReasonLate)) {
 			t.Errorf("%s: kept %+v, want %d results", name, r.Recent, c.want)
 		}
 	}

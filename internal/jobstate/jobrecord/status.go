@@ -108,8 +108,8 @@ func (r *Record) SkippedLate() bool {
 // job. It orders runs by token, because clocks may be wrong.
 func (r *Record) LastRunFailed() bool {
 	failure, success := r.LastFailure, r.LastSuccess
-	if failure == nil || KindOf(*failure) != r.Kind || r.Abandoned != 0 && failure.Token == r.Abandoned {
+	if failure == nil || KindOf(*failure) != r.Kind || (r.Abandoned != 0 && failure.Token == r.Abandoned) {
 		return false
 	}
-	return success == nil || failure.Token > success.Token || failure.Token == success.Token && failure.Ended.After(success.Ended)
+	return success == nil || failure.Token > success.Token || (failure.Token == success.Token && failure.Ended.After(success.Ended))
 }

@@ -45,7 +45,7 @@ func pastPeriodStart(o Result, history []Result, schedule lease.Schedule) time.T
 	at, wasScheduled := o.ScheduledAt, IsTimeOf(schedule, o.ScheduledAt)
 	for _, other := range history {
 		for _, t := range []time.Time{other.ScheduledAt, other.Through} {
-			wasScheduled = wasScheduled || !other.Manual && t.Equal(at)
+			wasScheduled = wasScheduled || (!other.Manual && t.Equal(at))
 			if !other.Manual && t.Before(at) && t.After(previous) {
 				previous = t
 			}

@@ -19,7 +19,7 @@ func (c *Change) CancelSeen(token uint64, seen jobrecord.Range) error {
 	// The times that have had an attempt have left their range, so they can precede seen.
 	belongs := func(at time.Time, manual, continued bool) bool {
 		start, _ := r.StoredPeriodStart(at)
-		return manual && !start.Equal(at) && (seen.Spans(at) || continued && at.Before(seen.From))
+		return manual && !start.Equal(at) && (seen.Spans(at) || (continued && at.Before(seen.From)))
 	}
 	isAttempt := func(t jobrecord.Task) bool { return !t.IsRequest() && belongs(t.ScheduledAt, t.Manual, true) }
 	switch {

@@ -62,7 +62,7 @@ func leavesRequestUnfinished(r *jobrecord.Record, g jobrecord.Range) bool {
 		return false
 	}
 	_, isOfSchedule := r.ScheduleOf(g)
-	return r.EveryTime || isOfSchedule && !hasSucceeded(r, g.From)
+	return r.EveryTime || (isOfSchedule && !hasSucceeded(r, g.From))
 }
 
 // isSkip reports whether o is a skip whose reason starts with the given text.

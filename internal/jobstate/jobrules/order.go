@@ -39,7 +39,7 @@ func (c *Change) candidates(due time.Time) (order []jobrecord.Task) {
 	restart, restarts := c.lastRestart(tasks)
 	lastWasManual := len(r.Recent) > 0 && r.Recent[0].Manual
 	attemptsFirst := due.IsZero() || c.replica.EveryTime
-	requestsFirst := due.IsZero() || !restarts && !lastWasManual
+	requestsFirst := due.IsZero() || (!restarts && !lastWasManual)
 
 	if restarts && (attemptsFirst || restart.Manual) {
 		order = append(order, restart)
@@ -94,7 +94,7 @@ func (c *Change) lastRestart(tasks []jobrecord.Task) (jobrecord.Task, bool) {
 	wasInterrupted := c.replica.Restartable && r.LastRunFailed() && r.LastFailure.Outcome == jobrecord.Interrupted
 	for _, t := range slices.Backward(tasks) {
 		replacesRestart := wasInterrupted && t.Reason == jobrecord.Rerun && t.ScheduledAt.Equal(r.LastFailure.ScheduledAt)
-		if t.Reason == jobrecord.Restart && !t.ScheduledAt.IsZero() || replacesRestart {
+		if (t.Reason == jobrecord.Restart && !t.ScheduledAt.IsZero()) || replacesRestart {
 			return t, true
 		}
 	}

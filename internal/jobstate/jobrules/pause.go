@@ -39,7 +39,7 @@ func (c *Change) isPaused() bool { return c.Record.Pause.Active(c.Now) }
 // isHeld reports whether t must not start by itself for now: because of a pause, or because it belongs to a start-up task
 // whose place the cron job has taken.
 func (c *Change) isHeld(t jobrecord.Task) bool {
-	return c.isPaused() && !t.Manual || t.ScheduledAt.IsZero()
+	return (c.isPaused() && !t.Manual) || t.ScheduledAt.IsZero()
 }
 
 // pauseSkips reports whether a pause costs the first attempt t, which is due.
@@ -51,7 +51,7 @@ func (c *Change) pauseSkips(t jobrecord.Task) bool {
 
 // pauseDelays reports whether a pause makes the restart or further attempt t wait, instead of ending it or letting it start.
 func (c *Change) pauseDelays(t jobrecord.Task) bool {
-	return !t.Manual && (t.Reason == jobrecord.Restart || t.Reason == jobrecord.Retried && c.replica.EveryTime)
+	return !t.Manual && (t.Reason == jobrecord.Restart || (t.Reason == jobrecord.Retried && c.replica.EveryTime))
 }
 
 // pauseEnds reports whether the record's pause, which may be over, ends t.

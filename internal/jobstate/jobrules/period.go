@@ -38,7 +38,7 @@ func registeredAt(r *jobrecord.Record) time.Time {
 func (c *Change) adjoinRequest(s lease.Schedule, first, last time.Time) {
 	r := c.Record
 	followsRequest := jobrecord.IsTimeOf(s, r.PeriodEnd) && c.closedTimes().IsOpen(r.PeriodEnd, r.PeriodEnd) // the mark lacks such times
-	if !jobrecord.IsTimeOf(s, last) || r.PeriodEnd.After(registeredAt(r)) && !followsRequest {
+	if !jobrecord.IsTimeOf(s, last) || (r.PeriodEnd.After(registeredAt(r)) && !followsRequest) {
 		return
 	}
 	if r.PeriodEnd.IsZero() {

@@ -98,7 +98,7 @@ const (
 func (c *Change) End(result jobrecord.Result, cause Cause) {
 	e := ending{Result: result, at: result.Ended, permanent: cause == Permanent, unmarked: cause == Unmarked}
 	uncalled := cause == Uncalled || cause == Unmarked
-	e.restarts = uncalled || cause == ByShutdown && c.replica.Restartable
+	e.restarts = uncalled || (cause == ByShutdown && c.replica.Restartable)
 	if c.IsCurrent(result.Token) {
 		c.end(e)
 	} else if uncalled {

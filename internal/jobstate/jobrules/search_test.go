@@ -71,7 +71,7 @@ func TestSearch(t *testing.T) {
 
 // after returns the world after an event, or nil if the event cannot happen.
 func (w *world) after(e event) *world {
-	if e.disturbs && w.now.After(lastDisturbance) || e.when != nil && !e.when(w) {
+	if (e.disturbs && w.now.After(lastDisturbance)) || (e.when != nil && !e.when(w)) {
 		return nil
 	}
 	w = w.clone()

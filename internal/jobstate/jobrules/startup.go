@@ -38,7 +38,7 @@ func (c *Change) ownVersionFailedLast() bool {
 func (c *Change) startupError(version jobrecord.Version) error {
 	p, last := c.replica, c.Record.LastFailure
 	canceled := version.Canceled > p.knownToken
-	usedUp := version.GaveUp > p.knownToken || p.maxFailures > 0 && version.Failures >= p.maxFailures
+	usedUp := version.GaveUp > p.knownToken || (p.maxFailures > 0 && version.Failures >= p.maxFailures)
 	if !canceled && !usedUp {
 		return nil
 	}

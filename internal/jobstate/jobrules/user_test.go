@@ -98,7 +98,7 @@ func (u *user) workOf(o jobrecord.Result) *work { return u.work(o.ScheduledAt, o
 // excuse lets the rules drop the further attempts that match.
 func (u *user) excuse(match func(work) bool) {
 	for i, k := range u.works {
-		u.works[i].optional = k.optional || k.attempt > 0 && match(k)
+		u.works[i].optional = k.optional || (k.attempt > 0 && match(k))
 	}
 }
 
@@ -156,8 +156,8 @@ func (w *world) seeCancel() bool {
 	for i := range w.works {
 		k := &w.works[i]
 		k.marked, k.backfilled = false, false
-		if run == nil || k.ofBackfill && k.attempt > 0 {
-			k.unfinished = k.unfinished || k.attempt > 0 && w.options.EveryTime
+		if run == nil || (k.ofBackfill && k.attempt > 0) {
+			k.unfinished = k.unfinished || (k.attempt > 0 && w.options.EveryTime)
 			k.attempt, k.requested, k.restartsFromStep = 0, false, false
 		}
 	}
@@ -191,13 +191,13 @@ func (w *world) seeStart() {
 	}
 	w.checkPeriod(k)
 	w.expect(!k.succeeded || k.backfilled, "work runs again after its success")
-	w.expect(run.Manual || !w.paused || restarts && !o.EveryTime && w.hasManualWork(), "a run starts during a pause")
+	w.expect(run.Manual || !w.paused || (restarts && !o.EveryTime && w.hasManualWork()), "a run starts during a pause")
 	w.expect(!w.sawCancel[w.holder], "a waiting replica runs a canceled task")
 	w.expect(w.resumed || !(k.restartsFromStep && restarts), "a checkpointed step is repeated")
 	if run.Version == "" {
 		w.seeCheckpointAtStart(k)
 	} else {
-		w.expect(w.resumed && k.own != "" || len(w.record.Checkpoint) == 0, "a run finds the checkpoint of another version")
+		w.expect((w.resumed && k.own != "") || len(w.record.Checkpoint) == 0, "a run finds the checkpoint of another version")
 	}
 	if run.Manual && !restarts {
 		w.expect(!slices.ContainsFunc(w.works, func(k work) bool { return awaitsRestart(k) && !(o.EveryTime && w.isHeld(k)) }), "a request goes before a restart")
@@ -207,7 +207,7 @@ func (w *world) seeStart() {
 		w.expect(continues || !k.restart, "a restart uses up an attempt")
 	case continues:
 		w.expect(o.CatchUp == 0 || w.isExtended(*k) || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
-		w.expect(!w.now.Before(k.dueAt) || o.EveryTime && k.optional, "an attempt starts before its backoff has passed")
+		w.expect(!w.now.Before(k.dueAt) || (o.EveryTime && k.optional), "an attempt starts before its backoff has passed")
 	case run.Manual:
 		w.expect((k.requested || k.marked || k.backfilled) && run.Attempt == 1, "a run starts unasked")
 		w.expect(k.requested || !slices.ContainsFunc(w.works, func(old work) bool { return old.backfilled && old.at.Before(k.at) }),
@@ -223,7 +223,7 @@ func (w *world) seeStart() {
 	}
 	// A rerun also serves a backfill if that has reached the same time. With several backfills, that need not be the oldest of all.
 	fromBackfill := k.backfilled && run.Manual && !continues && (w.isNextOfBackfill(*k) || w.record.IsBackfilled(k.at))
-	if fromBackfill && !k.requested || continues && k.ofBackfill && !restarts {
+	if (fromBackfill && !k.requested) || (continues && k.ofBackfill && !restarts) {
 		isDue := func(k work) bool { return k.owed && !k.at.Add(o.Offset).After(w.now) }
 		w.expect(w.paused || !w.replicas[w.holder].HasSchedule(w.record) || !slices.ContainsFunc(w.works, isDue), "a backfill goes before a due time")
 	}
@@ -231,7 +231,7 @@ func (w *world) seeStart() {
 		at: k.at, version: k.version, isTrigger: k.isTrigger, closed: true, unfinished: k.unfinished, own: k.own,
 		mayBeListed:      k.optional && !continues && o.EveryTime, // its late attempt was dropped in the same change
 		restartsFromStep: k.restartsFromStep && continues, periodStart: k.periodStart, isInChain: k.isInChain || !run.Manual,
-		backfilled: k.backfilled && !fromBackfill, ofBackfill: fromBackfill || continues && k.ofBackfill,
+		backfilled: k.backfilled && !fromBackfill, ofBackfill: fromBackfill || (continues && k.ofBackfill),
 	}
 }
 
@@ -241,7 +241,7 @@ func (u *user) isNextOfBackfill(k work) bool {
 
 // hasManualWork reports whether an operator's request, or a further attempt at one, waits.
 func (u *user) hasManualWork() bool {
-	return slices.ContainsFunc(u.works, func(k work) bool { return k.requested || k.marked || k.backfilled || k.attempt > 0 && k.manual })
+	return slices.ContainsFunc(u.works, func(k work) bool { return k.requested || k.marked || k.backfilled || (k.attempt > 0 && k.manual) })
 }
 
 func (w *world) seeOutcome(result jobrecord.Result) {
@@ -266,12 +266,12 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	} else {
 		w.lastFailed = k.at
 	}
-	isListed := k.unfinished || !result.Manual || k.attempt == 0 && o.EveryTime
+	isListed := k.unfinished || !result.Manual || (k.attempt == 0 && o.EveryTime)
 	k.mayBeListed = !k.isTrigger && !k.succeeded // it depends on what the history still shows
 	k.unfinished = !k.succeeded && k.version == "" && isListed
 	w.expect(k.version != "" || !w.permanent || !w.record.IsActive(k.at), "an attempt follows a permanent error")
 	for i, p := range w.replicas {
-		w.sawCancel[i] = w.sawCancel[i] || (w.canceled || w.permanent) && p.Version != "" && p.Version == k.version
+		w.sawCancel[i] = w.sawCancel[i] || ((w.canceled || w.permanent) && p.Version != "" && p.Version == k.version)
 	}
 	w.canceled, w.resumed, w.permanent, w.uncalled = false, false, false, false
 	w.excuseLateOrPaused()
@@ -315,7 +315,7 @@ func (w *world) maySkip(k work, reason string) bool {
 	isReplaced := reason == reasonReplaced && w.formerSchedule != w.record.Schedule
 	isPausedRival := !k.owed && reason == reasonPaused && k.at.Before(w.resumedAt) // a time of a schedule that the record does not have
 	isEarly := reason == reasonEarly && !k.owed                                    // a request has reached a time that was never due
-	return isLate || isEarly || !o.EveryTime && (k.sawPause || isPausedRival || w.paused || isOvertaken || isReplaced)
+	return isLate || isEarly || (!o.EveryTime && (k.sawPause || isPausedRival || w.paused || isOvertaken || isReplaced))
 }
 
 // checkList compares the record's unfinished times with the user's.
@@ -324,7 +324,7 @@ func (w *world) checkList() {
 	for i := range w.works {
 		k := &w.works[i]
 		listed := w.record.IsUnfinished(k.at)
-		k.unfinished = k.unfinished || listed && (k.mayBeListed || k.optional && w.options.EveryTime) // a trigger whose attempt was too late
+		k.unfinished = k.unfinished || (listed && (k.mayBeListed || (k.optional && w.options.EveryTime))) // a trigger whose attempt was too late
 		w.expect(listed == k.unfinished, "the list of unfinished times is wrong")
 		k.mayBeListed = false
 		if k.optional && !w.record.IsActive(k.at) { // the rules have dropped the attempt

@@ -47,7 +47,7 @@ func (w *world) backfill(from, through time.Time) bool {
 	mayBeOwed := slices.ContainsFunc(w.works, func(k work) bool { return !k.closed && k.at.After(from) && !k.at.After(through) })
 	return w.command(func(c *Change) error {
 		n, err := c.RerunRange(from, through)
-		w.expect(err != nil || n == len(times) && !isOwed, "a backfill does not have the times of its range")
+		w.expect(err != nil || (n == len(times) && !isOwed), "a backfill does not have the times of its range")
 		w.expect(err == nil || mayBeOwed, "a backfill is refused")
 		for _, at := range times {
 			w.work(at, "").backfilled = true
@@ -59,7 +59,7 @@ func (w *world) backfill(from, through time.Time) bool {
 func (w *world) dismissRange(from, through time.Time) bool {
 	within, want := jobrecord.Range{From: from, Through: through}.Spans, 0
 	for i, k := range w.works {
-		if within(k.at) && (k.unfinished || k.ofBackfill && k.attempt > 0) && !w.record.IsRunning(k.at) {
+		if within(k.at) && (k.unfinished || (k.ofBackfill && k.attempt > 0)) && !w.record.IsRunning(k.at) {
 			want++
 			w.seeDismissal(&w.works[i])
 		}
@@ -75,7 +75,7 @@ func (w *world) dismissRange(from, through time.Time) bool {
 	w.dismissing = nil
 	for _, k := range w.works {
 		isDue := !k.at.Add(w.options.Offset).After(w.now)
-		w.expect(!within(k.at) || !k.backfilled && !(k.owed && isDue && w.options.EveryTime), "a dismissed time is still owed")
+		w.expect(!within(k.at) || (!k.backfilled && !(k.owed && isDue && w.options.EveryTime)), "a dismissed time is still owed")
 	}
 	return n > 0 || w.violation != ""
 }

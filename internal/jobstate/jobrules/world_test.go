@@ -196,11 +196,11 @@ var events = slices.Concat(eventsOf(0), eventsOf(1), extraEvents, []event{
 		return w.end(jobrecord.Canceled)
 	}},
 	{"time passes", false, (*world).isFree, func(w *world) bool {
-		if w.compete(0) || w.compete(1) || w.paused && w.now.After(lastDisturbance) {
+		if w.compete(0) || w.compete(1) || (w.paused && w.now.After(lastDisturbance)) {
 			return false
 		}
 		w.checkIdle()
-		return w.violation != "" || w.now.Before(endOfWorld) && w.advance()
+		return w.violation != "" || (w.now.Before(endOfWorld) && w.advance())
 	}},
 	{"resume", false, func(w *world) bool { return w.paused }, func(w *world) bool { return w.command((*Change).Resume) && w.seeResume() }},
 

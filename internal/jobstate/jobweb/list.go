@@ -89,7 +89,7 @@ func Select(all []jobrecord.Status, params url.Values, parse jobrecord.Parser) L
 // matchesQuery reports whether the name, the holder or a recorded error of job contains query, which is in lower case.
 func matchesQuery(job jobrecord.Status, query string) bool {
 	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), query) }
-	return contains(job.Name) || contains(job.Holder) || job.LastFailure != nil && contains(job.LastFailure.Error) ||
+	return contains(job.Name) || contains(job.Holder) || (job.LastFailure != nil && contains(job.LastFailure.Error)) ||
 		slices.ContainsFunc(job.Recent, func(r jobrecord.Result) bool { return contains(r.Error) })
 }
 

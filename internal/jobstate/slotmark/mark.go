@@ -85,7 +85,7 @@ func (m Mark) gapContaining(t time.Time) int {
 // the future.
 func (m Mark) IsOpen(slot, now time.Time) bool {
 	i := m.gapContaining(slot)
-	return slot.After(m.Latest) || i >= 0 && m.gaps[i].to.After(now)
+	return slot.After(m.Latest) || (i >= 0 && m.gaps[i].to.After(now))
 }
 
 // Before returns the marked slot that precedes t, or the zero time if none is known.

@@ -29,7 +29,7 @@ func (g *Granter) handover(c *call) {
 // holder.
 func (g *Granter) resolveHandover(c *call) {
 	switch s, to := g.findState(c.Name), c.Owner; {
-	case (s == nil || s.queue.first(to) == nil && !s.hasGrant(to, s.token)) && g.cfg.Clock() < g.takeOverTime+waiterReconnectTime:
+	case (s == nil || (s.queue.first(to) == nil && !s.hasGrant(to, s.token))) && g.cfg.Clock() < g.takeOverTime+waiterReconnectTime:
 		c.fail(ErrNotExecuted) // the waiter may still be reconnecting to this leader
 	case s == nil:
 		c.fail(lease.ErrNotFound)

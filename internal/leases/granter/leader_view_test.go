@@ -19,7 +19,7 @@ func (w *testCluster) wantView(term, after uint64, complete bool, want ...LeaseS
 		}
 		p.Leases[i].Remaining = 0
 	}
-	if p.Complete != complete || len(p.Leases)+len(want) > 0 && !reflect.DeepEqual(p.Leases, want) {
+	if p.Complete != complete || (len(p.Leases)+len(want) > 0 && !reflect.DeepEqual(p.Leases, want)) {
 		w.Errorf("complete %v %+v\nwant %v %+v", p.Complete, p.Leases, complete, want)
 	}
 	return p.Sequence

@@ -172,7 +172,7 @@ func TestGranter_WaiterKeepsItsPositionWhenTheLogRefuses(t *testing.T) {
 				refused := 0
 				w.log.setScript(func(e state.Entry) entryFaults {
 					refused++
-					if refused > 1 && c.err != nil || refused > 20 {
+					if (refused > 1 && c.err != nil) || refused > 20 {
 						return entryFaults{}
 					}
 					return c.faults

@@ -167,7 +167,7 @@ func (m *Machine) put(c Command) Result {
 // that does not wait for the holder, so G3 does not apply.
 func (m *Machine) breakLease(index uint64, c Command) Result {
 	old := m.get(c.Name)
-	if !old.held() || c.Token != 0 && !old.hasToken(c.Token) {
+	if !old.held() || (c.Token != 0 && !old.hasToken(c.Token)) {
 		return notLiveResult(old)
 	}
 	return m.endGrant(index, old)

@@ -4,7 +4,7 @@ package state
 // release writes this command. A build that does not know it stops at the entry, as it does for any unknown kind.
 const KindShorten Kind = 127
 
-func (k Kind) isKnown() bool { return k > 0 && k < kindEnd || k == KindShorten }
+func (k Kind) isKnown() bool { return (k > 0 && k < kindEnd) || k == KindShorten }
 
 // Assemble builds a snapshot from the given records, for migration from an earlier format. It does not validate the
 // records. To validate them, write the snapshot and read it back with ReadSnapshot.

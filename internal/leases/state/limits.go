@@ -53,7 +53,7 @@ func (f *Faults) checkIdentifier(field, s string) {
 }
 
 // isControl is equivalent to unicode.IsControl. Unicode guarantees that this set never changes.
-func isControl(r rune) bool { return r < 0x20 || r >= 0x7f && r < 0xa0 }
+func isControl(r rune) bool { return r < 0x20 || (r >= 0x7f && r < 0xa0) }
 
 func (f *Faults) checkTTL(d time.Duration) {
 	switch {

@@ -106,7 +106,7 @@ func (r *referenceMachine) apply(index, term uint64, c state.Command) state.Resu
 		}
 		return state.Result{Code: state.OK, Lease: l, Ended: r.free(index, l)}
 	case state.KindBreak:
-		if !held || c.Token != 0 && !current {
+		if !held || (c.Token != 0 && !current) {
 			return lost
 		}
 		return state.Result{Code: state.OK, Lease: l, Ended: r.free(index, l)}

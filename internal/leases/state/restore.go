@@ -107,7 +107,7 @@ func (d *decoder) readRecord(index, next uint64) *Lease {
 		l.Data = bytes.Clone(d.bytes("data", maxDataLen))
 		l.DataToken = d.uvarint("data token")
 		f.checkIssuedToken("data token", l.DataToken, next)
-		if len(l.Data) == 0 || l.held() && l.DataToken > l.Token {
+		if len(l.Data) == 0 || (l.held() && l.DataToken > l.Token) {
 			f.add("data", fmt.Sprintf("%d bytes of token %d", len(l.Data), l.DataToken), "at least 1 byte, written with a token no higher than the live one")
 		}
 	}

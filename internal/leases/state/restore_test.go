@@ -124,7 +124,7 @@ func TestRestore_RejectsInvalidContent(t *testing.T) { // case 25, G2, G8
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			fe := checkRestoreFails(t, goldenMachine(t), c.b)
-			if !strings.Contains(fe.Why, c.why) || c.at >= 0 && fe.Offset != c.at || fe.Newer != (c.why == "a newer version") {
+			if !strings.Contains(fe.Why, c.why) || (c.at >= 0 && fe.Offset != c.at) || fe.Newer != (c.why == "a newer version") {
 				t.Fatalf("got %#v, want %q at %d", fe, c.why, c.at)
 			}
 		})

@@ -68,7 +68,7 @@ func (s *Snapshot) All(prefix string) iter.Seq[Lease] { return s.After(prefix, "
 func (s *Snapshot) After(prefix, last string) iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {
 		s.leases.AscendGreaterOrEqual(&Lease{Name: max(prefix, last)}, func(l *Lease) bool {
-			return l.Name == last || strings.HasPrefix(l.Name, prefix) && yield(*l)
+			return l.Name == last || (strings.HasPrefix(l.Name, prefix) && yield(*l))
 		})
 	}
 }

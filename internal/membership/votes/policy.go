@@ -59,7 +59,7 @@ func agreedVoterCount(opinions []Policy, voters int) (best int) {
 		if 2*support[p.Voters] > voters {
 			return p.Voters
 		}
-		if best == 0 || distance(p.Voters) < distance(best) || distance(p.Voters) == distance(best) && p.Voters > best {
+		if best == 0 || distance(p.Voters) < distance(best) || (distance(p.Voters) == distance(best) && p.Voters > best) {
 			best = p.Voters
 		}
 	}

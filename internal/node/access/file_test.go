@@ -83,7 +83,7 @@ func TestFile_Reload(t *testing.T) {
 		if !f.Rules().Allow("a", Hold, name) {
 			t.Errorf("%s: %q is denied", what, name)
 		}
-		if err := f.Err(); (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+		if err := f.Err(); (err == nil) != (wantErr == "") || (err != nil && !strings.Contains(err.Error(), wantErr)) {
 			t.Errorf("%s: error %v, want %q", what, err, wantErr)
 		}
 	}

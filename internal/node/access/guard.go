@@ -47,7 +47,7 @@ func (g *Guard) Allows(ctx context.Context, right Right, name string) bool {
 		return true
 	}
 	caller := rpc.Caller(ctx)
-	return caller.Operates() || caller.Role == secure.Client && g.file.Rules().Allow(caller.Name, right, name)
+	return caller.Operates() || (caller.Role == secure.Client && g.file.Rules().Allow(caller.Name, right, name))
 }
 
 // Check returns nil if the caller of ctx has right to the lease name. Otherwise it returns a *lease.DeniedError, or

@@ -49,7 +49,7 @@ type rule struct {
 
 func (r rule) covers(name string) bool {
 	below, ok := strings.CutPrefix(name, r.prefix)
-	return r.prefix == wildcard || ok && (below == "" || below[0] == '/')
+	return r.prefix == wildcard || (ok && (below == "" || below[0] == '/'))
 }
 
 // Rules are the parsed rules of a file. They are safe for concurrent use.

@@ -114,7 +114,7 @@ func (o *Monitor) updateStatus(s granter.LeaseStatus) (events []history.Event) {
 	if old.WantedBy != s.WantedBy {
 		events = append(events, history.Event{Kind: history.HandoverChanged, Name: s.Name, Owner: s.WantedBy})
 	}
-	if old.Silent != s.Silent || s.Silent && old.Token != s.Token {
+	if old.Silent != s.Silent || (s.Silent && old.Token != s.Token) {
 		kind := history.HolderResumed
 		if s.Silent {
 			kind = history.HolderSilent

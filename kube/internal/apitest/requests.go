@@ -119,7 +119,7 @@ func (s *Server) list(w http.ResponseWriter, resource string, query url.Values) 
 	for _, k := range slices.SortedFunc(maps.Keys(objects), func(a, b objectKey) int { return strings.Compare(a.name, b.name) }) {
 		labels, _ := metadataOf(objects[k])["labels"].(Object)
 		switch {
-		case k.resource != resource || k.name < from || label != "" && labels[label] != value:
+		case k.resource != resource || k.name < from || (label != "" && labels[label] != value):
 		case limit > 0 && len(items) == limit && !cached:
 			if next == "" {
 				next = k.name

@@ -51,7 +51,7 @@ func (o Operation) unreportedAttempt() (_ Operation, possible bool) {
 	case o.Kind == Wait && o.Result == Refused:
 		// The lease may have been granted after the caller gave up, and is then released.
 		o.Return = Never
-	case (o.Kind == Acquire || o.Kind == Wait) && (o.Result == Succeeded || o.Result == Refused && o.Return-o.Call >= time.Second):
+	case (o.Kind == Acquire || o.Kind == Wait) && (o.Result == Succeeded || (o.Result == Refused && o.Return-o.Call >= time.Second)):
 		// A store that retries within a call may have lost the response to an earlier attempt. After that grant
 		// ended, the name was granted again, to the same owner or to another.
 	default:

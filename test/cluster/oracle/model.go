@@ -30,7 +30,7 @@ func (l leaseState) afterExpiry() leaseState {
 // matchGrant reports whether the live grant can have this owner and token. If so, it returns l with the token marked as
 // known.
 func (l leaseState) matchGrant(owner string, token uint64) (leaseState, bool) {
-	if !l.live || l.owner != owner || l.tokenKnown && l.token != token || !l.tokenKnown && token <= l.token {
+	if !l.live || l.owner != owner || (l.tokenKnown && l.token != token) || (!l.tokenKnown && token <= l.token) {
 		return l, false
 	}
 	l.token, l.tokenKnown = token, true

@@ -137,7 +137,7 @@ func (e event) affects(from, to int) bool {
 	case outboundCut:
 		return from == e.from
 	case linkCut:
-		return from == e.from && to == e.to || from == e.to && to == e.from
+		return (from == e.from && to == e.to) || (from == e.to && to == e.from)
 	default:
 		return from == e.from || to == e.from
 	}

@@ -16,7 +16,7 @@ func loseAllDisks(w *world, _ *machine) func() {
 	starting := slices.ContainsFunc(w.allMachines(), func(m *machine) bool { return m.opening })
 	// A cluster that is repeatedly lost while it forms never grants anything, so usually skip the fault during that
 	// time.
-	if starting || w.guest() != nil || w.machineWithOutdatedFounders() != nil || w.clusterForming && w.chance(0.85) {
+	if starting || w.guest() != nil || w.machineWithOutdatedFounders() != nil || (w.clusterForming && w.chance(0.85)) {
 		return noop
 	}
 	w.loseCluster(w.chance(0.3))

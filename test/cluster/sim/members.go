@@ -175,7 +175,7 @@ func (w *world) tryRetire(m *machine) bool {
 	mayVote := lead == nil || lead == m || slices.ContainsFunc(lead.process.node().Status().Members, func(s raftlease.Member) bool {
 		return s.ID == m.id && s.Voter
 	})
-	if (w.machineWithOutdatedFounders() != nil || m.opening || mayVote && w.registry == nil) && !w.runEnding {
+	if (w.machineWithOutdatedFounders() != nil || m.opening || (mayVote && w.registry == nil)) && !w.runEnding {
 		return false
 	}
 	m.leaving = true

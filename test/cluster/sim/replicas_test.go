@@ -14,7 +14,7 @@ import (
 // assertErrorContains checks that err contains want, or is nil if want is empty.
 func assertErrorContains(t *testing.T, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }

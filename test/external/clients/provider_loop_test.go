@@ -50,7 +50,7 @@ func checkProviderLoop(t *testing.T, c *cluster, interpreter, program string) {
 	for range 2 {
 		l.stop(holder.replica)
 		r, err := store.Get(t.Context(), "provider loop")
-		if err != nil && !errors.Is(err, lease.ErrNotFound) || r.Token == holder.token {
+		if (err != nil && !errors.Is(err, lease.ErrNotFound)) || r.Token == holder.token {
 			t.Errorf("after the holder's exit: token %d, error %v; want a released lease", r.Token, err)
 		}
 		holder = l.awaitSuccessor(holder)
@@ -94,7 +94,7 @@ func (l *providerLoops) await(what string, matches func(loopEvent) bool) (last l
 			if _, err := fmt.Sscan(line, &e.kind, &e.replica, &e.token); err != nil {
 				l.Fatalf("output %q: %v", line, err)
 			}
-			if e.kind == "start" && (last.kind != "end" || e.replica != last.replica && e.token <= last.token) {
+			if e.kind == "start" && (last.kind != "end" || (e.replica != last.replica && e.token <= last.token)) {
 				l.Fatalf("replica %d started beside another, or without a larger token:\n%s", e.replica, text)
 			}
 			last = e

@@ -134,7 +134,7 @@ func (x script) check(t testing.TB, o outcome, ttl time.Duration) {
 	}
 	if got := o.staleWrites(); got != x.wantStale {
 		report := timing.Errorf // whether a write is late depends on real time, but what the fence does with it does not
-		if got == staleAccepted || o.overlap > 0 && got == staleRejected {
+		if got == staleAccepted || (o.overlap > 0 && got == staleRejected) {
 			report = testing.TB.Errorf
 		}
 		report(t, "%d stale writes were rejected and %d accepted, want %v (G7)", o.rejected, o.accepted, x.wantStale)

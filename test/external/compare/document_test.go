@@ -38,7 +38,7 @@ func TestDocument_TableMatchesScenarios(t *testing.T) {
 				cells, want[0] = append([]string{""}, cells...), ""
 			}
 			for j, text := range want {
-				if len(cells) != len(tableHeader) || !strings.HasPrefix(cells[j], text) || text == "" && cells[j] != "" {
+				if len(cells) != len(tableHeader) || !strings.HasPrefix(cells[j], text) || (text == "" && cells[j] != "") {
 					t.Errorf("row %q: want %q in each of the first cells", row, want)
 					break
 				}

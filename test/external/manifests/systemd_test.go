@@ -137,7 +137,7 @@ func TestSystemd_Unit(t *testing.T) {
 	}
 	for _, args := range [][]string{{"verify", unit}, {"security", "--offline=true", "--threshold=20", unit}} {
 		out, err := exec.Command("systemd-analyze", args...).CombinedOutput()
-		if err != nil || args[0] == "verify" && len(out) > 0 {
+		if err != nil || (args[0] == "verify" && len(out) > 0) {
 			t.Errorf("systemd-analyze %s: %v\n%s", args[0], err, out)
 		}
 	}

@@ -35,7 +35,7 @@ func TestRun_ReturnsUnderAContextThatChanges(t *testing.T) {
 			worked = true
 			return ctx.Err()
 		})
-		if !worked || request.Err() != nil || err != nil && !errors.Is(err, context.Canceled) {
+		if !worked || request.Err() != nil || (err != nil && !errors.Is(err, context.Canceled)) {
 			t.Fatalf("worked %v, error %v, error of the request %v; want Run to return during the request", worked, err, request.Err())
 		}
 		_, err = d.stores[1].Acquire(request, jobName, "next", time.Minute)

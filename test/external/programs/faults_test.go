@@ -47,7 +47,7 @@ func stopInTurn(s *service, holder int) {
 		holder = s.awaitWorker()
 		s.stop(holder)
 		r, err := s.stores[holder].Get(s.Context(), jobName)
-		if err != nil && !errors.Is(err, lease.ErrNotFound) || strings.HasPrefix(r.Owner, ownerName(holder)) {
+		if (err != nil && !errors.Is(err, lease.ErrNotFound)) || strings.HasPrefix(r.Owner, ownerName(holder)) {
 			s.reportDelay("after the exit of replica %d: holder %q, error %v; want a released lease", holder, r.Owner, err)
 		}
 	}

@@ -52,7 +52,7 @@ func TestCluster_OnlyOperatorDeclaresDirectoryLost(t *testing.T) {
 	declare := func(place, refusal string) {
 		t.Helper()
 		err := r.(cluster.Declarer).DeclareGone(bg, place)
-		if refusal == "" && err != nil || refusal != "" && (err == nil || !strings.Contains(err.Error(), refusal)) {
+		if (refusal == "" && err != nil) || (refusal != "" && (err == nil || !strings.Contains(err.Error(), refusal))) {
 			t.Errorf("declare %q gone: %v, want %q", place, err, refusal)
 		}
 	}

@@ -41,7 +41,7 @@ func TestFence_TableRefusesStaleTokens(t *testing.T) {
 			tx := d.begin(t)
 			err := marks.Check(bg, tx, c.name, c.token)
 			var stale *fence.StaleError
-			if errors.As(err, &stale) != (c.highest > 0) || (err == nil) != (c.highest == 0) || stale != nil && stale.Highest != c.highest {
+			if errors.As(err, &stale) != (c.highest > 0) || (err == nil) != (c.highest == 0) || (stale != nil && stale.Highest != c.highest) {
 				t.Errorf("token %d of %q: %v, want that %d was seen", c.token, c.name, err, c.highest)
 			}
 			end := tx.Commit
@@ -205,7 +205,7 @@ func TestFence_TableWaitsForTheFirstMark(t *testing.T) {
 			d.awaitLockWait(t)
 			must(t, first.Commit())
 			err := <-done
-			if stale, ok := errors.AsType[*fence.StaleError](err); token < 7 && (!ok || stale.Highest != 7) || token >= 7 && err != nil {
+			if stale, ok := errors.AsType[*fence.StaleError](err); (token < 7 && (!ok || stale.Highest != 7)) || (token >= 7 && err != nil) {
 				t.Errorf("token %d after 7: error %v", token, err)
 			}
 			must(t, second.Rollback())

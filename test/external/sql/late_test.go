@@ -65,7 +65,7 @@ func (c *delayingConn) ExecContext(ctx context.Context, text string, args []driv
 func (d *delayingConnector) intercept(text string, args []driver.NamedValue) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.delayNextWrite || !strings.Contains(text, "UPDATE") && !strings.Contains(text, "INSERT") || !strings.Contains(text, "expires") {
+	if !d.delayNextWrite || (!strings.Contains(text, "UPDATE") && !strings.Contains(text, "INSERT")) || !strings.Contains(text, "expires") {
 		return false
 	}
 	d.delayNextWrite = false

@@ -56,7 +56,7 @@ func (c *Invocation) applyEnvironment(cmd *cobra.Command) error {
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		names := f.Annotations[EnvVariableAnnotation]
-		if len(names) == 0 || f.Changed || storeGiven && (f.Name == "addr" || f.Name == "store") {
+		if len(names) == 0 || f.Changed || (storeGiven && (f.Name == "addr" || f.Name == "store")) {
 			return
 		}
 		value, ok := nodeconfig.Lookup(c.LookupEnv, names[0])

@@ -77,7 +77,7 @@ func parseDatabase(text string) (d sqlstore.Dialect, driver, dsn string, err err
 // such a list part of another value.
 func isPostgresKeywords(text string) bool {
 	return postgresKeywords.MatchString(text) ||
-		anyPostgresKeywords.MatchString(text) && !semicolonKeyword.MatchString(text) && !sqlserverKeywords.MatchString(text)
+		(anyPostgresKeywords.MatchString(text) && !semicolonKeyword.MatchString(text) && !sqlserverKeywords.MatchString(text))
 }
 
 func isSQLite(scheme string) bool {

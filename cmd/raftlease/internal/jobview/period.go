@@ -43,8 +43,8 @@ func DescribePeriods(ranges []jobs.Range, job jobs.Status) string {
 // OfFormerSchedules returns the ranges whose times have periods, but not those of the job's present schedule.
 func OfFormerSchedules(ranges []jobs.Range, job jobs.Status) []jobs.Range {
 	return slices.DeleteFunc(slices.Clone(ranges), func(g jobs.Range) bool {
-		isPresent := g.Schedule == job.Schedule && g.Zone == job.Zone || g.Schedule == ""
-		return isPresent && len(ScheduledBetween(job, g.From, g.From)) > 0 || PeriodStart(job, g.From).Equal(g.Through)
+		isPresent := (g.Schedule == job.Schedule && g.Zone == job.Zone) || g.Schedule == ""
+		return (isPresent && len(ScheduledBetween(job, g.From, g.From)) > 0) || PeriodStart(job, g.From).Equal(g.Through)
 	})
 }
 

@@ -34,7 +34,7 @@ func (priorityInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, r)
 		if p, procedure := PacedOf(ctx), r.Spec().Procedure; p != nil && err == nil &&
-			(procedure == raftleasev1connect.PeerServiceHelloProcedure || grantedOrRenewed(procedure, res) && p.TakePrioritySlot()) {
+			(procedure == raftleasev1connect.PeerServiceHelloProcedure || (grantedOrRenewed(procedure, res) && p.TakePrioritySlot())) {
 			p.Prefer()
 		}
 		return res, err

@@ -136,7 +136,7 @@ func (tr *trial) measure(s *scenario, isCandidate bool) damage {
 	all := tr.awaitJobs(2*time.Second, time.Now().Add(settleLimit), func(job jobs.Status) bool {
 		// A run that counts as crashed restarts when its replica reports that it was not called. Not every release does that.
 		mustRestart := isCandidate && s.fault != "kill" && tr.countCalls(job.Name) == 0
-		return job.LastSuccess != nil || job.State == "failed" && !mustRestart || job.State == "skipped"
+		return job.LastSuccess != nil || (job.State == "failed" && !mustRestart) || job.State == "skipped"
 	})
 	tr.AwaitReady() // fails if the fault has ended a replica
 	tr.killReplicas()

@@ -84,7 +84,7 @@ func (s *service) repair(n int, firstRows map[string]int64) {
 	eventually(s.T, "the runbook's last check", func() bool { return len(s.List("bill/", "--state", "failed,skipped,unfinished,owed")) == 0 },
 		func() { s.T.Logf("%s", s.Jobs("", "list")) })
 	s.Await("the last runs", "bill/", n, func(job jobs.Status) bool {
-		return job.Current == nil || job.Current.ScheduledAt.After(end) && !job.Current.Manual
+		return job.Current == nil || (job.Current.ScheduledAt.After(end) && !job.Current.Manual)
 	})
 	s.StopAll()
 	total := 0

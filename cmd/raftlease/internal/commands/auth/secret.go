@@ -45,7 +45,7 @@ secret first, because credentials are derived from the first one.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: c.WithSignals(func(_ context.Context, cmd *cobra.Command, args []string) error {
 			peer := secure.Peer{Role: secure.Client, Name: cli.OptionalArg(args)}
-			if len(args) > 0 && (operator || !client && !curl) {
+			if len(args) > 0 && (operator || (!client && !curl)) {
 				return cli.UsageError(fmt.Errorf("only client credentials can have a name; use: raftlease secret --client %s", args[0]))
 			}
 			if len(args) > 0 && !secure.IsName(peer.Name) {

@@ -71,7 +71,7 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 	}
 	p.history, err = backend.History(ctx, "", 0)
 	p.history = slices.DeleteFunc(p.history, func(h lease.Holding) bool {
-		return h.End == "" || !isShardOf(name, h.Name, numbered) && !isPermitOf(name, h.Name)
+		return h.End == "" || (!isShardOf(name, h.Name, numbered) && !isPermitOf(name, h.Name))
 	})
 	slices.SortStableFunc(p.history, func(a, b lease.Holding) int { return a.Until.Compare(b.Until) })
 	return p, err

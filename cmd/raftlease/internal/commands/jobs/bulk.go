@@ -87,7 +87,7 @@ func addBulkForm(c *cli.Invocation, cmd *cobra.Command, b bulkChange) *cobra.Com
 		switch unfinished, _ := cmd.Flags().GetBool("unfinished"); { // false if cmd has no such flag
 		case selectsJobs(cmd) && len(args) > 0 && b.repair == nil:
 			return cli.UsageError(errors.New("NAME cannot be used together with --prefix or --state"))
-		case selectsJobs(cmd) || unfinished || b.dryRun && b.repair == nil:
+		case selectsJobs(cmd) || unfinished || (b.dryRun && b.repair == nil):
 			return cli.WithBackend(c, c.OpenStore, nil, func(ctx context.Context, backend cli.Store, args []string) error {
 				return changeJobs(ctx, c, cmd, backend, b, args)
 			})(cmd, args)

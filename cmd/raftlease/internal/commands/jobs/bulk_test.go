@@ -41,7 +41,7 @@ func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {
 			}}
 			results := applyToEach(ctx, c, nil, b, make([]jobs.Status, total))
 			err := showBulkResults(c, b, results, total, "")
-			if len(results) != test.want || test.want < total && !strings.Contains(fmt.Sprint(err), fmt.Sprint("not tried for ", total-test.want)) {
+			if len(results) != test.want || (test.want < total && !strings.Contains(fmt.Sprint(err), fmt.Sprint("not tried for ", total-test.want))) {
 				t.Errorf("%+v: got %d results and the error %v", test, len(results), err)
 			}
 		})

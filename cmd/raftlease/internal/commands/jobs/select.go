@@ -62,7 +62,7 @@ func (s *jobSelection) fetchJobs(ctx context.Context, cmd *cobra.Command, backen
 	}
 	typed, known := strings.Join(s.states, ","), selectableStates()
 	states := input.List(strings.ToLower(typed))
-	if cmd.Flags().Changed("state") && len(states) == 0 || slices.ContainsFunc(states, func(s string) bool { return !slices.Contains(known, s) }) {
+	if (cmd.Flags().Changed("state") && len(states) == 0) || slices.ContainsFunc(states, func(s string) bool { return !slices.Contains(known, s) }) {
 		f.Add("state", typed, "one or more of "+strings.Join(known, ", "))
 	}
 	if err := f.Err(); err != nil {

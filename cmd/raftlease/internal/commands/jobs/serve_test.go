@@ -26,7 +26,7 @@ func TestJobsServe_ActsOnlyOnLoopback(t *testing.T) {
 		{"", false, "want host:port"},
 	} {
 		local, err := resolvePageAddr(c.addr, c.actions)
-		if err == nil && local.String() != c.want || err != nil && !(strings.HasPrefix(c.want, "want ") && strings.Contains(err.Error(), c.want)) {
+		if (err == nil && local.String() != c.want) || (err != nil && !(strings.HasPrefix(c.want, "want ") && strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%q with actions %v: got %v, %v, want %s", c.addr, c.actions, local, err, c.want)
 		}
 	}
