@@ -25,3 +25,6 @@ func (w *Window[T]) Drop(n int) {
 	clear(w.All()[:n])
 	w.firstIndex += n
 }
+
+// Shrink frees the space of the dropped values.
+func (w *Window[T]) Shrink() { w.values, w.firstIndex = slices.Clone(w.All()), 0 }

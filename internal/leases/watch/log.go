@@ -4,7 +4,9 @@ package watch
 
 import (
 	"iter"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/leases/history"
@@ -19,6 +21,13 @@ const (
 	maxEndReasons = 8192
 )
 
+// A member that catches up applies entries much faster than the leader did, and would overtake a watcher that has kept up
+// with the load so far. So it keeps up to maxBacklogEvents, until backlogRetention after the catch-up.
+const (
+	maxBacklogEvents = 1 << 16
+	backlogRetention = time.Minute
+)
+
 // Log holds the latest changes of the state, in the order in which this node applied them, and the reasons why the
 // latest grants ended. It is not replicated, and no decision depends on it. It is safe for concurrent use.
 type Log struct {
@@ -27,6 +36,7 @@ type Log struct {
 	dataBytes     int    // bytes of data in events
 	completeAfter uint64 // all changes after this index are in events
 	changed       chan struct{}
+	backlogUntil  time.Time // see KeepBacklog
 
 	endReasons  map[uint64]lease.Reason // by token
 	endedTokens []uint64                // the keys of endReasons, the oldest first
@@ -35,6 +45,13 @@ type Log struct {
 // New returns an empty Log.
 func New() *Log {
 	return &Log{changed: make(chan struct{}), endReasons: map[uint64]lease.Reason{}}
+}
+
+// KeepBacklog raises the limit on events for a while, because this node is about to apply a backlog of entries.
+func (l *Log) KeepBacklog() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.backlogUntil = time.Now().Add(backlogRetention)
 }
 
 // Record adds the changes that one log entry made.
@@ -104,8 +121,11 @@ func (l *Log) recordEnd(token uint64, reason lease.Reason) {
 // trim drops the oldest events that exceed the limits. It drops all events of a log entry together, so that every
 // change after the index completeAfter is still present.
 func (l *Log) trim() {
-	n, all := 0, l.events.All()
-	for n < len(all) && (len(all)-n > maxEvents || l.dataBytes > maxDataBytes) {
+	n, all, limit := 0, l.events.All(), maxEvents
+	if time.Now().Before(l.backlogUntil) {
+		limit = maxBacklogEvents
+	}
+	for n < len(all) && (len(all)-n > limit || l.dataBytes > maxDataBytes) {
 		l.completeAfter = all[n].Index
 		for n < len(all) && all[n].Index == l.completeAfter {
 			l.dataBytes -= len(all[n].Record.Data)
@@ -113,6 +133,9 @@ func (l *Log) trim() {
 		}
 	}
 	l.events.Drop(n)
+	if n > maxEvents {
+		l.events.Shrink()
+	}
 }
 
 // Reset drops all events, because a snapshot at index has replaced the state.
@@ -124,20 +147,38 @@ func (l *Log) Reset(index uint64) {
 	l.changed = make(chan struct{})
 }
 
-// Since returns the events after an index. ok is false if some of them were dropped. changed is closed at the next
-// change. The events share their data with the state, so the caller must not modify it.
-func (l *Log) Since(after uint64) (events []lease.Event, ok bool, changed <-chan struct{}) {
+// Batch is the events that follow an index. They share their data with the state, so the caller must not modify it.
+type Batch struct {
+	Events []lease.Event // all events of one or more log entries, or none
+	// Partial means that further events follow. A batch is limited, because each watcher gets its own copy.
+	Partial bool
+	// Changed is closed when further events follow.
+	Changed <-chan struct{}
+}
+
+// Since returns the events after an index. ok is false if some of them were dropped, and only Changed is then set.
+func (l *Log) Since(after uint64) (batch Batch, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if after < l.completeAfter {
-		return nil, false, l.changed
+		return Batch{Changed: l.changed}, false
 	}
 	all := l.events.All()
-	i := len(all)
-	for i > 0 && all[i-1].Index > after {
-		i--
+	first := len(all)
+	for first > 0 && all[first-1].Index > after {
+		first--
 	}
-	return append(events, all[i:]...), true, l.changed
+	end := min(first+maxEvents, len(all))
+	for end < len(all) && all[end].Index == all[end-1].Index {
+		end++
+	}
+	batch = Batch{Events: slices.Clone(all[first:end]), Partial: end < len(all), Changed: l.changed}
+	if batch.Partial {
+		closed := make(chan struct{})
+		close(closed)
+		batch.Changed = closed
+	}
+	return batch, true
 }
 
 // Ended returns why the grant with this token ended, if it is still known.
