@@ -22,8 +22,9 @@
 //
 //   - server.go is the interface, [Server], and bootstrap.go writes a new cluster's first configuration.
 //   - Incoming messages: transport.go queues them, and deliver.go adjusts them and passes them to raft.
-//   - Outgoing messages: append.go decides when a server may receive entries, extend.go lengthens full appends,
-//     parallel_append.go sends early ones, and idle.go holds back idle ones. follower.go keeps their state for each server.
+//   - Outgoing messages: append.go decides when a server may receive entries, extend.go lengthens full appends within
+//     the size that extension_limit.go allows, parallel_append.go sends early ones, and idle.go holds back idle ones.
+//     follower.go keeps their state for each server.
 //   - Elections: election.go connects package failover to the local raft, and remote.go to the other servers.
 //     transfer.go transfers leadership.
 package raftshim

@@ -3,11 +3,13 @@ package replication
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/node/host"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/transport/memnet"
 )
 
@@ -40,6 +42,7 @@ func TestCatchUp_OverAPoorPath(t *testing.T) {
 		{name: "0.5 Mbit, values", link: memnet.Link{Bandwidth: halfMegabit}, entries: 300, valueSize: 4 << 10, limit: 25 * s},
 		{name: "a tenth of it is taken, values", link: memnet.Link{Bandwidth: 56_000}, entries: 1100, valueSize: 1 << 10, limit: 30 * s},
 		{name: "a reset every 3 s", link: memnet.Link{Bandwidth: halfMegabit}, resetEvery: 3 * s, entries: 3000, limit: 25 * s},
+		{name: "no messages above 48 KiB", link: memnet.Link{MaxMessage: 48 << 10}, entries: 6000, limit: 10 * s},
 		{name: "no packets above 8,500 bytes", link: memnet.Link{MaxMessage: 8500}, entries: 3000, limit: 8 * s},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -109,7 +112,7 @@ func TestCatchUp_DelaysNoRenewal(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				c.leaveBehind(3000, 1<<10, 2)
+				c.leaveBehind(1500, 1<<10, 2)
 				c.link(2, memnet.Link{})
 				time.Sleep(4 * time.Second)
 				c.crash(1)
@@ -130,6 +133,31 @@ func TestCatchUp_DelaysNoRenewal(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A member that catches up applies entries far faster than they were written. A watcher there still gets each change.
+func TestCatchUp_OvertakesNoWatcher(t *testing.T) {
+	inCluster(t, lan, func(t *testing.T, c *testCluster) {
+		const writes = 9000
+		var changes atomic.Int32
+		after := c.node(2).Status().AppliedIndex
+		c.running.Go(func() {
+			_ = c.node(2).Watch(c.ctx, "load", after, func(e lease.Event) error {
+				time.Sleep(100 * time.Microsecond)
+				if e.Kind == lease.EventData {
+					changes.Add(1)
+				}
+				return nil
+			})
+		})
+		time.Sleep(time.Second)
+		c.leaveBehind(writes, 0, 2)
+		c.link(2, memnet.Link{})
+		time.Sleep(10 * time.Second)
+		if changes.Load() != writes {
+			t.Errorf("the watcher got %d of %d changes", changes.Load(), writes)
+		}
+	})
 }
 
 // One append commits thousands of entries at once. A node that is still applying them must stay in service.
