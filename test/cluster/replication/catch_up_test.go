@@ -31,6 +31,9 @@ func (c *testCluster) leaveBehind(entries, valueSize int, nodes ...int) {
 
 // A voter that has missed entries catches up over any path that carries appends of 16 of them.
 func TestCatchUp_OverAPoorPath(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: thousands of entries")
+	}
 	const s = time.Second
 	for _, tc := range []struct {
 		name               string
@@ -137,6 +140,9 @@ func TestCatchUp_DelaysNoRenewal(t *testing.T) {
 
 // A member that catches up applies entries far faster than they were written. A watcher there still gets each change.
 func TestCatchUp_OvertakesNoWatcher(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: thousands of entries")
+	}
 	inCluster(t, lan, func(t *testing.T, c *testCluster) {
 		const writes = 9000
 		var changes atomic.Int32
@@ -162,6 +168,9 @@ func TestCatchUp_OvertakesNoWatcher(t *testing.T) {
 
 // One append commits thousands of entries at once. A node that is still applying them must stay in service.
 func TestCatchUp_LeavesTheNodeHealthy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: thousands of entries")
+	}
 	l := lan
 	l.configure = func(node int, _ *raftlease.Config, on *host.Host) {
 		if node == 2 {

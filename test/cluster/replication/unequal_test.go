@@ -59,7 +59,7 @@ func TestUnequalMembers_UnderLoad(t *testing.T) {
 		{"9 MB/leader crashes", distantAndSlow, flood, 5 * s, crashOf(0), 9400 * ms},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if testing.Short() && (tc.warmUp > 8*s || tc.load != locks) {
+			if testing.Short() && (tc.warmUp > 4*s || tc.load != locks) {
 				t.Skip("slow: tens of thousands of entries")
 			}
 			inCluster(t, tc.layout, func(t *testing.T, idle *testCluster) {
