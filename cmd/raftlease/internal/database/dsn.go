@@ -108,13 +108,17 @@ func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn stri
 var (
 	tlsParameter = regexp.MustCompile(`(?i)^[\w-]*(ssl|tls|encrypt|certificate)[\w-]*=`)
 	// optionalTLS matches the parameters that demand no protection.
-	optionalTLS = regexp.MustCompile(`(?i)^((ssl[-_]?mode|tls|encrypt)=(disabled?|false|no|0|preferred|optional)|trustservercertificate=(true|yes|1))$`)
+	optionalTLS = regexp.MustCompile(`(?i)^((ssl[-_]?mode|(use|require)?ssl|tls|encrypt|verifyservercertificate)=(disabled?|false|no|0|preferred|optional)|trustservercertificate=(true|yes|1))$`)
 )
 
 // dropsTLSParameter reports whether u.Query would silently omit a parameter that demands TLS, as it omits every parameter
 // that contains a semicolon or an invalid escape. The connection would then have less protection than the URL asks for.
 func dropsTLSParameter(u *url.URL) bool {
 	demandsTLS := func(parameter string) bool {
+		if unescaped, err := url.QueryUnescape(parameter); err == nil {
+			parameter = unescaped
+		}
+		parameter = strings.TrimSpace(parameter)
 		return tlsParameter.MatchString(parameter) && !optionalTLS.MatchString(parameter)
 	}
 	for text := range strings.SplitSeq(u.RawQuery, "&") {
