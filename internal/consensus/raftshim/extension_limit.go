@@ -17,6 +17,9 @@ const (
 	minBandwidth = 64 << 10
 	// maxExtensionGrowth is the factor by which extensions grow, because a link may let a short burst through.
 	maxExtensionGrowth = 4
+	// maxWindowRoundTrips is how many round trips TCP may need to open its window for that growth, or after a lost packet.
+	// Such a delay is no queue, and the window stays small unless the appends keep filling it. So it only halves the limit.
+	maxWindowRoundTrips = 3
 	// extensionPause is how long no append is extended after two extended ones have failed in one catch-up.
 	extensionPause = 30 * time.Second
 )
@@ -75,6 +78,9 @@ func (x *extensionLimit) adjust(o appendOutcome, silenceTimeout time.Duration) {
 	x.baseDuration = min(x.baseDuration, o.took)
 	delay := o.took - x.baseDuration
 	growth := float64(maxDelay) / float64(max(delay, maxDelay/maxExtensionGrowth))
+	if delay <= maxWindowRoundTrips*x.baseDuration {
+		growth = max(growth, 0.5)
+	}
 	x.bytes = min(int(growth*float64(added)), maxAppendBytes)
 	switch {
 	case delay <= maxDelay:
