@@ -3,8 +3,8 @@ module github.com/raftlease/raftlease/examples/orders
 go 1.26.0
 
 require (
-	github.com/raftlease/raftlease v0.0.0-20270103021415-a91c7f1507c7
-	github.com/raftlease/raftlease/integration/prometheus v0.0.0-20270103021415-a91c7f1507c7
+	github.com/raftlease/raftlease v0.0.0-20270103023000-cb55bfe7bac6
+	github.com/raftlease/raftlease/integration/prometheus v0.0.0-20270103023000-cb55bfe7bac6
 	golang.org/x/sync v0.24.0
 )
 
