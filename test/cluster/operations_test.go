@@ -27,9 +27,10 @@ var (
 // service is a binaryCluster with its registry in a database, and the operations that a platform performs on it.
 type service struct {
 	*binaryCluster
-	rng        *rand.Rand
-	ids        []string // the nodes that should be running
-	nodesAdded int
+	rng         *rand.Rand
+	ids         []string // the nodes that should be running
+	nodesAdded  int
+	addressedAt map[string]time.Time // when assignAddress was last called for each node
 
 	databasePath string            // the file that contains the cluster record
 	hosts        *netns.Net        // nil for loopback
@@ -49,6 +50,7 @@ func testRandomOperations(t *testing.T, b *binaryCluster) {
 	t.Parallel()
 	seed := seed.Or(t, *operationSeed)
 	s := &service{binaryCluster: b, rng: rand.New(rand.NewPCG(seed, 0)), ids: []string{"a", "b", "c"}, databasePath: filepath.Join(b.Dir, "app.db")}
+	s.addressedAt = map[string]time.Time{}
 	b.Setting = "sqlite:" + s.databasePath + "#orders"
 	operations := s.prepareOperations()
 	s.startAndAwaitJoin(s.ids...)
@@ -214,12 +216,15 @@ func (s *service) crash(ids ...string) {
 	}
 }
 
-// changeAddresses gives all nodes but one a new address at once. The client finds them through the remaining one.
+// changeAddresses gives all nodes but one a new address at once. The client finds them through the remaining one. That
+// is the node with the oldest address, because the client may not have learned the newer ones yet.
 func (s *service) changeAddresses() {
-	for _, id := range s.ids[1:] {
+	remaining := slices.MinFunc(s.ids, func(a, b string) int { return s.addressedAt[a].Compare(s.addressedAt[b]) })
+	moved := slices.DeleteFunc(slices.Clone(s.ids), func(id string) bool { return id == remaining })
+	for _, id := range moved {
 		s.assignAddress(id)
 	}
-	s.crash(s.ids[1:]...)
+	s.crash(moved...)
 }
 
 func (s *service) replaceDisk() {

@@ -50,7 +50,7 @@ func (s *service) useNamespaces() (err error) {
 
 // assignAddress gives a node a new address for its next start.
 func (s *service) assignAddress(id string) {
-	s.Addrs[id] = loopback.Addr(s.t)
+	s.Addrs[id], s.addressedAt[id] = loopback.Addr(s.t), time.Now()
 	if s.hosts == nil {
 		return
 	}
