@@ -139,6 +139,9 @@ func (sim *operationsSim) repairFaults() {
 		sim.Network.SetLink(c[0], c[1], memnet.Link{})
 		sim.Network.SetLink(c[1], c[0], memnet.Link{})
 	}
+	if sim.registryFaulty {
+		sim.registryBackAt = time.Now()
+	}
 	sim.partitionedPairs, sim.registryFaulty = nil, false
 }
 

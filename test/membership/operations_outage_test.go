@@ -72,8 +72,8 @@ func (sim *operationsSim) probeAvailability(n *raftlease.Node) {
 }
 
 // connectedMajority returns the voters that are open and reach each other. It returns nil unless they are a majority
-// according to the latest log of the latest cluster, and that cluster is not waiting for the leases of its predecessor.
-// The caller must hold sim.mu.
+// according to the latest log of the latest cluster, and that cluster is not waiting for the leases of its predecessor
+// or for its first token. The caller must hold sim.mu.
 func (sim *operationsSim) connectedMajority() []*raftlease.Node {
 	open := slices.DeleteFunc(slices.Clone(sim.allPods), func(p *pod) bool { return p.node == nil || nodetest.Parts(p.node).Running.Err() != nil })
 	if len(open) == 0 {
@@ -85,7 +85,7 @@ func (sim *operationsSim) connectedMajority() []*raftlease.Node {
 		return cmp.Or(cmp.Compare(nodetest.Parts(a.node).Members.Identity().Generation, nodetest.Parts(b.node).Members.Identity().Generation),
 			cmp.Compare(aTerm, bTerm), cmp.Compare(aIndex, bIndex))
 	}).node
-	if nodetest.Parts(latest).RemainingGrantDelay() > 0 {
+	if nodetest.Parts(latest).RemainingGrantDelay() > 0 || sim.cannotReserveFirstToken(latest) {
 		return nil
 	}
 	var voters []string
@@ -108,4 +108,13 @@ func (sim *operationsSim) connectedMajority() []*raftlease.Node {
 		return nil
 	}
 	return connected
+}
+
+// cannotReserveFirstToken reports whether a fault of the registry may keep the new cluster of n from granting. A cluster
+// must write its first token to the cluster record before its first grant (G2). The caller must hold sim.mu.
+func (sim *operationsSim) cannotReserveFirstToken(n *raftlease.Node) bool {
+	const registryTimeout = 15 * time.Second // a request that the fault has swallowed blocks for this long
+	parts := nodetest.Parts(n)
+	hasStarted := parts.State != nil && parts.State.Index() > parts.Members.Identity().StartIndex
+	return !hasStarted && (sim.registryFaulty || time.Since(sim.registryBackAt) < registryTimeout)
 }

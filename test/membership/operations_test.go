@@ -40,6 +40,7 @@ type operationsSim struct {
 	allPods          []*pod        // including the deleted ones
 	partitionedPairs [][2]string   // pairs of hosts that are partitioned from each other
 	registryFaulty   bool          // the registry is unavailable or slow for some pods
+	registryBackAt   time.Time     // when its latest fault was repaired
 	lastServedAt     time.Time     // when a probe's lease call last succeeded
 	worstOutage      time.Duration // the longest outage while a majority was connected
 	jobsStarted      uint64
