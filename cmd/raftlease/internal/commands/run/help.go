@@ -63,4 +63,4 @@ const examples = `  raftlease run orders/nightly --cron "30 2 * * *" --zone Euro
   raftlease run orders/import --slots 3 -- ./import --from queue
   raftlease run --shards orders/events --count 16 -- ./consume --partition {shard}
   0 3 * * *    raftlease run orders/nightly --once 24h --max 2h -- /opt/nightly
-  0 3-8 * * *  raftlease run orders/backup --once 24h --until-success -- /opt/backup`
+  0 3-8 * * *  raftlease run orders/dump --once 24h --until-success -- /opt/dump`
