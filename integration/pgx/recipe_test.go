@@ -1,6 +1,6 @@
 package pgxfence_test
 
-// This file has the code of the recipe for a fenced SQL write in docs/guides/recipes.md.
+// This file has the code of the recipe for a fenced SQL write in docs/guides/databases.md.
 
 import (
 	"context"

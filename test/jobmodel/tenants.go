@@ -207,7 +207,7 @@ func (w *tenants) shutDown(i int) {
 	<-w.followers[i].done
 }
 
-// followTable brings a replica's jobs up to date, as the recipe in docs/guides/recipes.md does. It leaves what fails to the
+// followTable brings a replica's jobs up to date, as the recipe in docs/guides/billing.md does. It leaves what fails to the
 // next call.
 func (w *tenants) followTable(ctx context.Context, f *follower) {
 	if f.known == nil {

@@ -1,6 +1,6 @@
 package guide
 
-// This file has the code of the recipe for a migration in docs/guides/recipes.md.
+// This file has the code of the recipe for a migration in docs/guides/migrations.md.
 
 import (
 	"context"
