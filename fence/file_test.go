@@ -104,6 +104,57 @@ func TestFile_RejectsCorruptFile(t *testing.T) {
 	}
 }
 
+// A refused call leaves the file usable for the other leases, also after a restart.
+func TestFile_RefusesAnInvalidMark(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "marks")
+	f := openFile(t, path)
+	for i, bad := range []struct {
+		name  string
+		token uint64
+	}{
+		{"", 7}, {"orders\n", 7}, {" orders", 7}, {strings.Repeat("n", lease.MaxNameLen+1), 7},
+		{"orders\xff", 7}, // JSON would store it under another name
+		{"orders", lease.MaxToken + 1},
+	} {
+		if _, err := f.Raise(bg, bad.name, bad.token); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("Raise(%q, %d): got %v, want lease.ErrInvalid", bad.name, bad.token, err)
+		}
+		token := uint64(i + 1)
+		assertRaise(t, f, "invoices", token, token)
+		if got := openFile(t, path).marks; len(got) != 1 || got["invoices"] != token {
+			t.Errorf("after Raise(%q, %d), the file has %v, want only the mark of invoices", bad.name, bad.token, got)
+		}
+	}
+}
+
+// Every name and token that a lease can have survives a restart, and token 0 only reads a mark.
+func TestFile_KeepsUnusualMarks(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "marks")
+	marks := map[string]uint64{
+		"name": 1, `a "b" \ <c>/ü`: lease.MaxToken, strings.Repeat("n", lease.MaxNameLen): minTableToken, "unused": 0,
+	}
+	f := openFile(t, path)
+	for name, token := range marks {
+		assertRaise(t, f, name, token, token)
+	}
+	reopened := openFile(t, path)
+	for name, token := range marks {
+		assertRaise(t, reopened, name, 0, token)
+	}
+}
+
+// Earlier releases could write an invalid mark. The error says which entry to repair.
+func TestFile_NamesTheInvalidEntry(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "marks")
+	if err := os.WriteFile(path, []byte(`{"invoices": 7, "orders": 1800000000000000000}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := OpenFile(path)
+	if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), `"orders"`) || !strings.Contains(err.Error(), "remove that entry") {
+		t.Errorf("got %v, want lease.ErrInvalid with the entry and its repair", err)
+	}
+}
+
 func TestFile_NoSuchDirectory(t *testing.T) {
 	if _, err := OpenFile(filepath.Join(t.TempDir(), "missing", "marks")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v, want os.ErrNotExist", err)
