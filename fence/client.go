@@ -14,7 +14,8 @@ import (
 type Transport struct {
 	// Grant should be the grant that lease.Run passes to the job, which tracks renewals.
 	Grant lease.Grant
-	// Base sends the requests. Defaults to http.DefaultTransport.
+	// Base sends the requests. Defaults to http.DefaultTransport. Transport adds no time limit and
+	// recovers no panic, so send each request with the job's context, which ends with the lease.
 	Base http.RoundTripper
 }
 

@@ -61,6 +61,10 @@ func (g *Gate) raiseMark(ctx context.Context, name string, token uint64) error {
 // return before it calls act. No operation with a lower token starts after that. This ordering
 // applies within one Gate; gates that share marks do not wait for each other's operations.
 //
+// Do calls act on the caller's goroutine, and never abandons it, because act could still write. An act
+// that hangs therefore blocks the higher tokens of this lease, but no other lease. If act panics, its
+// operation ends, the mark stays raised, and the panic continues in the caller.
+//
 // If ctx ends while Do is waiting, it returns the context's cause. Its other errors are those of
 // [Gate.Check].
 func (g *Gate) Do(ctx context.Context, name string, token uint64, act func(context.Context) error) error {

@@ -119,6 +119,56 @@ func TestGate_DoPropagatesErrorsAndPanics(t *testing.T) {
 	}
 }
 
+// marksFunc adapts a function to Marks.
+type marksFunc func(ctx context.Context, name string, token uint64) (uint64, error)
+
+func (f marksFunc) Raise(ctx context.Context, name string, token uint64) (uint64, error) {
+	return f(ctx, name, token)
+}
+
+// Marks that panic run no operation, and do not block the next token.
+func TestGate_SurvivesAPanicOfItsMarks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGate(marksFunc(func(_ context.Context, _ string, token uint64) (uint64, error) {
+			if token == 1 {
+				panic("boom")
+			}
+			return token, nil
+		}))
+		operations := 0
+		count := func(context.Context) error { operations++; return nil }
+		func() {
+			defer func() {
+				if recover() == nil {
+					t.Error("Do swallowed the panic")
+				}
+			}()
+			_ = g.Do(bg, "x", 1, count)
+		}()
+		if err := g.Do(bg, "x", 2, count); err != nil || operations != 1 {
+			t.Errorf("got %v after %d operations, want only the second", err, operations)
+		}
+	})
+}
+
+// An operation that ignores its context blocks the higher tokens of its own lease only.
+func TestGate_HangingOperationBlocksOneLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGate(NewMemory())
+		var hanging sync.WaitGroup
+		defer hanging.Wait()
+		hanging.Go(func() { _ = g.Do(bg, "x", 1, func(context.Context) error { time.Sleep(time.Hour); return nil }) })
+		synctest.Wait()
+		for name, want := range map[string]error{"x": context.DeadlineExceeded, "y": nil} {
+			ctx, cancel := context.WithTimeout(bg, time.Minute)
+			if err := g.Do(ctx, name, 2, func(context.Context) error { return nil }); !errors.Is(err, want) {
+				t.Errorf("lease %s: got %v, want %v", name, err, want)
+			}
+			cancel()
+		}
+	})
+}
+
 // G7: a higher token cancels the operations with lower tokens, and starts after they have returned.
 func TestGate_LargerTokenWaitsForSmallerOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -13,6 +13,10 @@ type Marks interface {
 	// Raise atomically sets the mark of the lease name to the higher of its current value and
 	// token, and returns the result. When it returns without an error, the mark must be stored as
 	// durably as the resource's data. It must be idempotent and safe for concurrent use.
+	//
+	// A [Gate] calls Raise on its caller's goroutine, and sets no time limit. Raise must return when
+	// ctx ends: in [Gate.Do], the higher tokens of the lease wait for it. A panic continues in the
+	// gate's caller, whose operation does not run, and the gate stays usable.
 	Raise(ctx context.Context, name string, token uint64) (mark uint64, err error)
 }
 
