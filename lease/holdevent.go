@@ -47,13 +47,15 @@ const (
 	// Remaining. Either Job.AtLeast requires this, or the release failed and Err is the reason.
 	HoldExpiring HoldEventKind = "expiring"
 	// HoldFailed reports each error that the function returns before its context ends, whether or
-	// not it is retried. Err is that error.
+	// not it is retried. Err is that error. In Once and RunSchedule, it also reports that the slot
+	// cannot be recorded, as when the store's quota is full.
 	HoldFailed HoldEventKind = "failed"
 	// HoldInterrupted reports that the context of a scheduled run (Once, RunSchedule) ended before
 	// the function returned. Err is the cause.
 	HoldInterrupted HoldEventKind = "interrupted"
 	// HoldSkipped reports a slot that did not run when it was due, or the first of several such
-	// slots. Err is the reason.
+	// slots. It also reports a slot that may have been recorded as run although it did not start.
+	// Err is the reason.
 	HoldSkipped HoldEventKind = "skipped"
 )
 

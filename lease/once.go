@@ -42,6 +42,11 @@ var errSlotAlreadyMarked = errors.New("the slot has already run")
 // fails or is interrupted, if its process dies, or if the lease is lost just before f starts. A
 // concurrent call returns as soon as it sees that the slot is recorded.
 //
+// If the slot cannot be recorded, as when the store's quota is full, Once keeps the lease and retries
+// until ctx or [Job.MaxWait] ends. [HoldFailed] reports the cause after one TTL, or after a minute if
+// that is sooner. If Once gives up although the store may have recorded the slot, [HoldSkipped] reports
+// that the slot may be lost.
+//
 // With [Job.UntilSuccess], Once records the slot only after f has succeeded ([OutcomeSucceeded]). A
 // concurrent call waits for the lease, and runs the slot if the earlier run did not succeed. A call
 // whose own run does not succeed returns, and leaves the slot to the next call.
@@ -74,6 +79,10 @@ type slotRun struct {
 	ran           bool  // the function was called
 	slotDone      bool  // the slot has run or was skipped, according to the mark
 	futureSlotErr error // set if a slot far in the future blocks this one
+
+	markToken  uint64         // the token of the grant that wrote the mark, as last read
+	mayBeSaved bool           // a write of the mark has succeeded, or has an unknown outcome
+	unstarted  *unstartedSlot // left by this attempt of RunSchedule or an earlier one, until the mark shows the slot's fate
 }
 
 // run implements Once.
@@ -149,6 +158,7 @@ func (o *slotRun) readMark(ctx context.Context) (slotmark.Mark, error) {
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return slotmark.Mark{}, err
 	}
+	o.markToken = r.DataToken
 	m, ok := slotmark.ParseMark(r.Data)
 	if !ok {
 		var f Faults
@@ -175,7 +185,8 @@ func (o *slotRun) updateSlotDone(m slotmark.Mark) {
 		return
 	}
 	o.slotDone = true
-	why := m.SkipReason(o.slot, now)
+	why := cmp.Or(o.unstarted.lossShownBy(o.markToken), m.SkipReason(o.slot, now))
+	o.unstarted = nil
 	if why == nil {
 		return
 	}
@@ -202,6 +213,9 @@ func (o *slotRun) pollSlotDone(ctx context.Context) bool {
 func (o *slotRun) runUnderLease(ctx context.Context, g Grant, f func(context.Context, Grant) error) error {
 	m, err := o.prepareSlot(ctx, g)
 	if o.slotDone || err != nil {
+		if o.mayBeSaved && !o.job.UntilSuccess {
+			o.noteUnstarted(g, err)
+		}
 		o.job.AtLeast = 0 // free the lease at once: f did not run, and another replica may run the slot
 		o.releaseWaitDeadline = o.waitDeadline
 		return err
@@ -277,12 +291,13 @@ func (o *slotRun) prepareSlot(ctx context.Context, g Grant) (m slotmark.Mark, er
 		ctx, cancel = context.WithDeadline(ctx, o.waitDeadline)
 		defer cancel()
 	}
-	err = o.job.retryStoreCall(ctx, func(ctx context.Context) (err error) {
+	err = o.retryMarkCall(ctx, g, func(ctx context.Context) (err error) {
 		m, err = o.readMark(ctx)
 		return err
 	})
 	if err == nil {
 		o.updateSlotDone(m)
+		o.unstarted = nil // the write of an earlier grant can no longer take effect
 	}
 	if err == nil && !o.slotDone && o.job.Latest != nil {
 		o.switchToLatestSlot(m)
@@ -314,7 +329,11 @@ func (o *slotRun) writeMark(ctx context.Context, g Grant, m slotmark.Mark, slot 
 		return nil
 	}
 	data := m.With(slot).Encode()
-	err := o.job.retryStoreCall(ctx, func(ctx context.Context) error { return o.dataStore.Put(ctx, g, data) })
+	err := o.retryMarkCall(ctx, g, func(ctx context.Context) error {
+		err := o.dataStore.Put(ctx, g, data)
+		o.mayBeSaved = o.mayBeSaved || mayHaveTakenEffect(err)
+		return err
+	})
 	if previous := m.Before(slot); err == nil && o.schedule != nil && !previous.IsZero() {
 		if missed := o.schedule(previous.Local()); !missed.IsZero() && missed.Before(slot) {
 			o.reportSkipped(missed, fmt.Errorf("the slots from %s up to but excluding %s were missed; only the latest missed slot runs", slotmark.FormatSlot(missed), slotmark.FormatSlot(slot)))

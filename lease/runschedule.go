@@ -53,6 +53,8 @@ type scheduleLoop struct {
 	slot             time.Time     // the slot to attempt next; zero when the schedule has ended
 	extraDelay       time.Duration // added after the slot is due, so that another replica gets the lease first
 	unsuccessfulRuns int           // this replica's unsuccessful runs of slot (Job.UntilSuccess)
+
+	unstarted *unstartedSlot // set while slot is tried again after an attempt that may have marked it
 }
 
 // run attempts one slot after another, until ctx ends, the schedule ends, or a permanent error occurs.
@@ -61,6 +63,7 @@ func (l *scheduleLoop) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	defer l.reportUnstarted()
 	for {
 		if err := l.waitUntilDue(ctx); err != nil {
 			return err
@@ -76,7 +79,7 @@ func (l *scheduleLoop) run(ctx context.Context) (err error) {
 			l.extraDelay = backoff(0, attempt.job.TTL) // try the slot again, because it may still be open
 			continue
 		}
-		reportIfSkipped(ctx, attempt, end)
+		l.reportIfSkipped(ctx, attempt, end)
 		l.advance(attempt, end)
 	}
 }
@@ -107,11 +110,11 @@ func (l *scheduleLoop) attemptSlot(ctx context.Context) (*slotRun, tenureEnd) {
 	if l.job.Retry != nil {
 		l.job.nextSlot = l.schedule(l.slot)
 	}
-	attempt := &slotRun{slot: l.slot, schedule: l.schedule}
+	attempt := &slotRun{slot: l.slot, schedule: l.schedule, unstarted: l.unstarted}
 	end := attempt.run(ctx, l.store, l.job, func(ctx context.Context, g Grant) error {
 		return l.f(ctx, attempt.slot, g)
 	})
-	l.slot = attempt.slot
+	l.slot, l.unstarted = attempt.slot, attempt.unstarted
 	if l.needsRepeat(attempt) && (l.job.Retry == nil || end.outcome != OutcomeFailed) {
 		end.yieldedLease = true // keep the loop running: Job.Retry has not ruled out another attempt
 	}
@@ -156,15 +159,28 @@ func lostBeforeRun(attempt *slotRun, end tenureEnd) bool {
 	return !attempt.ran && end.functionCalled && (end.handoverRequested || errors.Is(end.err, ErrLost))
 }
 
-// reportIfSkipped emits HoldSkipped if an error kept this replica from running a slot that has not run elsewhere. It
-// emits nothing if another replica holds the lease or ctx was canceled.
-func reportIfSkipped(ctx context.Context, attempt *slotRun, end tenureEnd) {
+// reportIfSkipped emits HoldSkipped if an error kept this replica from running a slot that has not run elsewhere. Unless
+// this replica may have marked the slot, it emits nothing if another replica holds the lease or ctx was canceled.
+func (l *scheduleLoop) reportIfSkipped(ctx context.Context, attempt *slotRun, end tenureEnd) {
+	if l.unstarted != nil {
+		l.reportUnstarted()
+		return
+	}
 	if attempt.ran || attempt.slotDone || end.err == nil || ctx.Err() != nil || errors.Is(end.err, ErrHeld) {
 		return
 	}
 	reason := fmt.Errorf("this replica skips slot %s: %w", slotmark.FormatSlot(attempt.slot), end.err)
 	attempt.reportSkipped(attempt.slot, reason)
 	attempt.close() // waits until the event is delivered
+}
+
+// reportUnstarted reports and forgets l.unstarted, if it is set, and waits until the event is delivered.
+func (l *scheduleLoop) reportUnstarted() {
+	if u := l.unstarted; u != nil {
+		l.unstarted = nil
+		u.report()
+		u.attempt.close()
+	}
 }
 
 // limitDelay shortens a delay that is added to slot, to at most half of the time until the following slot. A replica
