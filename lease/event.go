@@ -36,6 +36,9 @@ type Watcher interface {
 	// name starts with prefix. It blocks until ctx ends, the store closes or fn returns an error,
 	// and returns the corresponding error.
 	//
+	// fn runs on the caller's goroutine, so its panic continues in the caller. A slow fn delays only
+	// this watch, and Watch does not return before fn does.
+	//
 	// If after is 0, Watch starts with a snapshot: an EventState for each record, followed by
 	// EventSynced. The snapshot includes every change acknowledged before the call. Watch also
 	// sends a snapshot whenever the store no longer has the changes that the caller needs.

@@ -10,6 +10,9 @@ import (
 // schedule, and its slots must be fixed times: a function that adds an interval to its argument gives
 // each replica its own slots.
 //
+// RunSchedule calls the schedule on the caller's goroutine, at times while it holds the lease, so the
+// schedule must not block. Its panic continues in the caller of RunSchedule.
+//
 // [Every] and [Daily] return common schedules. For a cron expression, pass the Next method of a
 // github.com/robfig/cron/v3 schedule to [InZone].
 type Schedule func(after time.Time) time.Time
