@@ -1,12 +1,14 @@
 package guide
 
-// This file has the code of the recipe for a migration in docs/guides/migrations.md.
+// This file has the code of the recipes in docs/guides/migrations.md.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"slices"
 	"strings"
@@ -25,6 +27,10 @@ import (
 )
 
 func migrateInRun(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
+	pending, err := provider.HasPending(ctx)
+	if err != nil || !pending {
+		return err
+	}
 	job := lease.Job{Name: "billing/migrate"}
 	return lease.Run(ctx, store, job, func(ctx context.Context, _ lease.Grant) error {
 		_, err := provider.Up(ctx) // ctx ends if the lease is lost
@@ -33,24 +39,15 @@ func migrateInRun(ctx context.Context, store jobs.Store, provider *goose.Provide
 }
 
 func registerMigration(r *jobs.Runner, provider *goose.Provider) {
-	sources := provider.ListSources()
-	version := fmt.Sprint(sources[len(sources)-1].Version) // of the newest migration
+	sum := crc32.NewIEEE()
+	for _, source := range provider.ListSources() {
+		fmt.Fprintln(sum, source.Version) // all, because a new one can have a lower number
+	}
+	version := fmt.Sprintf("%08x", sum.Sum32())
 	r.Startup("billing/migrate", version, func(ctx context.Context, _ *jobs.Run) error {
 		_, err := provider.Up(ctx)
 		return err
 	}, jobs.Options{Attempts: 3, Restartable: true})
-}
-
-func serveWhenReady(ctx context.Context, r *jobs.Runner, serve func(context.Context)) error {
-	failed := make(chan error, 1)
-	go func() { failed <- r.Run(ctx) }()
-	select {
-	case <-r.Ready():
-		go serve(ctx)
-	case err := <-failed:
-		return err
-	}
-	return <-failed
 }
 
 // migrateInStartup returns nil when the replica would begin to serve.
@@ -59,7 +56,15 @@ func migrateInStartup(ctx context.Context, store jobs.Store, provider *goose.Pro
 	defer stop()
 	r := jobs.New(store, jobs.Config{Replica: fmt.Sprintf("%p", provider), Logger: slog.New(slog.DiscardHandler)})
 	registerMigration(r, provider)
-	return serveWhenReady(ctx, r, func(context.Context) { stop() })
+	ended := make(chan error, 1)
+	go func() { ended <- r.Run(ctx) }()
+	select {
+	case <-r.Ready():
+		stop()
+		return <-ended
+	case err := <-ended:
+		return cmp.Or(err, ctx.Err())
+	}
 }
 
 var migrationRecipes = map[string]func(context.Context, jobs.Store, *goose.Provider) error{
@@ -78,7 +83,7 @@ type migratedDatabase struct {
 
 func withMigratedDatabase(t *testing.T, f func(*testing.T, *migratedDatabase)) {
 	synctest.Test(t, func(t *testing.T) {
-		db, err := sql.Open("sqlite", t.TempDir()+"/billing.db")
+		db, err := sql.Open("sqlite", t.TempDir()+"/billing.db?_pragma=busy_timeout(10000)") // HasPending reads beside a migration
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -210,15 +215,75 @@ func TestMigration_StopsWhenItsLeaseIsLost(t *testing.T) {
 	}
 }
 
-func TestMigration_ThatFailsKeepsTheReplicaFromServing(t *testing.T) {
-	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-		errSyntax, attempts := errors.New("syntax error"), 0
-		err := migrateInStartup(t.Context(), d.store, d.newProvider(1, func(int64) error {
-			attempts++
-			return errSyntax
-		}))
-		if err == nil || !strings.Contains(err.Error(), errSyntax.Error()) || attempts != 3 {
-			t.Errorf("got the error %v after %d attempts, want an error after 3", err, attempts)
-		}
-	})
+func TestMigration_ContinuesAfterItsReplicaStops(t *testing.T) {
+	for name, migrate := range migrationRecipes {
+		t.Run(name, func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				ctx, stop := context.WithTimeout(t.Context(), 90*time.Second) // during the second migration
+				defer stop()
+				if migrate(ctx, d.store, d.newProvider(3, proceed)) == nil {
+					t.Error("the replica serves without two of its migrations")
+				}
+				check(t, migrate(t.Context(), d.store, d.newProvider(3, proceed)))
+				d.wantFinished(1, 2, 3)
+			})
+		})
+	}
+}
+
+func TestMigration_OfANewReleaseDoesNotDelayAnOldReplica(t *testing.T) {
+	for name, migrate := range migrationRecipes {
+		t.Run(name, func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+				var newReplica sync.WaitGroup
+				defer newReplica.Wait()
+				newReplica.Go(func() {
+					if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
+						t.Error(err)
+					}
+				})
+				time.Sleep(90 * time.Second)
+				began := time.Now()
+				if err := migrate(t.Context(), d.store, d.newProvider(1, proceed)); err != nil || time.Since(began) > time.Second {
+					t.Errorf("the old replica serves after %v, with the error %v", time.Since(began), err)
+				}
+			})
+		})
+	}
+}
+
+// Three replicas of a new release fail to migrate, and an old one still starts. The start-up task has three attempts in
+// all, and lease.Run has one on each replica.
+func TestMigration_ThatFailsKeepsOnlyItsReleaseFromServing(t *testing.T) {
+	for name, migrate := range migrationRecipes {
+		t.Run(name, func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+				var attempts atomic.Int64
+				var replicas sync.WaitGroup
+				for range 3 {
+					provider := d.newProvider(2, func(int64) error {
+						attempts.Add(1)
+						return errors.New("syntax error")
+					})
+					replicas.Go(func() {
+						if err := migrate(t.Context(), d.store, provider); err == nil || !strings.Contains(err.Error(), "syntax error") {
+							t.Errorf("a new replica got the error %v, want the syntax error", err)
+						}
+					})
+				}
+				replicas.Wait()
+				if attempts.Load() != 3 {
+					t.Errorf("%d attempts, want 3", attempts.Load())
+				}
+				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+				if name == "Startup" {
+					if status, err := jobs.Get(t.Context(), d.store, "billing/migrate"); err != nil || status.State != "failed" {
+						t.Errorf("the task has the state %q and the error %v, want failed", status.State, err)
+					}
+				}
+			})
+		})
+	}
 }
