@@ -1,6 +1,6 @@
 package pgxfence_test
 
-// This file has the code of the recipe for a fenced SQL write in docs/guides/databases.md.
+// This file has the code of the recipes in docs/guides/databases.md.
 
 import (
 	"context"
@@ -18,11 +18,13 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/sqlstore"
 )
 
 type service struct {
-	db   *sql.DB
-	pool *pgxpool.Pool
+	db    *sql.DB
+	pool  *pgxpool.Pool
+	store *sqlstore.Store
 }
 
 func newService(t *testing.T) *service {
@@ -34,14 +36,21 @@ func newService(t *testing.T) *service {
 
 const marks = fence.Table("fence_marks")
 
+// stallLimits makes PostgreSQL end the transaction of a frozen or vanished replica.
+const stallLimits = `SET LOCAL idle_in_transaction_session_timeout = '30s';
+	SET LOCAL tcp_user_timeout = '30s'`
+
 func (s *service) closeOrders(ctx context.Context, run *jobs.Run) error {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback()
-	if err := marks.Check(ctx, tx, run.Grant.Name, run.Grant.Token); err != nil {
+	if _, err := tx.ExecContext(ctx, stallLimits); err != nil {
 		return err
+	}
+	if err := marks.Check(ctx, tx, run.Grant.Name, run.Grant.Token); err != nil {
+		return err // matches fence.ErrStale once a later holder has written
 	}
 	if _, err := tx.ExecContext(ctx, "UPDATE orders SET state = 'closed'"); err != nil {
 		return err
@@ -49,9 +58,31 @@ func (s *service) closeOrders(ctx context.Context, run *jobs.Run) error {
 	return tx.Commit()
 }
 
+func (s *service) cancelOrders(ctx context.Context, run *jobs.Run) error {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if _, err := tx.ExecContext(ctx, stallLimits); err != nil {
+		return err
+	}
+	if err := s.store.Check(ctx, tx, run.Grant); err != nil {
+		return err // matches lease.ErrLost if the grant has ended
+	}
+	if _, err := tx.ExecContext(ctx, "UPDATE orders SET state = 'canceled'"); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
 func (s *service) closeOrdersWithPgx(ctx context.Context, run *jobs.Run) error {
 	return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		if err := pgxfence.CheckTable(ctx, tx, marks, run.Grant.Name, run.Grant.Token); err != nil {
+		if _, err := tx.Exec(ctx, stallLimits); err != nil {
+			return err
+		}
+		g := run.Grant
+		if err := pgxfence.CheckTable(ctx, tx, marks, g.Name, g.Token); err != nil {
 			return err
 		}
 		_, err := tx.Exec(ctx, "UPDATE orders SET state = 'closed'")
