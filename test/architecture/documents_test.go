@@ -10,7 +10,10 @@ import (
 	"testing"
 )
 
-const repoRoot = "../.."
+const (
+	repoRoot    = "../.."
+	servicePath = repoRoot + "/docs/guides/service.md"
+)
 
 var (
 	citedTest       = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z_]\w*`)
@@ -213,6 +216,9 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 			}
 			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {
 				continue // TestGettingStarted_ReplicasTakeOver runs it
+			}
+			if path == servicePath {
+				continue // test/external/guide/billing builds the program from this page
 			}
 			code := "\n" + leadingIndent.ReplaceAllString(m[1], "")
 			if !slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) }) {
