@@ -54,6 +54,7 @@ func TestHealth(t *testing.T) {
 		{leaderless, Health{3, 3, 1, 0, ""}, "3 of 3 voters are up: the cluster has no leader yet"},
 		{inGrantDelay, Health{1, 1, 0, 0, ""}, "1 of 1 voters is up: nothing is granted for another 30s"},
 		{client.Status{ID: "a", Waiting: "waiting for b"}, Health{}, "a has not joined a cluster yet: waiting for b"},
+		{client.Status{ID: "a"}, Health{}, "a has not joined a cluster yet: no leader has sent it the list of members"},
 	} {
 		if got := AssessHealth(c.of); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.wantText, got, c.want)
