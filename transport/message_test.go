@@ -3,11 +3,13 @@ package transport
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -212,6 +214,62 @@ func TestDecoder_KeepsAppendsApart(t *testing.T) {
 	for term, req := range decoded {
 		if len(req.Entries) != counts[term] || (len(req.Entries) > 0 && req.Entries[0].Term != uint64(term)) {
 			t.Errorf("message %d has %d entries, or those of another message", term, len(req.Entries))
+		}
+	}
+}
+
+// No append leaves an entry in the decoder's buffer or loses one, whatever its array header claims and wherever it ends.
+func TestDecoder_KeepsNoEntryOfAMalformedAppend(t *testing.T) {
+	const field, emptyEntry, null = "\xa7Entries", "\x80", "\xc0"
+	array := func(claimed int, items string) string {
+		return field + string(binary.BigEndian.AppendUint32([]byte{0xdd}, uint32(claimed))) + items
+	}
+	entries := func(n int) string { return strings.Repeat(emptyEntry, n) } // one byte each, the least possible
+	for what, tc := range map[string]struct {
+		message string
+		want    int // entries; -1 for an error
+	}{
+		"entries of one byte":          {"\x81" + array(100, entries(100)), 100},
+		"the most entries of one byte": {"\x81" + array(maxEntries, entries(maxEntries)), maxEntries},
+		"a claim without entries":      {"\x81" + array(maxEntries, ""), -1},
+		"a claim of more entries":      {"\x81" + array(maxEntries, entries(100)), -1},
+		"a claim above the limit":      {"\x81" + array(1<<31-1, entries(maxEntries+1)), -1},
+		"a gap before the last entry":  {"\x81" + array(maxEntries, strings.Repeat(null, maxEntries-1)+emptyEntry), -1},
+		"garbage after a few entries":  {"\x81" + array(maxEntries, entries(100)+"\xc1"), -1},
+		"a map in place of the array":  {"\x81" + field + "\xde\x08\x00" + entries(101), -1},
+		"a second, shorter array":      {"\x82" + array(100, entries(100)) + array(1, emptyEntry), 100},
+		"nil after the array":          {"\x82" + array(100, entries(100)) + field + null, 0},
+		"an array after nil":           {"\x82" + field + null + array(100, entries(100)), 100},
+	} {
+		for _, length := range []int{len(tc.message), len(tc.message) - 1, len(tc.message) / 2, 1} {
+			d := newDecoder(bufio.NewReader(bytes.NewReader([]byte(tc.message[:length]))))
+			got, want := -1, -1
+			if length == len(tc.message) {
+				want = tc.want
+			}
+			message, err := d.readMessage(appendEntries)
+			if err == nil {
+				got = len(message.(*raft.AppendEntriesRequest).Entries)
+			}
+			if got != want {
+				t.Errorf("%s, %d bytes: got %d entries and %v, want %d", what, length, got, err, want)
+			}
+			if i := slices.IndexFunc(d.entryBuffer[:], func(e *raft.Log) bool { return e != nil }); i >= 0 {
+				t.Errorf("%s, %d bytes: entry %d stays in the buffer", what, length, i)
+			}
+		}
+	}
+}
+
+// BenchmarkDecoder measures an append with one small entry, which is the usual message on a LAN.
+func BenchmarkDecoder(b *testing.B) {
+	message := encode(b, &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1, Data: make([]byte, 60)}}})
+	input := bytes.NewReader(nil)
+	messages := newDecoder(bufio.NewReader(input))
+	for b.Loop() {
+		input.Reset(message)
+		if _, err := messages.readMessage(appendEntries); err != nil {
+			b.Fatal(err)
 		}
 	}
 }
