@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -211,6 +212,72 @@ func TestRelease_WakesALocalWaiter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A working connection wakes a waiter once for each release. If it has died without an error, the Store wakes the waiter.
+func TestRelease_WakesAWaiterWhenTheConnectionIsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &fakeListener{}
+		db := &fakeDB{reply: func(context.Context, string, []driver.NamedValue) response { return oneRowOf(int64(7)) }}
+		s := db.newStore(t, Postgres, Config{Listen: r.listen})
+		defer s.Close()
+		hinted, stop := addWaiter(s, grantA.Name)
+		defer stop()
+		hinted()
+		for i, step := range []struct{ announced, atOnce, afterTimeout bool }{
+			{announced: true},
+			{afterTimeout: true},
+			{atOnce: true},
+			{atOnce: true, announced: true},
+			{announced: true},
+		} {
+			if err := s.Release(bg, grantA); err != nil {
+				t.Fatal(err)
+			}
+			if got := hinted(); got != step.atOnce {
+				t.Errorf("release %d: woken at once: %v", i, got)
+			}
+			if step.announced {
+				r.announce(grantA.Name)
+				hinted()
+			}
+			time.Sleep(notificationTimeout)
+			if got := hinted(); got != step.afterTimeout {
+				t.Errorf("release %d: woken after the timeout: %v", i, got)
+			}
+		}
+	})
+}
+
+// Each lasting failure is logged once, also if no waiter stays for long. The restart of a database is not logged.
+func TestListen_LogsALastingFailure(t *testing.T) {
+	var log strings.Builder
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	synctest.Test(t, func(t *testing.T) {
+		r, s := newListeningStore(t)
+		defer s.Close()
+		waitFor := func(d time.Duration, connectErr error) {
+			r.connectErr = connectErr
+			for range d / (5 * time.Second) {
+				_, stop := addWaiter(s, "a")
+				time.Sleep(5 * time.Second)
+				stop()
+				synctest.Wait()
+			}
+		}
+		for _, c := range []struct {
+			lasts time.Duration
+			lines int
+		}{{55 * time.Second, 0}, {55 * time.Second, 0}, {time.Hour, 1}, {2 * time.Minute, 1}} {
+			log.Reset()
+			waitFor(c.lasts, errors.New("password authentication failed"))
+			waitFor(time.Minute, nil)
+			if strings.Count(log.String(), "\n") != c.lines || strings.Count(log.String(), "password") != c.lines {
+				t.Errorf("a failure of %v: want %d lines with its cause, got: %s", c.lasts, c.lines, &log)
+			}
+		}
+	})
 }
 
 // A broken connection is reopened, and then all waiters are woken.
