@@ -1,9 +1,11 @@
 package gocronlease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 
@@ -40,6 +42,9 @@ type tenure struct {
 // NewElector returns an Elector that competes for the lease of job until [Elector.Close] is called.
 // job.NoWait and job.MaxWait must be unset, because an Elector waits indefinitely. If job is
 // invalid, the error is a [*lease.InvalidError].
+//
+// NewElector does not contact the store. If the store later rejects the job, as for a TTL outside its
+// limits, the Elector stops competing and logs the error to job.Logger.
 func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	var f lease.Faults
 	if job.NoWait || job.MaxWait != 0 {
@@ -57,7 +62,11 @@ func NewElector(store lease.Store, job lease.Job) (*Elector, error) {
 	e := &Elector{name: job.Name, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(e.done)
-		e.setState(nil, lease.RunLoop(ctx, store, job, e.lead))
+		err := lease.RunLoop(ctx, store, job, e.lead)
+		e.setState(nil, err)
+		if err != nil && !errors.Is(err, lease.ErrClosed) { // gocron discards the error of IsLeader
+			cmp.Or(job.Logger, slog.Default()).Error("the elector has stopped competing, so this replica runs no jobs", "lease", job.Name, "error", err)
+		}
 	}()
 	return e, nil
 }
@@ -73,7 +82,7 @@ func (e *Elector) IsLeader(context.Context) error {
 }
 
 // Do calls f under the Elector's lease and returns the error of f, or returns [ErrNotLeader]
-// without calling f. Call it from within a gocron job.
+// without calling f. Call it from within a gocron job. f runs on the caller's goroutine.
 //
 // The context passed to f is canceled when ctx is, when the lease is lost (with a
 // [*lease.LostError] as the cause), on a handover, and when the Elector or the store closes. Unless
