@@ -51,14 +51,14 @@ func NewJobs() *Jobs {
 		}, []string{"name", "reason"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "raftlease_job_failures_total",
-			Help: "Failed calls under lease.Run and its variants, including those that were retried. For package jobs, use raftlease_job_runs_total.",
+			Help: "Failed calls under lease.Run and its variants, including those that were retried, and slots that cannot be recorded. For package jobs, use raftlease_job_runs_total.",
 		}, []string{"name"}),
 		jeopardyRemaining: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "raftlease_job_jeopardy_left_seconds", Help: "Time that remained on the lease when a renewal failed.",
 			Buckets: []float64{.5, 1, 2, 4, 8, 16, 32, 64},
 		}, []string{"name"}),
 		renewalDuration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "raftlease_job_renewal_seconds", Help: "Duration of successful renewals.",
+			Name: "raftlease_job_renewal_seconds", Help: "Duration of successful renewals, plus Job.Margin.",
 			Buckets: []float64{.001, .005, .025, .1, .5, 1, 2, 4, 8, 16},
 		}, []string{"name"}),
 		runDuration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
