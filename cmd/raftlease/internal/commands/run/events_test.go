@@ -34,3 +34,38 @@ func TestEventPrinter_HoldsBackAnErrorForASecond(t *testing.T) {
 		})
 	}
 }
+
+// cron mails all output, so only an outage that lasts may be printed.
+func TestEventPrinter_QuietlyPrintsOnlyALastingOutage(t *testing.T) {
+	down, unknown, full, held := lease.ErrUnavailable, lease.ErrUnknownOutcome, error(&lease.FullError{}), lease.ErrHeld
+	for name, c := range map[string]struct{ every20s, want []error }{
+		"a short outage":    {every20s: []error{down}},
+		"a holder":          {every20s: []error{held, nil, nil}},
+		"two short outages": {every20s: []error{down, held, down}},
+		"a long outage":     {[]error{down, nil, nil}, []error{down}},
+		"changing errors":   {[]error{down, unknown, full}, []error{unknown, full}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			printed := make(chan error, 10)
+			p := newEventPrinter(func(e lease.HoldEvent) { printed <- e.Err })
+			for _, err := range c.every20s {
+				if err != nil {
+					p.addQuietly(lease.HoldEvent{Kind: lease.HoldWaiting, Err: err})
+				}
+				time.Sleep(20 * time.Second)
+			}
+			p.addQuietly(lease.HoldEvent{Kind: lease.HoldAcquired})
+			time.Sleep(time.Minute)
+			close(printed)
+			var got []error
+			for err := range printed {
+				if err != nil {
+					got = append(got, err)
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%s: printed %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}

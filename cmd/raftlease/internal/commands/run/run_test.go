@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,6 +30,18 @@ func (s slowReadStore) Get(ctx context.Context, name string) (lease.Record, erro
 		return lease.Record{}, context.Cause(ctx)
 	}
 }
+
+// fakeProgram counts its runs. Like a real program, it does not start once its context has ended.
+type fakeProgram struct{ runs atomic.Int64 }
+
+func (p *fakeProgram) Run(ctx context.Context, _ lease.Grant) error {
+	if ctx.Err() == nil {
+		p.runs.Add(1)
+	}
+	return context.Cause(ctx)
+}
+
+func (p *fakeProgram) Started() bool { return p.runs.Load() > 0 }
 
 // The default timeout of --no-wait is long enough for a distant cluster. With a round trip of 600 ms, the handshakes
 // and the first request take three seconds.
@@ -60,14 +73,11 @@ func TestRunOnce_QueuedStartsCauseOneRun(t *testing.T) {
 		if err := o.once.Set("1m"); err != nil {
 			t.Fatal(err)
 		}
-		var runs atomic.Int64
+		var p fakeProgram
 		var starts sync.WaitGroup
 		for range 3 {
 			starts.Go(func() {
-				err := runUnderLease(t.Context(), new(cli.Invocation), backend, o, func(context.Context, lease.Grant) error {
-					runs.Add(1)
-					return nil
-				})
+				err := runUnderLease(t.Context(), new(cli.Invocation), backend, o, &p)
 				if err != nil {
 					t.Error(err)
 				}
@@ -78,8 +88,50 @@ func TestRunOnce_QueuedStartsCauseOneRun(t *testing.T) {
 			t.Error(err)
 		}
 		starts.Wait()
-		if n := runs.Load(); n != 1 {
+		if n := p.runs.Load(); n != 1 {
 			t.Errorf("%d runs followed the pause, want 1", n)
 		}
 	})
+}
+
+// slowPutStore is a store whose Put takes 2 s, even if its context ends, and then returns err.
+type slowPutStore struct {
+	slowReadStore
+	err error
+}
+
+func (s slowPutStore) Put(context.Context, lease.Grant, []byte) error {
+	time.Sleep(2 * time.Second)
+	return s.err
+}
+
+func TestRunOnce_ReportsASlotThatItCannotRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		putErr    error
+		stopAfter time.Duration
+		want      string
+	}{
+		"full":                 {&lease.FullError{}, time.Hour, "retrying: lease store cannot accept"},
+		"denied":               {&lease.DeniedError{}, time.Hour, "retrying: not allowed"},
+		"stopped in the write": {lease.ErrUnknownOutcome, time.Second, "may be lost"},
+		"stopped after it":     {nil, time.Second, "the slot is lost"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			backend := slowPutStore{slowReadStore{Store: memstore.New()}, c.putErr}
+			defer backend.Close()
+			var stderr strings.Builder
+			invocation := &cli.Invocation{Log: &stderr}
+			events := newEventPrinter(func(e lease.HoldEvent) { showHoldEvent(invocation, e) })
+			o := options{job: lease.Job{Name: "report", Logger: slog.New(slog.DiscardHandler), Events: events.addQuietly}}
+			if err := o.once.Set("24h"); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), c.stopAfter)
+			defer cancel()
+			err := runUnderLease(ctx, invocation, backend, o, new(fakeProgram))
+			if got := stderr.String(); err == nil || strings.Count(got, "\n") != 1 || !strings.Contains(got, c.want) {
+				t.Errorf("%s: error %v and stderr %q, want an error and one line with %q", name, err, got, c.want)
+			}
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,9 @@ type shardRecord struct {
 	rivalSince time.Time        // since when it has had another; zero if it has not
 	refusedAt  time.Time        // when the store last refused a write
 	warned     bool
+
+	unreadSince time.Time   // since when reads have had transient errors; zero if the last had none
+	readCauses  wait.Causes // of those errors
 }
 
 func newShardRecord(store jobs.Store, name string, count int, ttl time.Duration, stderr io.Writer) *shardRecord {
@@ -103,6 +107,7 @@ func (s *shardRecord) pollUntil(ctx context.Context, done func(paused bool) bool
 		if ctx.Err() != nil {
 			break
 		}
+		s.reportLastingOutage(err)
 		if err == nil {
 			s.pause = record.Pause
 		}
@@ -119,6 +124,19 @@ func (s *shardRecord) pollUntil(ctx context.Context, done func(paused bool) bool
 		wait.Sleep(ctx, min(s.ttl/3, maxRecordPollInterval))
 	}
 	return false
+}
+
+// reportLastingOutage takes the result of a read, and prints its error if reads have failed for outageGrace. A host neither
+// starts nor resumes its shards without a read, and while it is paused, nothing else calls the store.
+func (s *shardRecord) reportLastingOutage(err error) {
+	if !isTransient(err) {
+		s.unreadSince, s.readCauses = time.Time{}, wait.Causes{}
+		return
+	}
+	s.unreadSince = cmp.Or(s.unreadSince, time.Now())
+	if time.Since(s.unreadSince) >= outageGrace && s.readCauses.ShouldReport(err) {
+		fmt.Fprintf(s.stderr, "raftlease: cannot read whether %s is paused, retrying: %v\n", s.name, err)
+	}
 }
 
 // isTransient reports whether a call that failed with err may succeed soon without an operator.

@@ -140,6 +140,19 @@ func TestShardRecord_IsNoPreconditionOfTheShards(t *testing.T) {
 	}
 }
 
+func TestShardRecord_SaysWhyItCannotStart(t *testing.T) {
+	for outage, lines := range map[time.Duration]int{25 * time.Second: 0, time.Hour: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			h := startShardHost(t, &refusingStore{Store: newMemoryStore(t), getErr: lease.ErrUnavailable, recoversAt: time.Now().Add(outage)}, 4)
+			time.Sleep(2 * time.Hour)
+			h.stop()
+			if got := h.stderr.String(); strings.Count(got, "\n") != lines || strings.Count(got, "unavailable") != lines {
+				t.Errorf("after an outage of %v, stderr has %q, want %d lines with its cause", outage, got, lines)
+			}
+		})
+	}
+}
+
 func TestShardRecord_LeavesAJobOfAnotherKindAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newMemoryStore(t)
