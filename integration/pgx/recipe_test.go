@@ -6,6 +6,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"os"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,5 +144,13 @@ func TestCloseOrders_InARun(t *testing.T) {
 				t.Errorf("the former holder has written, or got the error %v instead of ErrStale", err)
 			}
 		})
+	}
+}
+
+func TestGuide_PrintsTheStatementOfCreate(t *testing.T) {
+	page, err := os.ReadFile("../../docs/guides/databases.md")
+	must(t, err)
+	if !strings.Contains(regexp.MustCompile(`\n\t?`).ReplaceAllString(string(page), ""), marks.Create()) {
+		t.Errorf("the guide lacks %s", marks.Create())
 	}
 }
