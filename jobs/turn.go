@@ -36,7 +36,6 @@ type turns struct {
 	job     *job
 	seed    uint64
 	seen    map[jobrecord.Task]time.Time // when this replica first saw each task, on its monotonic clock
-	failure Result                       // its last run, if that failed
 	yielded []jobrecord.Task             // the further attempts that it leaves to other replicas for now
 }
 
@@ -45,7 +44,7 @@ func (t *turns) reconsider() { t.yielded = nil }
 
 // at returns the turns for a change.
 func (t *turns) at(c *jobrules.Change) jobrules.Turn {
-	j, failed := t.job, t.failedLast(c.Record, c.Now)
+	j, failed, failedAt := t.job, t.failedLast(c.Record, c.Now), t.job.rules.OwnFailure.Ended
 	maps.DeleteFunc(t.seen, func(task jobrecord.Task, _ time.Time) bool {
 		return !c.IsQueued(task.ScheduledAt) || len(t.seen) > 4*jobrules.MaxTasks
 	})
@@ -64,7 +63,7 @@ func (t *turns) at(c *jobrules.Change) jobrules.Turn {
 			wait, turn = t.forWaiting(task, c.Now, failed)
 		}
 		// What became due during the failed run is due for the other replicas only once they have seen that run end.
-		if since := c.Now.Sub(t.failure.Ended); failed && since >= 0 && !task.At.After(t.failure.Ended) {
+		if since := c.Now.Sub(failedAt); failed && since >= 0 && !task.At.After(failedAt) {
 			wait, turn = max(wait, j.runner.noticeTime()-since), max(turn, j.runner.noticeTime())
 		}
 		if slices.Contains(t.yielded, task) {
@@ -109,7 +108,8 @@ func (r *Runner) noticeTime() time.Duration {
 
 // failedLast reports whether the latest run on this replica has failed, and not long ago.
 func (t *turns) failedLast(r *jobrecord.Record, now time.Time) bool {
-	return now.Sub(t.failure.Ended).Abs() < failureMemory*t.failure.Ended.Sub(t.failure.Started) || failedLastOn(r, t.job.config.Replica)
+	own := t.job.rules.OwnFailure
+	return now.Sub(own.Ended).Abs() < failureMemory*own.Ended.Sub(own.Started) || failedLastOn(r, t.job.config.Replica)
 }
 
 // failedLastOn reports whether the latest run on a replica that the record keeps has failed.

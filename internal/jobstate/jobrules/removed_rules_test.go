@@ -24,6 +24,7 @@ func TestRemovedRules(t *testing.T) {
 		{"a new schedule keeps a delayed time", "reschedule.go", "r.Tasks = append(r.Tasks, t)", "", "Jitter", "a run has the wrong period"}, // the lost time leaves a gap
 		{"a crash has a latest time", "run.go", "ended = earlier(ended, control.Expires)", "", "Attempts,CatchUp", "an attempt starts later than CatchUp"},
 		{"a cancellation outlasts a crash", "startup.go", "v.Canceled = e.Token", "", "Startup", "a waiting replica runs a canceled task"},
+		{"each version keeps its backoff", "startup.go", "if restarts || ", "if true || restarts || ", "Attempts,Startup", "a version loses its backoff"},
 		{"each time keeps its checkpoint", "checkpoint.go", "owner.ScheduledAt = r.LastFailure.ScheduledAt", "", "CatchUp,EveryTime", "a run does not find"},
 		{"a checkpoint stays private without EveryTime", "checkpoint.go", "r.Private == r.LastFailure.Token || mayContinue", "mayContinue", "CatchUp,EveryTime", "a run does not find"},
 		{"a period starts where the last one ended", "period.go", "start := r.PeriodEnd", "start := time.Time{}", "CatchUp,EveryTime", "a run has the wrong period"},

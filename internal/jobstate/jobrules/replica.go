@@ -26,6 +26,8 @@ type Replica struct {
 	Attempts               int
 	Restartable, EveryTime bool
 
+	OwnFailure jobrecord.Result // the replica's latest run, if that has failed; the caller updates it
+
 	// Join sets the following.
 	JoinedAt    time.Time
 	maxFailures int    // the failures of Version at which this replica gives up; 0 for never

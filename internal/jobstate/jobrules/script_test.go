@@ -47,16 +47,19 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// script is one replica and an operator.
+// script is one replica and an operator. The event "on VERSION" returns to an earlier replica of a start-up task, which still runs.
 type script struct {
 	*testing.T
 	record  *jobrecord.Record
 	replica *Replica
+	earlier map[string]*Replica // the latest replica of each version
 	now     time.Time
 	token   uint64
 }
 
-func (s *script) reset() { *s = script{T: s.T, record: new(jobrecord.Record), now: clock(0, 30)} }
+func (s *script) reset() {
+	*s = script{T: s.T, record: new(jobrecord.Record), earlier: map[string]*Replica{}, now: clock(0, 30)}
+}
 
 func parseInterval(g jobrecord.Range) lease.Schedule {
 	if d, err := time.ParseDuration(g.Schedule); err == nil {
@@ -86,6 +89,10 @@ func (s *script) do(verb string, args []string) string {
 		s.now = times[0]
 	case "deploy":
 		c.Register()
+	case "on":
+		s.replica = s.earlier[args[0]]
+	case "drop-history":
+		s.record.Recent = nil
 	case "plan":
 		result = s.plan(c)
 	case "save":
@@ -189,6 +196,7 @@ func (s *script) deploy(options []string) *Replica {
 	}
 	p.Next, s.replica = parseInterval(jobrecord.Range{Schedule: p.Schedule}), p
 	p.Join(s.record, s.now)
+	s.earlier[p.Version] = p
 	return p
 }
 
@@ -220,6 +228,10 @@ func (s *script) end(c *Change, outcome string, cause Cause) {
 	o := *s.record.Current
 	o.Outcome, o.Ended = outcome, s.now
 	c.End(o, cause)
+	s.replica.OwnFailure = jobrecord.Result{}
+	if outcome == jobrecord.Failed {
+		s.replica.OwnFailure = o
+	}
 }
 
 func describeSkips(outcomes []jobrecord.Result) (text string) {

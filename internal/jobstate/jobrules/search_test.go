@@ -184,6 +184,10 @@ func (w *world) appendKey(key []byte) []byte {
 	for i, p := range w.replicas {
 		key = key[:0]
 		add(w.isChanged(i), w.holder == i, w.sawCancel[i], p.maxFailures, max(p.version(r).Canceled, p.version(r).GaveUp) > p.knownToken)
+		if p.Version != "" { // what the rules take from the history
+			task, _ := (&Change{Record: r, replica: p}).taskOf(p.version(r))
+			add(task.At, w.sawOutcome[i])
+		}
 		if p.Next != nil {
 			add(p.Next(later(p.JoinedAt, closed)), !p.HasSchedule(r) && len(r.Recent) > 0 && r.Recent[0].Replica != p.Name && r.Recent[0].Ended.Equal(w.now))
 		}

@@ -15,7 +15,7 @@ func (c *Change) planStartup() {
 	r, p := c.Record, c.replica
 	version := p.version(r)
 	err := c.startupError(version)
-	waiting, waits := r.TaskFor(time.Time{})
+	waiting, waits := c.taskOf(version)
 	switch {
 	case version.Succeeded:
 		c.plan.Finished = true
@@ -23,11 +23,32 @@ func (c *Change) planStartup() {
 		c.plan.Finished, c.plan.Err = true, err
 	case c.isPaused():
 		c.wakeIn(r.Pause.Until.Sub(c.Now))
-	case waits && c.ownVersionFailedLast() && c.waitFor(waiting) > 0:
+	case waits && c.waitFor(waiting) > 0:
 		c.wakeIn(c.waitFor(waiting))
 	default:
 		c.plan.Task = &jobrecord.Task{Attempt: version.Failures + 1}
 	}
+}
+
+// taskOf returns the task that waits for the replica's version.
+//
+// The record has only the task of the version that ran last. If two versions keep failing, each thus replaces the other's task,
+// and would make it start at once. So the backoff of the other version follows from its latest failure. That does not apply
+// when no task waits, because the last run may have removed the cause of the failures.
+func (c *Change) taskOf(version jobrecord.Version) (task jobrecord.Task, waits bool) {
+	r, p := c.Record, c.replica
+	task, waits = r.TaskFor(time.Time{})
+	if !waits || c.ownVersionFailedLast() {
+		return task, waits
+	}
+	last, restarts := p.OwnFailure, false // the history is short, and a full quota empties it
+	if i := slices.IndexFunc(r.Recent, func(o jobrecord.Result) bool { return o.Version == version.Version }); i >= 0 {
+		last, restarts = r.Recent[i], r.Recent[i].Attempt != version.Failures
+	}
+	if restarts || last.Token <= p.knownToken { // a replica that has joined since, as in a rollback, must not wait
+		return jobrecord.Task{}, false
+	}
+	return c.attemptAfter(ending{Result: last, at: last.Ended}), true
 }
 
 func (c *Change) ownVersionFailedLast() bool {

@@ -24,6 +24,8 @@ type user struct {
 	sawCancel [2]bool   // the replica was waiting for a start-up task when a canceled run of it ended
 	violation string
 
+	sawOutcome [2]bool // a run of the replica's version of a start-up task has ended since the replica started
+
 	dismissing func(time.Time) bool // the range of a dismissal that is being applied
 
 	// A function can use its checkpoint as one cursor for all runs, as a cursor that is tagged with its time, or with
@@ -205,6 +207,9 @@ func (w *world) seeStart() {
 	switch {
 	case run.Version != "":
 		w.expect(continues || !k.restart, "a restart uses up an attempt")
+		otherWaits := slices.ContainsFunc(w.works, func(other work) bool { return other.version != k.version && other.attempt > 0 })
+		isEarly := continues && w.sawOutcome[w.holder] && w.now.Before(k.dueAt)
+		w.expect(!isEarly || !otherWaits, "a version loses its backoff to another")
 	case continues:
 		w.expect(o.CatchUp == 0 || w.isExtended(*k) || w.now.Sub(k.dueAt) <= o.CatchUp*5/4+2*time.Minute, "an attempt starts later than CatchUp")
 		w.expect(!w.now.Before(k.dueAt) || (o.EveryTime && k.optional), "an attempt starts before its backoff has passed")
@@ -271,6 +276,7 @@ func (w *world) seeOutcome(result jobrecord.Result) {
 	k.unfinished = !k.succeeded && k.version == "" && isListed
 	w.expect(k.version != "" || !w.permanent || !w.record.IsActive(k.at), "an attempt follows a permanent error")
 	for i, p := range w.replicas {
+		w.sawOutcome[i] = w.sawOutcome[i] || (p.Version != "" && p.Version == k.version)
 		w.sawCancel[i] = w.sawCancel[i] || ((w.canceled || w.permanent) && p.Version != "" && p.Version == k.version)
 	}
 	w.canceled, w.resumed, w.permanent, w.uncalled = false, false, false, false

@@ -90,7 +90,7 @@ func (w *world) boot(i int, changed bool) {
 	} else {
 		p.Version = name
 	}
-	p.Name, w.replicas[i], w.sawCancel[i] = fmt.Sprint(i), &p, false
+	p.Name, w.replicas[i], w.sawCancel[i], w.sawOutcome[i] = fmt.Sprint(i), &p, false, false
 	p.Join(w.record, w.now)
 	w.apply(&p, (*Change).Register)
 }
