@@ -29,6 +29,15 @@ func parseSchedule(expression string, zone *time.Location, faults *lease.Faults)
 // parseRange is the jobrecord.Parser of this package.
 func parseRange(g jobrecord.Range) lease.Schedule { return cronexpr.OfRange(g) }
 
+// inZone is the jobrules.Replica.InZone of a job with the schedule s.
+func (s *schedule) inZone(expression string) lease.Schedule {
+	other, err := cronexpr.Parse(expression, s.location)
+	if err != nil {
+		return nil
+	}
+	return other.Next
+}
+
 // memoize makes s remember its last two results. Around a due time, the rules ask many times for that time and the next.
 func memoize(s lease.Schedule) lease.Schedule {
 	var mu sync.Mutex

@@ -131,11 +131,16 @@ func (c *Change) PeriodStart(at time.Time) time.Time {
 	return start
 }
 
-// isIrregular reports whether p belongs to a time in a range whose schedule would give it another period.
+// isIrregular reports whether p belongs to a time in a range whose schedule would give it another period. So does the first
+// or last time of a range that other processes cannot evaluate, because they know only those two.
 func (c *Change) isIrregular(p jobrecord.Period) bool {
 	r := c.Record
 	ranges := filter(slices.Concat(r.Unfinished, r.Deferred), func(g jobrecord.Range) bool { return r.Contains(g, p.End) })
 	s := c.scheduleOfRangeWith(p.End, ranges)
 	followsSchedule := jobrecord.IsTimeOf(s, p.Start) && s(p.Start).Equal(p.End)
-	return len(ranges) > 0 && !followsSchedule
+	isHidden := func(g jobrecord.Range) bool {
+		_, needsOwnZone := c.replica.evaluate(g)
+		return needsOwnZone && (p.End.Equal(g.From) || p.End.Equal(g.Through))
+	}
+	return len(ranges) > 0 && (!followsSchedule || slices.ContainsFunc(ranges, isHidden))
 }

@@ -14,6 +14,9 @@ type Replica struct {
 	Name, URL string           // of the process
 	Parse     jobrecord.Parser // for schedules other than the replica's own; may be nil
 
+	// InZone evaluates an expression in the replica's zone, which Parse cannot find by its name if it is a time.FixedZone. It may be nil.
+	InZone func(expression string) lease.Schedule
+
 	Kind           string
 	Schedule, Zone string
 	Next           lease.Schedule
@@ -57,19 +60,34 @@ func (p *Replica) BackoffAfter(failures int) time.Duration {
 	return delay
 }
 
+// parse is the jobrecord.Parser of the replica's changes.
 func (p *Replica) parse(g jobrecord.Range) lease.Schedule {
-	switch {
-	case g.Schedule == p.Schedule && g.Zone == p.Zone:
-		return p.Next
-	case p.Parse != nil:
-		return p.Parse(g)
+	s, _ := p.evaluate(g)
+	return s
+}
+
+// evaluate returns the schedule of g, or nil. needsOwnZone reports a former schedule that only a process with this replica's
+// zone can evaluate. The zone database goes first, because a fixed zone may have replaced the database's zone of that name.
+func (p *Replica) evaluate(g jobrecord.Range) (s lease.Schedule, needsOwnZone bool) {
+	if g.Schedule == p.Schedule && g.Zone == p.Zone {
+		return p.Next, false
 	}
-	return nil
+	if p.Parse != nil {
+		s = p.Parse(g)
+	}
+	fits := func(s lease.Schedule) bool { return jobrecord.IsTimeOf(s, g.From) && jobrecord.IsTimeOf(s, g.Through) }
+	if g.Zone != p.Zone || p.InZone == nil || fits(s) {
+		return s, false
+	}
+	if own := p.InZone(g.Schedule); fits(own) {
+		return own, true
+	}
+	return s, false
 }
 
 // RecordedSchedule returns the record's schedule. If the replica cannot evaluate it, the result has no times.
 func (p *Replica) RecordedSchedule(r *jobrecord.Record) lease.Schedule {
-	if s := p.parse(jobrecord.Range{Schedule: r.Schedule, Zone: r.Zone}); s != nil {
+	if s := p.parse(jobrecord.Range{From: r.Next, Through: r.Next, Schedule: r.Schedule, Zone: r.Zone}); s != nil {
 		return s
 	}
 	return func(time.Time) time.Time { return time.Time{} }
