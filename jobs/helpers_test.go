@@ -195,6 +195,29 @@ func (s *service) wantLog(texts ...string) {
 	}
 }
 
+// wantLogLines checks how many lines of the log contain text.
+func (s *service) wantLogLines(want int, text string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	got := 0
+	for line := range strings.Lines(s.log.String()) {
+		if strings.Contains(line, text) {
+			got++
+		}
+	}
+	if got != want {
+		s.t.Errorf("got %d lines with %q, want %d:\n%s", got, text, want, &s.log)
+	}
+}
+
+// wantNoWarnings checks that the log has no warning and no error.
+func (s *service) wantNoWarnings() {
+	s.t.Helper()
+	s.wantLogLines(0, "level=WARN")
+	s.wantLogLines(0, "level=ERROR")
+}
+
 func (s *service) recordEvent(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

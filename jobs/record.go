@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -66,7 +67,7 @@ func (j *job) update(ctx context.Context, class callClass, own *outcome, event f
 	// The start and the end of a run rarely meet another writer. All replicas make the other changes at once, and each would
 	// report the same outcomes.
 	writer.Optimistic = class == startCall || class == outcomeCall
-	err := jobstore.AwaitOtherWriters(ctx, func() error {
+	err := j.awaitOtherWriters(ctx, func() error {
 		return j.calls.call(ctx, class, func(ctx context.Context) (err error) {
 			stored, err = writer.Commit(ctx, func(r *jobrecord.Record) error {
 				for _, o := range j.unconfirmed { // the response to the previous write was lost
@@ -96,6 +97,19 @@ func (j *job) update(ctx context.Context, class callClass, own *outcome, event f
 		}
 	}
 	return err
+}
+
+// awaitOtherWriters is jobstore.AwaitOtherWriters with a warning about a long wait, because ctx may have no deadline.
+func (j *job) awaitOtherWriters(ctx context.Context, commit func() error) error {
+	var refusals outage
+	return jobstore.AwaitOtherWriters(ctx, func() error {
+		err := commit()
+		refusals.observe(err)
+		if errors.Is(err, jobstore.ErrOtherWriter) && refusals.shouldReport() {
+			j.config.Logger.Warn("another process holds the lease of the job's record, waiting", "job", j.name, "lease", j.name+jobrecord.Suffix)
+		}
+		return err
+	})
 }
 
 // checkHolder returns the job's lease if g is its live grant, and otherwise an error that matches lease.ErrLost.
