@@ -93,7 +93,7 @@ func (j *job) update(ctx context.Context, class callClass, own *outcome, event f
 	<-j.feed.writing
 	for _, o := range recorded {
 		for _, hook := range j.runner.hooks {
-			hook(j.name, j.kind, o.Result, o.err)
+			j.callHook(ctx, hook, o)
 		}
 	}
 	return err

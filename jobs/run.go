@@ -22,7 +22,10 @@ import (
 //
 // The function must return promptly when its context ends: at shutdown (see [Config.ShutdownTimeout]), after
 // [Options.Timeout] or [Cancel], when a loop is paused, replaced or removed, and for the reasons that [lease.Run]
-// lists. Whatever it returns then, the run has not succeeded. A panic in a goroutine that the function starts is
+// lists. Whatever it returns then, the run has not succeeded. If it does not return, it keeps its job from all replicas
+// for as long as the lease is renewed, and the runner logs an error after one TTL.
+//
+// A panic of the function is logged, and the run counts as failed. A panic in a goroutine that the function starts is
 // not recovered.
 //
 // The context's Err method checks the lease's deadline on the clock, as [lease.Grant.Check] does, so it is not late

@@ -27,7 +27,7 @@ type Runner struct {
 	runs         *runLimit   // nil without Config.MaxRuns
 	shardWatch   *shardWatch // nil unless the store is a lease.Watcher
 	middleware   []func(context.Context, *Run, func(context.Context, *Run) error) error
-	hooks        []func(name, kind string, result Result, err error)
+	hooks        []resultHook
 	ready        chan struct{}
 	interrupted  chan struct{}
 	interrupt    func()
@@ -70,8 +70,8 @@ func New(store Store, config Config) *Runner {
 }
 
 // Use wraps every call of every job's function in middleware, which must call next to run the job. Run.Name and Run.Kind
-// identify the job. The middleware that was added first is the outermost. An error or a panic of a middleware counts as
-// one of the job. Use panics if Run has been called.
+// identify the job. The middleware that was added first is the outermost. It is part of the run, so its error, its panic
+// and the time that it takes count as those of the job's function. Use panics if Run has been called.
 func (r *Runner) Use(middleware func(ctx context.Context, run *Run, next func(context.Context, *Run) error) error) {
 	r.beforeRun("Use is called", func() { r.middleware = append(r.middleware, middleware) })
 }
@@ -80,7 +80,11 @@ func (r *Runner) Use(middleware func(ctx context.Context, run *Run, next func(co
 // other replicas. So each outcome reaches the hook of one replica, unless that replica dies or loses the store at that
 // moment. err is nil for a success, and otherwise is or wraps the function's error, if there was one.
 //
-// The hook is called concurrently for different jobs, and delays its job until it returns. OnResult panics if Run has
+// The hook is called concurrently for different jobs and shards. It delays its job, and the end of Run, until it returns.
+// It usually runs under the job's lease, so a hook that hangs stops the job on all replicas. [Options.Timeout] does not
+// apply, so give the hook's requests a timeout. The runner logs an error once a hook has made work a minute late.
+//
+// A panic of the hook is logged. It changes no outcome, and the other hooks are still called. OnResult panics if Run has
 // been called.
 func (r *Runner) OnResult(hook func(name, kind string, result Result, err error)) {
 	r.beforeRun("OnResult is called", func() { r.hooks = append(r.hooks, hook) })

@@ -21,13 +21,17 @@ type Config struct {
 	// the named job. It returns the name of the user, for the log. If it returns an error, nothing happens, and the user sees
 	// the error's text. It must be safe for concurrent use, and is not called for requests that only read.
 	//
+	// It runs on the request's goroutine, and Timeout does not apply to it. If it panics or hangs, only that request is
+	// affected, and the action does not happen. The handler leaves the panic to the HTTP server.
+	//
 	// If Authorize is nil, the page offers no actions, and the handler refuses them.
 	Authorize func(r *http.Request, action, job string) (user string, err error)
 
 	// Timeout limits each read of the jobs, and each action. Defaults to 10 s, unless it is positive.
 	Timeout time.Duration
 
-	// Logger receives each action, its outcome, and each refusal. Defaults to slog.Default().
+	// Logger receives each action, its outcome, and each refusal. An action is logged before it happens, so a logger that
+	// blocks or panics prevents it. Defaults to slog.Default().
 	Logger *slog.Logger
 }
 
