@@ -119,22 +119,28 @@ func (r *Runner) Interrupt() { r.interrupt() }
 
 // Run runs the jobs until ctx ends, waits for their functions to return, and returns nil. It retries
 // while the store is unavailable. It can be called once. [Config.ShutdownTimeout] describes the shutdown.
+// Do not pass the context of a framework's start hook, which ends soon after the start.
 //
 // Run returns an error only if a registration is invalid or the store rejects a setting
 // ([lease.ErrInvalid]), the store closes ([lease.ErrClosed]), or a start-up task has used up its
-// [Options.Attempts], has returned a [Permanent] error or was canceled.
+// [Options.Attempts], has returned a [Permanent] error or was canceled. Unless the store has closed,
+// Run also logs that error, because a go statement discards it.
 func (r *Runner) Run(ctx context.Context) error {
 	var faults lease.Faults
 	if r.store == nil {
 		faults.Add("store", nil, "a store")
 	}
 	r.mu.Lock()
-	if r.started {
+	isSecondCall := r.started
+	if isSecondCall {
 		faults.Add("Runner", "already started", "one call of Run per Runner")
 	}
 	r.started = true
 	r.mu.Unlock()
 	if err := errors.Join(faults.Err(), r.Validate()); err != nil {
+		if !isSecondCall { // the jobs of the first may be running
+			r.logStop(err)
+		}
 		return fmt.Errorf("run jobs: %w", err)
 	}
 
@@ -172,7 +178,14 @@ func (r *Runner) Run(ctx context.Context) error {
 	if (ctx.Err() != nil && errors.Is(cause, context.Cause(ctx))) || errors.Is(cause, errInterrupted) {
 		return nil
 	}
+	if !errors.Is(cause, lease.ErrClosed) { // closing the store is a way to shut down
+		r.logStop(cause)
+	}
 	return fmt.Errorf("run jobs: %w", cause)
+}
+
+func (r *Runner) logStop(cause error) {
+	r.config.Logger.Error("this replica runs no jobs", "error", cause)
 }
 
 // holdStore makes a store that drains, such as a node, wait for the runner before it closes.

@@ -65,6 +65,57 @@ func TestRunner_EndsWithItsContextOrItsStore(t *testing.T) {
 	}
 }
 
+// A service with "go r.Run(ctx)" discards the error, so only the log can say why its jobs do not run.
+func TestRunner_LogsWhyNoJobRuns(t *testing.T) {
+	giveUp := func(context.Context, *jobs.Run) error { return jobs.Permanent(errors.New("no such table")) }
+	for want, c := range map[string]struct {
+		ttl      time.Duration
+		register func(*jobs.Runner)
+	}{
+		"every 5m":      {register: func(r *jobs.Runner) { r.Cron("digest", "every 5m", workFor(0)) }},
+		"0 2 31 2 *":    {register: func(r *jobs.Runner) { r.Cron("digest", "0 2 31 2 *", workFor(0)) }},
+		"no such table": {register: func(r *jobs.Runner) { r.Startup("migrate", "v1", giveUp) }},
+		"100ms":         {ttl: 100 * time.Millisecond, register: func(*jobs.Runner) {}},
+	} {
+		withService(t, func(t *testing.T, s *service) {
+			s.config.TTL = c.ttl
+			s.startReplicas(1, func(r *jobs.Runner, _ string) {
+				r.Cron("sync", "@every 1m", workFor(0))
+				c.register(r)
+			})
+			<-s.replicas[0].done
+			_, line, _ := strings.Cut(s.log.String(), `level=ERROR msg="this replica runs no jobs"`)
+			if s.replicas[0].err == nil || !strings.Contains(line, want) {
+				t.Errorf("want %q; got the error %v, and the log:\n%s", want, s.replicas[0].err, &s.log)
+			}
+		})
+	}
+}
+
+// A worker that runs for a limited time ends by a deadline.
+func TestRunner_LogsNoIntendedEnd(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		register := func(r *jobs.Runner, _ string) {
+			r.Cron("sync", "*/10 * * * *", workFor(0))
+			r.Loop("poller", runUntilCanceled)
+			r.Shards("mail", 4, runUntilCanceled)
+		}
+		limited := jobs.New(s.store, jobs.Config{Logger: slog.New(slog.NewTextHandler(s, nil))})
+		register(limited, "")
+		ctx, cancel := context.WithTimeout(t.Context(), 14*time.Minute)
+		defer cancel()
+		s.must(limited.Run(ctx))
+
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("sync", "*/10 * * * *", workFor(0)) })
+		if err := s.replicas[0].runner.Run(t.Context()); !errors.Is(err, lease.ErrInvalid) {
+			t.Errorf("a second call of Run: %v", err)
+		}
+		s.must(s.store.Close())
+		<-s.replicas[0].done
+		s.wantNoWarnings()
+	})
+}
+
 // closingStore is a lease.Drainer, like a node.
 type closingStore struct {
 	*memstore.Store
