@@ -43,9 +43,10 @@ type job struct {
 	predecessorDone chan struct{} // done of the job that this one replaces, or nil
 
 	// Only the job's own goroutine uses these.
-	lastRead version // of the record that readRecord returned last
-	rival    rival
-	warnedAt time.Time // the start of the last conflict that was logged
+	lastRead  version // of the record that readRecord returned last
+	rival     rival
+	warnedAt  time.Time // the start of the last conflict that was logged
+	zoneCheck zoneCheck
 
 	unconfirmed []outcome // written to the record, but not known to be stored; guarded by feed.writing
 }
