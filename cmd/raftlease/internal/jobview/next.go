@@ -2,9 +2,11 @@ package jobview
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/cronexpr"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -33,6 +35,20 @@ func futureTimes(job jobs.Status, now time.Time) []time.Time {
 	return times
 }
 
+// describeZoneAssumption returns what the times that this process computes for job depend on, or "" if the replicas get the same.
+func describeZoneAssumption(job jobs.Status) string {
+	if job.Zone == "Local" {
+		return ", if the replicas have this machine's time zone"
+	}
+	schedule := cronexpr.OfRange(jobs.Range{Schedule: job.Schedule, Zone: job.Zone})
+	offset := time.Duration(job.OffsetMillis) * time.Millisecond
+	hasZoneRules := job.Zone != "UTC" && !strings.HasPrefix(job.Schedule, "@every")
+	if hasZoneRules && schedule != nil && !jobrecord.IsTimeOf(schedule, job.Next.Add(-offset)) {
+		return ", if the replicas have this machine's rules for the zone"
+	}
+	return ""
+}
+
 // isPausedAt reports whether the job's present pause lasts until after t.
 func isPausedAt(job jobs.Status, t time.Time) bool {
 	return !job.PausedSince.IsZero() && (job.PausedUntil.IsZero() || t.Before(job.PausedUntil))
@@ -49,6 +65,9 @@ func writeNextTimes(field func(label, value string), job jobs.Status, now time.T
 		line := describeMoment(t, job, now)
 		if isPausedAt(job, t) {
 			line += ", during the pause"
+		}
+		if !t.Equal(job.Next) { // only that time comes from the replicas
+			line += describeZoneAssumption(job)
 		}
 		field(label, line)
 		label = "Then"

@@ -65,3 +65,45 @@ func TestWriteJob_ShowsNoNextTimeInThePast(t *testing.T) {
 		}
 	}
 }
+
+// Only Status.Next comes from the replicas. The viewer computes the other times, with its own idea of the zone.
+func TestWriteJob_SaysWhatItsNextTimesAssume(t *testing.T) {
+	const local, rules = "if the replicas have this machine's time zone", "if the replicas have this machine's rules for the zone"
+	next := time.Date(2026, 12, 24, 1, 0, 0, 0, time.UTC) // 02:00 in Berlin
+	for _, c := range []struct {
+		zone       string
+		late       time.Duration
+		assumption string
+		want       int
+	}{
+		{"Local", -time.Hour, local, 2},
+		{"Local", time.Hour, local, 3},
+		{"Asia/Almaty", -time.Hour, rules, 2},
+		{"", time.Hour, rules, 3}, // a time.FixedZone without a name
+		{"Europe/Berlin", time.Hour, "if the replicas", 0},
+		{"UTC", time.Hour, "if the replicas", 0}, // the next time is one of a former schedule
+	} {
+		job := jobs.Status{
+			Kind: "cron", Schedule: "0 2 * * *", Zone: c.zone,
+			Next: next, Upcoming: []time.Time{next, next.AddDate(0, 0, 1), next.AddDate(0, 0, 2)},
+		}
+		var out strings.Builder
+		WriteJob(&out, job, next.Add(c.late))
+		if got := strings.Count(out.String(), c.assumption); got != c.want {
+			t.Errorf("zone %q, %v late: got %d times %q, want %d:\n%s", c.zone, c.late, got, c.assumption, c.want, &out)
+		}
+	}
+}
+
+// The viewer has the replicas' zone. The schedule has moved from 07:00 to 23:00, and a paused job still owes 07:00.
+func TestFutureTimes_InTheLocalZoneAfterAChangeOfSchedule(t *testing.T) {
+	at := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, time.Local) }
+	job := jobs.Status{
+		Kind: "cron", Schedule: "0 23 * * *", Zone: "Local", EveryTime: true, PausedSince: at(14, 6),
+		Next: at(14, 7), Upcoming: []time.Time{at(14, 7), at(14, 23), at(15, 23)},
+	}
+	want := []time.Time{at(14, 23), at(15, 23), at(16, 23)}
+	if got := futureTimes(job, at(14, 8)); !slices.EqualFunc(got, want, time.Time.Equal) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
