@@ -1,0 +1,225 @@
+package jobs_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/memstore"
+	"github.com/raftlease/raftlease/test/kit/poll"
+)
+
+// This file has the forwarding of docs/guides/loops.md. Virtual time stands still while a goroutine waits for a mutex, so the
+// tests of a handover run in real time.
+
+type serveFunc = func(context.Context, http.ResponseWriter, lease.Grant)
+
+func sequencer(store jobs.Store, ownURL string, mux *http.ServeMux, serve serveFunc) *jobs.Runner {
+	var mu sync.RWMutex
+	var grant lease.Grant // zero unless this replica is the holder
+	setGrant := func(g lease.Grant) {
+		mu.Lock() // waits for the requests in progress
+		defer mu.Unlock()
+		grant = g
+	}
+	serveIfHolder := func(ctx context.Context, w http.ResponseWriter) bool {
+		mu.RLock()
+		defer mu.RUnlock()
+		if grant.Check() != nil {
+			return false
+		}
+		serve(ctx, w, grant) // must fence its writes with grant.Token
+		return true
+	}
+
+	r := jobs.New(store, jobs.Config{URL: ownURL}) // such as "http://10.0.0.7:8080"
+	r.Loop("billing/sequencer", func(ctx context.Context, run *jobs.Run) error {
+		setGrant(run.Grant)
+		<-ctx.Done()
+		setGrant(lease.Grant{})
+		return nil
+	})
+
+	mux.HandleFunc("/sequence", func(w http.ResponseWriter, req *http.Request) {
+		ctx, cancel := context.WithTimeout(req.Context(), 5*time.Second)
+		defer cancel()
+		if serveIfHolder(ctx, w) {
+			return
+		}
+		holder, err := jobs.HolderURL(ctx, store, "billing/sequencer")
+		if err != nil || req.Header.Get("Forwarded-By") != "" {
+			http.Error(w, "no holder, try again", http.StatusServiceUnavailable)
+			return
+		}
+		target, _ := url.Parse(holder) // the holder's runner has validated it
+		req.Header.Set("Forwarded-By", ownURL)
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, req.WithContext(ctx))
+	})
+	return r
+}
+
+// sequenceReplica is a replica of the sequencer with its HTTP server.
+type sequenceReplica struct {
+	url  string
+	stop func() // stops the runner, and leaves the server running
+}
+
+func startSequenceReplica(t *testing.T, store jobs.Store, serve serveFunc) sequenceReplica {
+	mux := http.NewServeMux()
+	server := httptest.NewServer(mux)
+	t.Cleanup(server.Close)
+	stop := runInBackground(sequencer(store, server.URL, mux, serve))
+	t.Cleanup(stop)
+	return sequenceReplica{server.URL, stop}
+}
+
+// get sends one request, and returns the response, or "" if it has failed. A request that counts as forwarded stays on r.
+func (r sequenceReplica) get(t *testing.T, forwardedBy string) string {
+	req := httptest.NewRequest(http.MethodGet, r.url+"/sequence", nil)
+	req.RequestURI = ""
+	req.Header.Set("Forwarded-By", forwardedBy)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Error(err)
+		return ""
+	}
+	body, err := io.ReadAll(resp.Body)
+	if errors.Join(err, resp.Body.Close()) != nil || resp.StatusCode != http.StatusOK {
+		return ""
+	}
+	return string(body)
+}
+
+// await repeats get until it succeeds.
+func (r sequenceReplica) await(t *testing.T, forwardedBy string) (response string) {
+	t.Helper()
+	poll.Every(5*time.Millisecond, time.Minute)(t, "a request succeeds", func() bool {
+		response = r.get(t, forwardedBy)
+		return response != ""
+	})
+	return response
+}
+
+func newSequenceStore(t *testing.T) *memstore.Store {
+	store := memstore.New()
+	t.Cleanup(func() { store.Close() })
+	return store
+}
+
+func TestSequencer_EveryReplicaForwardsToTheHolder(t *testing.T) {
+	store := newSequenceStore(t)
+	a := startSequenceReplica(t, store, func(_ context.Context, w http.ResponseWriter, _ lease.Grant) { fmt.Fprint(w, "a") })
+	a.await(t, "")
+	b := startSequenceReplica(t, store, func(_ context.Context, w http.ResponseWriter, _ lease.Grant) { fmt.Fprint(w, "b") })
+	if got := b.await(t, ""); got != "a" {
+		t.Errorf("the response came from %s, want a", got)
+	}
+	if got := b.get(t, "http://c"); got != "" {
+		t.Errorf("a request was forwarded twice, to %s", got)
+	}
+}
+
+// sequence gives out numbers. Its request for the number 2 stalls between its read and its write, once.
+type sequence struct {
+	gate            *fence.Gate // nil if the writes are not fenced
+	last            atomic.Int64
+	hasStalled      atomic.Bool
+	stalled, resume chan struct{}
+}
+
+func (s *sequence) serve(ctx context.Context, w http.ResponseWriter, g lease.Grant) {
+	n := s.last.Load() + 1
+	if n == 2 && !s.hasStalled.Swap(true) {
+		close(s.stalled)
+		<-s.resume
+	}
+	write := func(context.Context) error {
+		s.last.Store(n)
+		fmt.Fprint(w, n)
+		return nil
+	}
+	if s.gate == nil {
+		_ = write(ctx)
+	} else if err := s.gate.Do(ctx, g.Name, g.Token, write); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
+
+// stallHolder starts two replicas, and returns when a request has stalled on the holder. Its response goes to stalled.
+func (s *sequence) stallHolder(t *testing.T, store jobs.Store) (holder, other sequenceReplica, stalled <-chan string) {
+	s.stalled, s.resume = make(chan struct{}), make(chan struct{})
+	holder = startSequenceReplica(t, store, s.serve)
+	holder.await(t, "")
+	other = startSequenceReplica(t, store, s.serve)
+	response := make(chan string, 1)
+	go func() { response <- holder.get(t, "") }()
+	<-s.stalled
+	return holder, other, response
+}
+
+// The holder stops while it serves a request. No fence hides an overlap.
+func TestSequencer_RepeatsNoNumberInADeployment(t *testing.T) {
+	s := new(sequence)
+	holder, other, stalled := s.stallHolder(t, newSequenceStore(t))
+	go holder.stop()                                                 // the cleanup waits for it too
+	time.AfterFunc(200*time.Millisecond, func() { close(s.resume) }) // long enough for a handover that does not wait
+	if second, first := other.await(t, "test"), <-stalled; first != "2" || second != "3" {
+		t.Errorf("the replicas gave out the numbers %q and %q, want 2 and 3", first, second)
+	}
+}
+
+// The holder freezes in a request, and wakes up after its successor has given out the same number.
+func TestSequencer_RepeatsNoNumberAfterALostLease(t *testing.T) {
+	store, s := newSequenceStore(t), &sequence{gate: fence.NewGate(fence.NewMemory())}
+	_, other, stalled := s.stallHolder(t, store)
+	if _, err := store.Break(t.Context(), "billing/sequencer"); err != nil {
+		t.Error(err)
+	}
+	second := other.await(t, "test")
+	close(s.resume)
+	if first := <-stalled; first != "" || second != "2" {
+		t.Errorf("the replicas gave out the numbers %q and %q, want none and 2", first, second)
+	}
+}
+
+// blockingStore responds to no read, as a node without a majority does.
+type blockingStore struct{ jobs.Store }
+
+func (blockingStore) Get(ctx context.Context, _ string) (lease.Record, error) {
+	<-ctx.Done()
+	return lease.Record{}, lease.ErrUnavailable
+}
+
+// The requests have no deadline, so a handler without its own would block the bubble for good.
+func TestSequencer_LimitsEveryRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newSequenceStore(t)
+		holder, inOutage := http.NewServeMux(), http.NewServeMux()
+		defer runInBackground(sequencer(store, "http://a", holder, func(ctx context.Context, w http.ResponseWriter, _ lease.Grant) {
+			<-ctx.Done()
+			w.WriteHeader(http.StatusGatewayTimeout)
+		}))()
+		sequencer(blockingStore{store}, "http://b", inOutage, nil)
+		time.Sleep(time.Second)
+		for mux, want := range map[*http.ServeMux]int{holder: http.StatusGatewayTimeout, inOutage: http.StatusServiceUnavailable} {
+			w, req := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/sequence", nil)
+			req.Header.Set("Forwarded-By", "test") // keeps the request off the network
+			if mux.ServeHTTP(w, req); w.Code != want {
+				t.Errorf("got status %d, want %d", w.Code, want)
+			}
+		}
+	})
+}
