@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -145,4 +146,35 @@ func TestPoller_ResumesOnBothStores(t *testing.T) {
 			awaitToken(t, p, first)
 		})
 	}
+}
+
+func runReports(ctx context.Context, store lease.CommonStore, send func()) error {
+	r := jobs.New(store, jobs.Config{})
+	r.Cron("orders/report", "30 2 * * *", func(context.Context, *jobs.Run) error {
+		send()
+		return nil
+	})
+	return r.Run(ctx)
+}
+
+func TestReports_AreSentOnceANight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		ctx, stop := context.WithTimeout(t.Context(), 7*24*time.Hour)
+		defer stop()
+
+		var sent atomic.Int32
+		var replicas sync.WaitGroup
+		for range 3 {
+			replicas.Go(func() {
+				if err := runReports(ctx, store, func() { sent.Add(1) }); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		replicas.Wait()
+		if got := sent.Load(); got != 7 {
+			t.Errorf("%d reports in a week, want 7", got)
+		}
+	})
 }
