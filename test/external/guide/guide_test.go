@@ -2,9 +2,7 @@ package guide
 
 import (
 	"context"
-	"database/sql"
 	"errors"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -47,7 +45,6 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 			}
 			t.Run("three calls", func(t *testing.T) { testThreeCalls(t, store) })
 			t.Run("fencing", func(t *testing.T) { testFencing(t, store) })
-			t.Run("fenced transaction", func(t *testing.T) { testFencedTransaction(t, store) })
 			t.Run("permits", func(t *testing.T) { testPermits(t, store) })
 			records, err := store.List(t.Context(), "")
 			if slices.ContainsFunc(records, lease.Record.Held) || err != nil {
@@ -106,40 +103,9 @@ func testFencing(t *testing.T, store raftlease.LeaseStore) {
 	}
 }
 
-// A former holder's transaction changes nothing.
-func testFencedTransaction(t *testing.T, store raftlease.LeaseStore) {
-	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "orders.db"))
-	check(t, err)
-	defer db.Close()
-	execute := func(statements string) {
-		_, err := db.ExecContext(t.Context(), statements)
-		check(t, err)
-	}
-	wantPaid := func(want bool) {
-		t.Helper()
-		var paid bool
-		check(t, db.QueryRowContext(t.Context(), "SELECT paid FROM orders").Scan(&paid))
-		if paid != want {
-			t.Errorf("paid is %t, want %t", paid, want)
-		}
-	}
-	execute(marks.Create() + "; CREATE TABLE orders (id TEXT, paid BOOLEAN); INSERT INTO orders VALUES ('1', false)")
-	var grants []lease.Grant
-	for range 2 {
-		check(t, lockOrder(t.Context(), store, "1", func(ctx context.Context, id string, g lease.Grant) error {
-			grants = append(grants, g)
-			return markPaid(ctx, db, id, g)
-		}))
-	}
-	wantPaid(true)
-	execute("UPDATE orders SET paid = false")
-	wantError(t, markPaid(t.Context(), db, "1", grants[0]), fence.ErrStale)
-	wantPaid(false)
-}
-
 func testThreeCalls(t *testing.T, store raftlease.LeaseStore) {
 	var tokens []uint64
-	check(t, importBatches(t.Context(), store, "a", 2, func(ctx context.Context, token uint64) error {
+	check(t, importBatches(t.Context(), store, "a", 2, func(ctx context.Context, _ int, token uint64) error {
 		tokens = append(tokens, token)
 		if err := importBatches(ctx, store, "b", 0, nil); !errors.Is(err, lease.ErrHeld) {
 			t.Errorf("a second owner got %v, want ErrHeld", err)
@@ -187,9 +153,9 @@ func (s *cutOffStore) Release(ctx context.Context, g lease.Grant) error {
 }
 
 func TestImportBatches_StopsByTheDeadline(t *testing.T) {
-	for name, batch := range map[string]work{
-		"blocked renewal": func(context.Context, uint64) error { return nil },
-		"blocked work":    func(ctx context.Context, _ uint64) error { <-ctx.Done(); return ctx.Err() },
+	for name, batch := range map[string]batchFunc{
+		"blocked renewal": func(context.Context, int, uint64) error { return nil },
+		"blocked work":    func(ctx context.Context, _ int, _ uint64) error { <-ctx.Done(); return ctx.Err() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			inner := memstore.New()

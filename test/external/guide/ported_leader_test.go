@@ -15,7 +15,7 @@ import (
 
 // runControllers is the port of client-go's OnStartedLeading in docs/guides/other-tools.md.
 func runControllers(ctx context.Context, store jobs.Store, syncPods, syncNodes func(context.Context)) error {
-	job := lease.Job{Name: "autoscaler/leader"}
+	job := lease.Job{Name: "autoscaler/leader", Margin: 5 * time.Second}
 	return lease.RunLoop(ctx, store, job, func(ctx context.Context, _ lease.Grant) error {
 		var workers sync.WaitGroup
 		workers.Go(func() { syncPods(ctx) }) // each runs until ctx ends
