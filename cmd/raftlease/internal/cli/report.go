@@ -49,6 +49,9 @@ func DropRepeatedErrorParts(text string) string {
 // ErrorJSON returns err in the JSON format of the HTTP API's errors.
 func ErrorJSON(err error) map[string]any {
 	detail := wire.Detail(err)
+	if ExitCode(err) == ExitOutcomeUnknown { // the code of its cause, such as held, would claim that nothing was executed
+		detail = wire.Detail(lease.ErrUnknownOutcome)
+	}
 	for _, f := range detail.GetFaults() {
 		f.Value = redact(f.Value)
 	}
