@@ -1,6 +1,7 @@
 package commands_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -62,5 +63,50 @@ func TestHandover_PrefersTheClosestOwner(t *testing.T) {
 		clitest.MustAcquire(t, env, name, "web"+suffix)
 		clitest.AddWaiter(t, env, name, "web/canary"+suffix)
 		clitest.Run(t, env, "handover", name, "--to", "web", "--wait", "1h").Want(t, cli.ExitOK)
+	}
+}
+
+// The holder releases the lease after the command has given up. A retry with "--to two" would now choose two/2.
+func TestHandover_AdvisedRetryKeepsTheNewHolder(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	token := clitest.MustAcquire(t, env, "job", "one")
+	clitest.AddWaiter(t, env, "job", "two/1")
+	clitest.AddWaiter(t, env, "job", "two/2")
+	var got clitest.Result
+	clitest.WithGrowingLimit(t, 100*time.Millisecond, func(wait time.Duration) error {
+		got = clitest.Run(t, env, "handover", "job", "--to", "two", "--wait", wait.String())
+		return got.CheckExit(cli.ExitOutcomeUnknown, "no release was reported")
+	})
+	advised := regexp.MustCompile(`safe to retry .*--to "(.*?)"`).FindStringSubmatch(got.Err)
+	if advised == nil {
+		t.Fatalf("the advice names no owner: %s", got.Err)
+	}
+	clitest.Run(t, env, "release", "job", "--owner", "one", "--token", token).Want(t, cli.ExitOK)
+	retried := clitest.Run(t, env, "handover", "job", "--to", advised[1], "-o", "json").Want(t, cli.ExitOK).ParseJSON(t)
+	if retried["owner"] != "two/1" {
+		t.Errorf("the retry moved the lease to %v, want that two/1 keeps it", retried["owner"])
+	}
+}
+
+func TestHandover_ReportsAWaiterThatLeaves(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	store := clitest.OpenStore(t, []string{"--addr", env["RAFTLEASE_ADDR"]})
+	holder, err := store.Acquire(t.Context(), "job", "one", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	result := make(chan clitest.Result, 1)
+	t.Run("while the waiter waits", func(waiting *testing.T) {
+		clitest.AddWaiter(waiting, env, "job", "two/1")
+		go func() { result <- clitest.Run(t, env, "handover", "job", "--to", "two", "--wait", "1h", "-o", "json") }()
+		clitest.WaitUntil(waiting, "the holder is asked to stop", func() bool {
+			renewed, err := store.Renew(t.Context(), holder, time.Hour)
+			return err == nil && renewed.Wanted() != ""
+		})
+	})
+	if got := (<-result).Want(t, cli.ExitUsage); !strings.Contains(got.Out, "asked to stop") {
+		t.Errorf("the JSON hides that the holder was asked to stop: %s", got.Out)
 	}
 }
