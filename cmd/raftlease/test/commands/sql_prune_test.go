@@ -109,3 +109,19 @@ func TestCommand_SQLCheckAgreesWithItsAdvice(t *testing.T) {
 		t.Errorf("%s printed %q", advice[1], out)
 	}
 }
+
+func TestCommand_SQLPruneThatFailsHalfwaySaysSoInJSON(t *testing.T) {
+	env := newTableWithFreeRows(t, "raftlease", 48*time.Hour)
+	db, err := sql.Open("sqlite", strings.TrimPrefix(env["RAFTLEASE_STORE"], "sqlite:"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Exec(`CREATE TRIGGER outage BEFORE DELETE ON raftlease WHEN old.name = 'order/999' BEGIN SELECT raise(ABORT, 'outage'); END`); err != nil {
+		t.Fatal(err)
+	}
+	got := clitest.Run(t, env, "sql", "prune", "--older-than", "1d", "-o", "json")
+	if got.Code == cli.ExitOK || !strings.Contains(got.Out, "stopped after deleting") || strings.Contains(got.Err, cli.NotExecuted) {
+		t.Errorf("got %+v, want a failure that counts the deleted rows", got)
+	}
+}

@@ -97,7 +97,7 @@ func adviseOnPrune(_ *cobra.Command, err error, _ string) string {
 	return ""
 }
 
-// pruneTable makes one pass over the table. After an error, it reports what it has deleted on stderr.
+// pruneTable makes one pass over the table. Its error says what it has deleted.
 func pruneTable(ctx context.Context, c *cli.Invocation, pruner rowdata.Pruner, o pruneOptions) error {
 	// The store retries a locked database until the context ends, so each step gets a time limit.
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -117,10 +117,10 @@ func pruneTable(ctx context.Context, c *cli.Invocation, pruner rowdata.Pruner, o
 			fmt.Fprintf(c.Err, "raftlease: %s %s so far (%s)\n", strings.ToLower(verb), o.describeRows(p), o.describeAge())
 		}
 	})
+	if err != nil && total.Deleted > 0 {
+		return fmt.Errorf("stopped after deleting %s (%s): %w", o.describeRows(total), o.describeAge(), err)
+	}
 	if err != nil {
-		if total.Deleted > 0 {
-			fmt.Fprintf(c.Err, "raftlease: stopped after deleting %s (%s)\n", o.describeRows(total), o.describeAge())
-		}
 		return err
 	}
 	v := pruneView{Table: c.Table, OlderThan: o.age.Milliseconds(), DryRun: o.dryRun, Read: total.Read, Old: total.Old, Deleted: total.Deleted}
