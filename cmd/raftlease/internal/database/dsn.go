@@ -62,7 +62,7 @@ func parseDatabase(text string) (d sqlstore.Dialect, driver, dsn string, err err
 		if _, err := msdsn.Parse(text); err != nil { // its message may quote a part of the password
 			return d, "", "", errors.New("not a SQL Server connection string such as server=db;database=app;user id=app")
 		}
-		return sqlstore.SQLServer, "sqlserver", text, nil
+		return sqlstore.SQLServer, "sqlserver", text, checkSQLServerTLS(text)
 	case native != nil && !strings.Contains(native[1], "://"):
 		dsn, err = mysqlNativeDSN(native[1] + native[2])
 		return sqlstore.MySQL, "mysql", dsn, err
@@ -99,7 +99,7 @@ func parseDatabaseURL(scheme, text string) (d sqlstore.Dialect, driver, dsn stri
 	case dropsTLSParameter(u):
 		return d, "", "", errors.New("a TLS parameter cannot be read; separate parameters with &, and in a value encode ; as %3B and % as %25")
 	case scheme == "sqlserver":
-		return sqlstore.SQLServer, "sqlserver", text, nil
+		return sqlstore.SQLServer, "sqlserver", text, checkSQLServerTLS(text)
 	}
 	dsn, err = mysqlDSN(u)
 	return sqlstore.MySQL, "mysql", dsn, err

@@ -47,3 +47,29 @@ func (c existingFileConnector) Connect(context.Context) (driver.Conn, error) {
 
 // Driver implements driver.Connector.
 func (existingFileConnector) Driver() driver.Driver { return &sqlite.Driver{} }
+
+// IsSQLiteFile reports whether path is a SQLite database, or one of the files that SQLite keeps beside one. Call it before
+// the database is opened, because closing a file drops the locks that this process has on it.
+func IsSQLiteFile(path string) bool {
+	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
+		if main, ok := strings.CutSuffix(path, suffix); ok && hasSQLiteHeader(main) {
+			return true
+		}
+	}
+	return false
+}
+
+func hasSQLiteHeader(path string) bool {
+	const want = "SQLite format 3\x00"
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // opening a pipe would block
+		return false
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	header := make([]byte, len(want))
+	_, err = f.ReadAt(header, 0)
+	return err == nil && string(header) == want
+}

@@ -53,6 +53,7 @@ func TestTLS_WhichServersGetThePassword(t *testing.T) {
 		{"trusted CA, hostaddr without SNI", public, "localhost", "sslmode=verify-ca&hostaddr=127.0.0.1&sslsni=0", "", true},
 		{"trusted CA, alias and the system's file", public, "127.0.0.1", "sslmode=verify-ca&sslrootcert=" + publicCA.file, "ssl-mode=VERIFY_CA&ssl-ca=" + publicCA.file, true},
 		{"trusted CA, alias", public, "127.0.0.1", "sslmode=verify-ca", "ssl-mode=VERIFY_CA", false},
+		{"another host, a public CA's file", otherHost, "localhost", "sslmode=verify-ca&sslrootcert=" + publicCA.file, "ssl-mode=VERIFY_CA&ssl-ca=" + publicCA.file, true},
 		{"another host, no file", otherHost, "localhost", "sslmode=verify-ca", "ssl-mode=VERIFY_CA", false},
 		{"another host, empty file name", otherHost, "localhost", "sslmode=verify-ca&sslrootcert=", "ssl-mode=VERIFY_CA&ssl-ca=", false},
 		{"another host, hostaddr", otherHost, "localhost", "sslmode=verify-ca&hostaddr=127.0.0.1&sslsni=0", "", false},
@@ -69,8 +70,11 @@ func TestTLS_WhichServersGetThePassword(t *testing.T) {
 			if got != c.gotPassword {
 				t.Errorf("%s, %s: the server got the password: %t, want %t (%v)", c.name, scheme, got, c.gotPassword, err)
 			}
-			if c.server == otherHost && !strings.Contains(Advice(err), "for another host") {
+			if c.server == otherHost && !c.gotPassword && !strings.Contains(Advice(err), "for another host") {
 				t.Errorf("%s, %s: the advice for %q is %q", c.name, scheme, err, Advice(err))
+			}
+			if advice := Advice(err); strings.Contains(advice, "verify-ca") && !strings.Contains(advice, "Only if the server's CA is private") {
+				t.Errorf("%s, %s: the advice also recommends the file of a public CA: %q", c.name, scheme, advice)
 			}
 		}
 	}
