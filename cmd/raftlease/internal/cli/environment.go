@@ -52,7 +52,8 @@ func AddSettingFlags(flags *pflag.FlagSet, settings []nodeconfig.Setting) {
 // variable counts as unset. If the command line has --addr or --store, both RAFTLEASE_ADDR and RAFTLEASE_STORE are
 // ignored.
 func (c *Invocation) applyEnvironment(cmd *cobra.Command) error {
-	storeGiven := cmd.Flags().Changed("addr") || cmd.Flags().Changed("store")
+	cmd.Flags().Visit(func(f *pflag.Flag) { c.givenFlags[f.Name] = true })
+	storeGiven := c.givenFlags["addr"] || c.givenFlags["store"]
 	var errs []error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		names := f.Annotations[EnvVariableAnnotation]

@@ -100,6 +100,7 @@ statement is idempotent. The command connects to nothing.`,
 			if err != nil {
 				return err
 			}
+			c.ResolveEmptyTable()
 			schema, name := d.Schema, c.Table
 			if cluster {
 				schema, name = d.ClusterSchema, c.Table+"_cluster"

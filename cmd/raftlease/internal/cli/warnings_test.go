@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// The command only opens its store, which connects to nothing.
+func TestOpenStore_WarnsOfAnUnintendedStore(t *testing.T) {
+	type env = map[string]string
+	const file, cluster = "sqlite:leases.db", " is empty, so the command uses the cluster at 127.0.0.1:7400"
+	const table = "--table is empty, so the command uses the default table raftlease"
+	open := func(c *Invocation) []*cobra.Command {
+		return []*cobra.Command{{Use: "open", RunE: c.WithStore(func(context.Context, Store, []string) error { return nil })}}
+	}
+	for _, c := range []struct {
+		args string
+		env  env
+		want string
+	}{
+		{"--store=", nil, "--store" + cluster + "\n"},
+		{"--store=''", env{"RAFTLEASE_STORE": file}, "--store" + cluster + ", and ignores RAFTLEASE_STORE\n"},
+		{"--store=", env{"RAFTLEASE_ADDR": "127.0.0.1:1"}, "--store" + cluster + ", and ignores RAFTLEASE_ADDR\n"},
+		{"", env{"RAFTLEASE_STORE": ""}, "RAFTLEASE_STORE" + cluster + "\n"},
+		{"", env{"RAFTLEASE_ADDR": `""`}, "RAFTLEASE_ADDR" + cluster + "\n"},
+		{"--table=", env{"RAFTLEASE_STORE": file}, table + "\n"},
+		{"--table=", env{"RAFTLEASE_STORE": file, "RAFTLEASE_TABLE": "staging"}, table + ", and ignores RAFTLEASE_TABLE\n"},
+		{"--store=sqlserver://app@127.0.0.1:1?database=app;", nil, "the table is in the login's default database"},
+
+		{"", nil, ""},
+		{"--table=", nil, ""}, // a cluster has no table
+		{"--addr=127.0.0.1:1", env{"RAFTLEASE_STORE": ""}, ""},
+		{"", env{"RAFTLEASE_STORE": "", "RAFTLEASE_ADDR": "127.0.0.1:1"}, ""},
+		{"", env{"RAFTLEASE_STORE": file, "RAFTLEASE_ADDR": "", "RAFTLEASE_TABLE": ""}, ""},
+	} {
+		var stderr strings.Builder
+		code := Run(t.Context(), open, strings.Fields("open "+c.args), Streams{Out: io.Discard, Err: &stderr}, func(name string) (string, bool) {
+			value, set := c.env[name]
+			return value, set
+		})
+		if got := stderr.String(); code != ExitOK || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%q with %v: exit code %d and %q, want success and %q", c.args, c.env, code, got, c.want)
+		}
+	}
+}
