@@ -57,3 +57,23 @@ func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 		watch.Wait()
 	}
 }
+
+// Interruptible returns the result of f, or the cause of ctx once ctx has ended. It is for a read from a terminal or a
+// pipe, which nothing can interrupt: after a signal, f keeps running until the process exits.
+func Interruptible[T any](ctx context.Context, f func() (T, error)) (T, error) {
+	var result, none T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = f()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if ctx.Err() == nil { // a signal may also have ended the input
+			return result, err
+		}
+	case <-ctx.Done():
+	}
+	return none, LocalError(context.Cause(ctx))
+}
