@@ -19,8 +19,8 @@ import (
 // newArchiveServer is the server in docs/guides/leases.md.
 func newArchiveServer(gate *fence.Gate, mux *http.ServeMux, save func(context.Context, io.Reader) error) *http.Server {
 	mux.HandleFunc("PUT /archive", func(w http.ResponseWriter, req *http.Request) {
-		if err := save(req.Context(), req.Body); err != nil { // also after a cancellation
-			http.Error(w, "not saved", http.StatusServiceUnavailable)
+		if err := save(req.Context(), req.Body); err != nil {
+			http.Error(w, "not saved", http.StatusServiceUnavailable) // the default is 200
 		}
 	})
 	server := &http.Server{
