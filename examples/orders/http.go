@@ -22,13 +22,14 @@ import (
 // start-up tasks have succeeded.
 func routes(node *raftlease.Node, worker *worker, migrated <-chan struct{}) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+	// This route stands for the service's own API, which needs the tables. The other routes also answer during the migration.
+	mux.Handle("GET /{$}", whenMigrated(migrated, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "Replica %s has processed %d batches. See /jobs/, /leases/, /status and /metrics.\n", node.ID(), worker.batches.Load())
-	})
+	}))
 	// The status page and the node's probes. They have no authentication: keep them off the public internet.
 	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
 	mux.Handle("/jobs/", jobsPage(node, worker.log, os.Getenv("ORDERS_ADMIN_PASSWORD")))
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) { serveReadiness(w, node, migrated) })
+	mux.Handle("GET /ready", whenMigrated(migrated, func(w http.ResponseWriter, _ *http.Request) { serveReadiness(w, node) }))
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(node.Status()) // fails only if the client has disconnected
@@ -70,19 +71,25 @@ func jobsPage(store jobs.Store, log *slog.Logger, password string) http.Handler 
 	})
 }
 
-// serveReadiness responds to the readiness probe. A release whose migration fails never becomes ready, so its rollout
-// stops and the old replicas keep running the jobs. A replica that is ready stays so while the cluster has no leader.
-func serveReadiness(w http.ResponseWriter, node *raftlease.Node, migrated <-chan struct{}) {
+// whenMigrated answers 503 until migrated is closed. A release whose migration fails therefore never becomes ready, so
+// its rollout stops and the old replicas keep running the jobs.
+func whenMigrated(migrated <-chan struct{}, next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-migrated:
+			next(w, r)
+		default:
+			http.Error(w, `waiting for the migration: see "raftlease jobs show migrate"`, http.StatusServiceUnavailable)
+		}
+	}
+}
+
+// serveReadiness responds to the readiness probe of a migrated replica. It stays ready while the cluster has no leader.
+func serveReadiness(w http.ResponseWriter, node *raftlease.Node) {
 	select {
 	case <-node.Done():
 		http.Error(w, "the node has stopped", http.StatusServiceUnavailable)
-		return
 	default:
-	}
-	select {
-	case <-migrated:
 		fmt.Fprintln(w, "ok")
-	default:
-		http.Error(w, `waiting for the migration: see "raftlease jobs show migrate"`, http.StatusServiceUnavailable)
 	}
 }

@@ -53,7 +53,10 @@ func TestRoutes_OnlyAMigratedReleaseIsReady(t *testing.T) {
 		}
 		checkStatus("the old release", old, "/ready", http.StatusOK)
 		checkStatus("the broken release", broken, "/ready", http.StatusServiceUnavailable)
+		checkStatus("the old release", old, "/", http.StatusOK)
+		checkStatus("the broken release", broken, "/", http.StatusServiceUnavailable)
 		checkStatus("the broken release", broken, "/leases/started", http.StatusOK)
+		checkStatus("the broken release", broken, "/leases/livez", http.StatusOK)
 		if _, list := old("/jobs/?list"); !strings.Contains(list, `"name":"invoices"`) {
 			t.Errorf("the jobs page lacks the invoices: %s", list)
 		}

@@ -45,6 +45,7 @@ func (w *worker) newRunner(store jobs.Store) *jobs.Runner {
 	r.OnResult(w.metrics.ObserveResult)
 
 	// One replica migrates the database. This release starts no other job before that has succeeded.
+	// This is the second form of docs/guides/migrations.md. The first form asks a database, and this example has none.
 	r.Startup("migrate", w.schema, w.migrate, jobs.Options{Restartable: true, Events: w.metrics.Events("migrate")})
 
 	// One replica polls for new orders. The others wait to take over.
@@ -73,8 +74,9 @@ func (w *worker) migrate(_ context.Context, run *jobs.Run) error {
 }
 
 // writeInvoices bills the orders of the run's period. With EveryTime the periods have no gap and no overlap, even if the
-// schedule changes, and each has its own checkpoint, so an offset is enough. A crash between an invoice and its checkpoint
-// leaves that invoice to be repeated, so a real service makes the night and the number a unique key.
+// schedule changes, and each has its own checkpoint, so an offset is enough to continue. A crash or a freeze can repeat
+// one invoice, and a backfill repeats them all. A real service therefore marks the orders in the statement that bills them,
+// as in docs/guides/billing.md.
 func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 	if !run.PeriodStart.Before(run.ScheduledAt) {
 		return nil // a trigger has an empty period
@@ -94,7 +96,8 @@ func (w *worker) writeInvoices(ctx context.Context, run *jobs.Run) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		// A real service bills the next customer here, for the orders WHERE placed_at >= since AND placed_at < before.
+		// A real service bills the next customer here, and sets billed_for in the same statement, for the orders
+		// WHERE created >= since AND created < before AND billed_for IS NULL.
 		w.log.Info("invoice written", "since", since, "before", before, "night", night, "number", number, "lease", run.Grant.Name, "token", run.Grant.Token)
 		// The invoice is written, so save the offset even if a shutdown has just ended ctx.
 		if err := run.Checkpoint(context.WithoutCancel(ctx), fmt.Append(nil, number)); err != nil {
@@ -120,7 +123,7 @@ func (w *worker) poll(ctx context.Context, run *jobs.Run) error {
 			return g.Check()
 		}
 		// A real service reads and writes its database here. It sends g.Token with every write, so that
-		// the database can reject a former holder; see package fence.
+		// the database can reject a former holder; see docs/guides/databases.md.
 		log.Info("working", "from", now, "until", now.Add(left))
 		w.batches.Add(1)
 		select {

@@ -65,7 +65,8 @@ func main() {
 }
 
 // runReplica runs one replica until ctx ends or one of its parts fails. The order of the shutdown
-// matters: the jobs return and release their leases first, and then the node hands over its vote.
+// matters: the requests finish and the jobs release their leases first. Only then does the node
+// close and hand over its vote, because closing it cancels every holder of a lease.
 func runReplica(ctx context.Context) (err error) {
 	cluster := kube.Cluster("orders")
 	if *founders != "" {
