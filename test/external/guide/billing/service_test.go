@@ -78,6 +78,7 @@ func TestService_OfANewReleaseExitsIfItsMigrationFails(t *testing.T) {
 		s.start(0)
 		s.replicas[0].WantExit(1, "already exists")
 		s.awaitPaid(1, "7")
+		eventually(t, "an unknown order to be refused", func() bool { return s.replicas[1].request("POST", "/orders/8/pay") == http.StatusNotFound })
 	})
 }
 
