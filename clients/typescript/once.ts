@@ -67,7 +67,7 @@ export class OnceRunner {
   async #compete(call: Call, options: RunOptions): Promise<void> {
     const { wait = true, signal } = options;
     let heldSince: number | undefined;
-    let reported: string | undefined = "held";
+    let reported = "";
     for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
       signal?.throwIfAborted();
       try {
@@ -83,8 +83,9 @@ export class OnceRunner {
         const held = error.code === "held";
         heldSince ??= performance.now();
         if (!wait && (!held || performance.now() - heldSince > markWaitMs)) throw error;
-        if (!held && error.code !== reported) this.logger.warn(`raftlease: waiting for lease "${call.name}": ${error.message}`);
-        reported = error.code;
+        const cause = `${error.code} ${Boolean(error.detail.faults)}`; // a limit has the same code as an outage
+        if (!held && cause !== reported) this.logger.warn(`raftlease: waiting for lease "${call.name}": ${error.message}`);
+        reported = cause;
       }
       await sleep(pauseMs, undefined, { signal }).catch(() => {});
     }

@@ -87,7 +87,7 @@ class Once:
     def _compete(self, ttl_ms: int, margin_ms: int, wait: bool, stop: threading.Event | None) -> bool:
         # It polls instead of joining the wait queue, because it can return as soon as the holder has marked the slot.
         pause, held_since = _FIRST_PAUSE, 0.0
-        reported: str | None = ""
+        reported: object = None
         stop = stop or threading.Event()
         ending = _StopOrExit(stop)  # only for the wait, because an exit must not interrupt a job that has started
         while not stop.is_set():
@@ -108,8 +108,9 @@ class Once:
                 if ending.delays_exit():
                     self._log_skipped("the process exited")
                     return False
-                if reported != error.code and not stop.is_set():
-                    reported = error.code
+                cause = error.code, "faults" in error.detail  # a limit has the same code as an outage
+                if reported != cause and not stop.is_set():
+                    reported = cause
                     _log.log(logging.INFO if held else logging.WARNING, 'waiting for lease "%s": %s', self._name, error)
             stop.wait(pause)
             pause = min(2 * pause, _MAX_PAUSE)

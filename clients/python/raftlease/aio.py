@@ -89,6 +89,8 @@ class AsyncClient:
         cancels job once, and run raises a NotDoneError unless job returns. If the task is cancelled, run releases
         the lease after job has ended, and then raises CancelledError. It does not wait for a thread that job has
         started with asyncio.to_thread; use this module's to_thread instead.
+
+        If job raises, run releases the lease and raises that exception. A job that hangs keeps the lease.
         """
         bridge = AsyncJob(job)
         await bridge.run(name, lambda: self._client.run(name, bridge.hold, ttl_ms=ttl_ms, margin_ms=margin_ms, wait=wait, stop=bridge.stop))

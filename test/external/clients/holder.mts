@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, PerhapsDoneError } from "../../../clients/typescript/index.js";
+import { Client, NotDoneError, PerhapsDoneError, RefusedError } from "../../../clients/typescript/index.js";
 
 const ttlMs = 3_600_000;
 const patience = { timeout: 30_000 };
@@ -144,4 +144,91 @@ test("a mistake in the configuration is an error", async () => {
   for (const address of ["http://a:7400", "a:7400,b:7400", "a:74000", "a"]) assert.throws(() => new Client([address]), TypeError);
   assert.throws(() => new Client(["a:7400"], { tlsFile: "/dev/null" }), /raftlease secret --curl/);
   await assert.rejects(new Client([await member()], { tls: { key: "none" } }).run("x", () => {}));
+});
+
+type Failure = [status: number, body: { message?: string; error?: object }];
+
+const slot = new Date("2020-12-24T18:00Z");
+const faults = [{ field: "names", value: "100000", allowed: "at most 100000" }];
+const unknown: Failure = [502, {}];
+const noLeader: Failure = [503, { message: "no leader", error: { code: "unavailable" } }];
+const full: Failure = [503, { message: "too many names", error: { code: "unavailable", faults } }];
+const denied: Failure = [403, { error: { code: "denied", faults } }];
+const invalid: Failure = [400, { error: { code: "invalid", faults } }];
+const lost: Failure = [409, { error: { code: "lost" } }];
+
+/** Returns a client whose first requests with verb get these responses. It appends every request's verb to calls. */
+async function failing(verb: string, [...responses]: Failure[], calls: string[] = []): Promise<Client> {
+  const address = await member((called) => {
+    calls.push(called);
+    if (called === verb) return responses.shift();
+  });
+  return new Client([address], { logger: recorder() });
+}
+
+test("G6 the error covers every attempt", async () => {
+  const calls = {
+    Acquire: (leases: Client) => leases.acquire("x", "me", ttlMs),
+    Renew: (leases: Client) => leases.renew("x", "me", 1, ttlMs),
+    Release: (leases: Client) => leases.release("x", "me", 1),
+    Get: (leases: Client) => leases.once("x", slot, () => {}, { wait: false }),
+    Put: (leases: Client) => leases.once("x", slot, () => {}, { wait: false }),
+  };
+  const cases: [keyof typeof calls, Failure[], { name: string }][] = [
+    ["Acquire", [unknown, full], PerhapsDoneError],
+    ["Acquire", [unknown, noLeader, denied], PerhapsDoneError],
+    ["Renew", [unknown, full], PerhapsDoneError],
+    ["Release", [unknown, denied], PerhapsDoneError],
+    ["Put", [unknown, full], PerhapsDoneError],
+    ["Put", [unknown, lost], PerhapsDoneError],
+    ["Acquire", [full], NotDoneError],
+    ["Acquire", [noLeader, full], NotDoneError],
+    ["Acquire", [noLeader, denied], NotDoneError],
+    ["Get", [unknown, full], NotDoneError],
+    ["Acquire", [unknown, invalid], RefusedError],
+    ["Put", [noLeader, lost], RefusedError],
+  ];
+  for (const [verb, responses, { name }] of cases) {
+    const want = { name, detail: responses.at(-1)![1].error };
+    await assert.rejects(calls[verb](await failing(verb, responses)), want, `${verb} ${JSON.stringify(responses)}: want ${name}`);
+  }
+});
+
+test("a renewal that is refused as lost is definite", async () => {
+  assert.equal(await (await failing("Renew", [unknown, lost])).renew("x", "me", 1, ttlMs), false);
+});
+
+test("run gives up a grant that a limit may hide", async () => {
+  const calls: string[] = [];
+  await assert.rejects((await failing("Acquire", [unknown, full], calls)).run("x", () => {}, { wait: false }), PerhapsDoneError);
+  assert.deepEqual(calls, ["Acquire", "Acquire", "Release"]);
+});
+
+test("run waits out a limit after an unknown outcome", patience, async () => {
+  assert(await (await failing("Acquire", [unknown, full])).run("x", () => true, { ttlMs }));
+});
+
+test("a wait reports a limit that follows an outage", patience, async () => {
+  for (const call of [(leases: Client) => leases.run("x", () => {}), (leases: Client) => leases.once("x", slot, () => {})]) {
+    const responses = [noLeader, full], logger = recorder();
+    const address = await member((verb) => {
+      if (verb !== "Acquire" || responses.length === 0) return;
+      ahead += ttlMs; // the call has no time for another attempt
+      return responses.shift();
+    });
+    await call(new Client([address], { logger }));
+    assert.match(logger.lines.join(), /no leader.*too many names/);
+  }
+});
+
+test("a logger that fails changes no result", patience, async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => {});
+  const throws = (): never => { throw new Error("broken logger"); };
+  for (const log of [throws, async () => throws()]) {
+    warnings.mock.resetCalls();
+    const leases = new Client([await member((verb) => (verb === "Release" ? denied : undefined))], { logger: { warn: log, error: log } });
+    assert(await leases.run("x", () => true, { ttlMs }));
+    await assert.rejects(leases.run("x", () => { ahead += ttlMs; }, { ttlMs }), { code: "lost" });
+    assert.match(warnings.mock.calls.map((call) => call.arguments[0]).join(), /not released.*broken logger.*is lost.*broken logger/s);
+  }
 });

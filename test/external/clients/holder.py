@@ -11,6 +11,7 @@ import tempfile
 import threading
 import time
 import unittest
+from datetime import UTC, datetime
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients" / "python"))
 from raftlease import Client, NotDoneError, PerhapsDoneError, RefusedError  # noqa: E402
@@ -238,6 +239,83 @@ class Run(unittest.TestCase):
         for address in ("http://a:7400", "a:7400,b:7400", "a:74000", "a"):
             with self.assertRaises(ValueError):
                 Client([address])
+
+
+SLOT = datetime(2020, 12, 24, 18, tzinfo=UTC)
+FAULTS = [{"field": "names", "value": "100000", "allowed": "at most 100000"}]
+UNKNOWN = 502, {}
+NO_LEADER = 503, {"message": "no leader", "error": {"code": "unavailable"}}
+FULL = 503, {"message": "too many names", "error": {"code": "unavailable", "faults": FAULTS}}
+DENIED = 403, {"error": {"code": "denied", "faults": FAULTS}}
+INVALID = 400, {"error": {"code": "invalid", "faults": FAULTS}}
+LOST = 409, {"error": {"code": "lost"}}
+
+
+def failing(verb: str, responses: list[tuple[int, dict]], calls: list[str] | None = None) -> Client:
+    """Returns a client whose first requests with verb get these responses. It appends every request's verb to calls."""
+    responses = list(responses)
+
+    def hook(called: str, _: dict) -> tuple[int, dict] | None:
+        if calls is not None:
+            calls.append(called)
+        return responses.pop(0) if called == verb and responses else None
+
+    return Client([member(hook)])
+
+
+class Retries(unittest.TestCase):
+    def test_the_error_covers_every_attempt(self) -> None:  # G6
+        calls = {
+            "Acquire": lambda client: client.acquire("x", "me", TTL),
+            "Renew": lambda client: client.renew("x", "me", 1, TTL),
+            "Release": lambda client: client.release("x", "me", 1),
+            "Get": lambda client: client.once("x", SLOT, print, wait=False),
+            "Put": lambda client: client.once("x", SLOT, print, wait=False),
+        }
+        for verb, responses, want in (
+            ("Acquire", [UNKNOWN, FULL], PerhapsDoneError),
+            ("Acquire", [UNKNOWN, NO_LEADER, DENIED], PerhapsDoneError),
+            ("Renew", [UNKNOWN, FULL], PerhapsDoneError),
+            ("Release", [UNKNOWN, DENIED], PerhapsDoneError),
+            ("Put", [UNKNOWN, FULL], PerhapsDoneError),
+            ("Put", [UNKNOWN, LOST], PerhapsDoneError),
+            ("Acquire", [FULL], NotDoneError),
+            ("Acquire", [NO_LEADER, FULL], NotDoneError),
+            ("Acquire", [NO_LEADER, DENIED], NotDoneError),
+            ("Get", [UNKNOWN, FULL], NotDoneError),
+            ("Acquire", [UNKNOWN, INVALID], RefusedError),
+            ("Put", [NO_LEADER, LOST], RefusedError),
+        ):
+            with self.subTest(verb, responses=responses):
+                with self.assertRaises(want) as raised:
+                    calls[verb](failing(verb, responses))
+                self.assertEqual(raised.exception.detail, responses[-1][1]["error"])
+
+    def test_a_renewal_that_is_refused_as_lost_is_definite(self) -> None:
+        self.assertFalse(failing("Renew", [UNKNOWN, LOST]).renew("x", "me", 1, TTL))
+
+    def test_run_gives_up_a_grant_that_a_limit_may_hide(self) -> None:
+        calls: list[str] = []
+        with self.assertRaises(PerhapsDoneError):
+            failing("Acquire", [UNKNOWN, FULL], calls).run("x", print, wait=False)
+        self.assertEqual(calls, ["Acquire", "Acquire", "Release"])
+
+    def test_run_waits_out_a_limit_after_an_unknown_outcome(self) -> None:
+        self.assertTrue(failing("Acquire", [UNKNOWN, FULL]).run("x", lambda *_: True, ttl_ms=TTL))
+
+    def test_a_wait_reports_a_limit_that_follows_an_outage(self) -> None:
+        for call in (lambda client: client.run("x", lambda *_: None), lambda client: client.once("x", SLOT, lambda *_: None)):
+            responses = [NO_LEADER, FULL]
+
+            def hook(verb: str, _: dict) -> tuple[int, dict] | None:
+                if verb != "Acquire" or not responses:
+                    return None
+                passes(TTL)  # the call has no time for another attempt
+                return responses.pop(0)
+
+            with self.assertLogs("raftlease", "WARNING") as logs:
+                call(Client([member(hook)]))
+            self.assertRegex("".join(logs.output), "no leader.*too many names")
 
 
 unittest.main(warnings="ignore")

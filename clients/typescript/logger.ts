@@ -1,0 +1,18 @@
+import { inspect } from "node:util";
+import type { Logger } from "./index.js";
+
+/**
+ * Returns a logger that never throws or rejects, and emits a process warning if logger does.
+ *
+ * The client logs from timers and between renewals, where an exception would end the process or the renewals.
+ */
+export function guardLogger(logger: Logger): Logger {
+  const guard = (level: keyof Logger) => async (message: string): Promise<void> => {
+    try {
+      await logger[level](message);
+    } catch (error) {
+      process.emitWarning(`${message} (the logger has failed: ${inspect(error)})`);
+    }
+  };
+  return { warn: guard("warn"), error: guard("error") };
+}
