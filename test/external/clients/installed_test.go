@@ -78,6 +78,7 @@ func TestPython_Installed(t *testing.T) {
 	t.Run("threads, asyncio and servers", func(t *testing.T) {
 		runProgram(t, tests, append([]string{python, "-m", "unittest"}, remaining...)...)
 	})
+	t.Run("recipes under gunicorn", func(t *testing.T) { checkRecipesUnderGunicorn(t, c, python, tests) })
 	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })

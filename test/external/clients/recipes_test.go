@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,8 +15,8 @@ type recipe struct {
 	command []string
 	code    string
 
-	scheduled    bool // it runs a job each second with once; otherwise it holds a lease in a loop
-	finishesStep bool // at SIGTERM, it ends only after the job's current step
+	scheduled   bool // it runs a job each second with once; otherwise it holds a lease in a loop
+	stopsAtLoss bool // its scheduled job gets a signal
 }
 
 // codeBlock returns the one block of code in readme that contains marker. replacements are pairs of old and new text.
@@ -42,18 +43,22 @@ func codeBlock(t *testing.T, readme, marker string, replacements ...string) stri
 
 const exampleAddresses = `["10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"]`
 
+const pythonReadme = "../../../clients/python/README.md"
+
 // pythonRecipes returns the recipes of the Python README. dir contains recipe.py.
 func pythonRecipes(t *testing.T, python, dir string) map[string]recipe {
-	readme, command := readFile(t, "../../../clients/python/README.md"), []string{python, filepath.Join(dir, "recipe.py")}
+	readme, command := readFile(t, pythonReadme), []string{python, filepath.Join(dir, "recipe.py")}
 	start := codeBlock(t, readme, exampleAddresses, exampleAddresses, "addresses, timeout_ms=500", `leases.run("orders", job)`, "")
-	loop := codeBlock(t, readme, "logging.exception", `"orders", job)`, `"orders", job, ttl_ms=3_000)`, "sleep(5)", "sleep(0.1)")
+	loop := codeBlock(t, readme, "def work():", "stop=stop", "stop=stop, ttl_ms=3_000", "wait(5)", "wait(0.1)") +
+		codeBlock(t, readme, "signal.SIGINT")
 	schedule := codeBlock(t, readme, "BackgroundScheduler", "minute=0, second=0, ", "", `"cron", minute=0`, `"cron", second="*"`,
 		"send_report(slot))", "send_report(slot), ttl_ms=3_000)")
-	async := codeBlock(t, readme, "AsyncClient", "(addresses)", "(addresses, timeout_ms=500)", `"orders", job)`, `"orders", job, ttl_ms=3_000)`)
+	async := codeBlock(t, readme, "AsyncClient", "(addresses)", "(addresses, timeout_ms=500)", `"orders", job)`, `"orders", job, ttl_ms=3_000)`,
+		"sleep(5)", "sleep(0.1)") + codeBlock(t, readme, "asyncio.run")
 	return map[string]recipe{
 		"loop":        {dir: dir, command: command, code: start + loop},
 		"APScheduler": {dir: dir, command: command, code: start + schedule, scheduled: true},
-		"asyncio":     {dir: dir, command: command, code: async, finishesStep: true},
+		"asyncio":     {dir: dir, command: command, code: async},
 	}
 }
 
@@ -62,23 +67,23 @@ func nodeRecipes(t *testing.T, dir string) map[string]recipe {
 	readme := readFile(t, typescriptDir+"/README.md")
 	command := []string{"sh", "-c", `exec node --import ./recipe.mjs --input-type module --eval "$RECIPE"`}
 	start := codeBlock(t, readme, exampleAddresses, exampleAddresses, "addresses, { timeoutMs: 500 }", `await leases.run("orders", `, "const job = (")
-	loop := codeBlock(t, readme, "for (;;)", `"orders", job)`, `"orders", job, { ttlMs: 3_000 })`, "5_000", "100")
+	loop := codeBlock(t, readme, "orders job:", "job, { ", "job, { ttlMs: 3_000, ", "5_000", "100")
 	schedule := codeBlock(t, readme, "cron.schedule", "0 * * * *", "* * * * * *", "{ signal: ", "{ ttlMs: 3_000, signal: ")
 	return map[string]recipe{
 		"loop":      {dir: dir, command: command, code: start + loop},
-		"node-cron": {dir: dir, command: command, code: start + schedule, scheduled: true},
+		"node-cron": {dir: dir, command: command, code: start + schedule, scheduled: true, stopsAtLoss: true},
 	}
 }
 
-// check runs r in two processes through a slow run, an outage and an exit.
+// check runs r in several processes through a slow run, an outage, an exit and a crash.
 func (r recipe) check(t *testing.T, c *cluster) {
-	r.code = strings.NewReplacer(`"orders"`, `"`+t.Name()+`"`, `"report"`, `"`+t.Name()+`"`).Replace(r.code)
-	s := newService(t, c, r)
-	if r.scheduled {
-		checkScheduledRecipe(s)
-	} else {
-		checkLoopRecipe(s)
+	if !r.scheduled {
+		checkLoopRecipe(newService(t, c, r))
+		return
 	}
+	// Each check has its own processes, and they run in turn to limit the load.
+	t.Run("delays", func(t *testing.T) { checkScheduledRecipe(newService(t, c, r)) })
+	t.Run("faults in a run", func(t *testing.T) { checkFaultsInScheduledRun(newService(t, c, r)) })
 }
 
 // checkLoopRecipe checks that one process works at a time, and that another takes over when it cannot.
@@ -100,18 +105,74 @@ func checkLoopRecipe(s *service) {
 
 	s.setSlow(true)
 	s.awaitSlowWork(b.work)
+	releases := b.proxy.releases.Load()
 	b.Signal(syscall.SIGTERM)
-	if s.recipe.finishesStep {
-		b.proxy.awaitRenewals(2)
-		s.checkNoWorkAfter(token, "the last step before an exit")
-	}
+	b.proxy.awaitRenewals(2)
+	s.checkNoWorkAfter(token, "the last step before an exit")
 	s.setSlow(false)
-	b.Wait()
-	s.awaitWork(a, token)
+	b.wantOrderlyExit()
+	b.proxy.awaitRelease(releases)
+	token = s.awaitWork(a, token)
 
-	a.proxy.down.Store(true)
-	a.Signal(syscall.SIGTERM)
-	a.Wait()
+	waiter := s.startWaiter()
+	waiter.Signal(syscall.SIGTERM)
+	waiter.wantOrderlyExit()
+	if strings.Contains(waiter.Log(), "orders job") {
+		s.Error("the exit of a waiting process was logged as a failure of its job")
+	}
+
+	successor := s.startWaiter()
+	a.Kill()
+	s.awaitWork(successor, token)
+
+	successor.proxy.down.Store(true)
+	successor.Signal(syscall.SIGTERM)
+	successor.wantOrderlyExit()
+}
+
+// checkFaultsInScheduledRun checks that SIGTERM lets a slot finish, and that a slot is not repeated after a lost lease
+// or a crash.
+func checkFaultsInScheduledRun(s *service) {
+	// startSlowRun returns a new process when it is in the middle of a slot.
+	startSlowRun := func() (*worker, int64) {
+		s.setSlow(true)
+		p := s.start(s.newProxy())
+		return p, s.awaitSlowWork(p.work)
+	}
+
+	p, slot := startSlowRun()
+	p.Signal(syscall.SIGTERM)
+	p.proxy.awaitRenewals(2)
+	s.setSlow(false)
+	p.wantOrderlyExit()
+	s.checkNoWorkAfter(slot, "an exit")
+
+	// The slot is recorded, but its job has not started.
+	proxy := s.newProxy()
+	recorded, resume := proxy.holdNextPut()
+	p = s.start(proxy)
+	eventually(s, "the write of a slot", recorded)
+	p.Signal(syscall.SIGTERM)
+	resume()
+	p.wantOrderlyExit()
+	if len(p.work()) == 0 {
+		s.Error("SIGTERM has lost the slot that was being recorded")
+	}
+
+	p, slot = startSlowRun()
+	p.proxy.down.Store(true)
+	p.awaitLog("is lost")
+	if s.recipe.stopsAtLoss {
+		p.awaitLog(fmt.Sprint("aborted ", slot))
+	}
+	successor := s.start(s.newProxy())
+	slot = s.awaitSlowWork(successor.work)
+
+	successor.Kill()
+	s.setSlow(false)
+	p.proxy.down.Store(false)
+	s.awaitWork(p, slot)
+	s.checkNoSlotRanTwice()
 }
 
 // checkScheduledRecipe checks that no slot runs twice, and that no stale slot runs after a delay.
@@ -151,11 +212,5 @@ func checkScheduledRecipe(s *service) {
 	for _, p := range processes {
 		p.Wait()
 	}
-	seen := map[int64]bool{}
-	for _, w := range s.work() {
-		if seen[w.number] {
-			s.Errorf("slot %d ran twice", w.number)
-		}
-		seen[w.number] = true
-	}
+	s.checkNoSlotRanTwice()
 }

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,7 +32,9 @@ type service struct {
 	processes []*worker
 }
 
+// newService gives the recipe's lease the name of the test.
 func newService(t *testing.T, c *cluster, r recipe) *service {
+	r.code = strings.NewReplacer(`"orders"`, `"`+t.Name()+`"`, `"report"`, `"`+t.Name()+`"`).Replace(r.code)
 	return &service{T: t, cluster: c, recipe: r, dir: t.TempDir()}
 }
 
@@ -106,27 +110,52 @@ func (s *service) checkNoWorkAfter(number int64, during string) {
 	}
 }
 
+func (s *service) checkNoSlotRanTwice() {
+	s.Helper()
+	seen := map[int64]bool{}
+	for _, w := range s.work() {
+		if seen[w.number] {
+			s.Errorf("slot %d ran twice", w.number)
+		}
+		seen[w.number] = true
+	}
+}
+
 // proxy forwards the calls of processes to the cluster.
 type proxy struct {
 	service       *service
 	address       string
-	down          atomic.Bool // it drops every new call
-	downAtRelease atomic.Bool // it goes down at the next release, when no slot is about to start
+	down          atomic.Bool            // it drops every new call
+	downAtRelease atomic.Bool            // it goes down at the next release, when no slot is about to start
+	afterPut      atomic.Pointer[func()] // is called before the response to a Put is passed on
+	acquires      atomic.Int64
 	renewals      atomic.Int64
+	releases      atomic.Int64
 }
 
 func (s *service) newProxy() *proxy {
 	p := &proxy{service: s}
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.cluster.nodes.AddrList()[0]})
 	forward.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	forward.ModifyResponse = func(response *http.Response) error {
+		if hook := p.afterPut.Load(); hook != nil && path.Base(response.Request.URL.Path) == "Put" {
+			(*hook)()
+		}
+		return nil
+	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch verb := path.Base(r.URL.Path); {
 		case p.down.Load():
 			panic(http.ErrAbortHandler)
 		case verb == "Renew":
 			p.renewals.Add(1)
-		case verb == "Release" && p.downAtRelease.Swap(false):
-			p.down.Store(true)
+		case verb == "Acquire":
+			p.acquires.Add(1)
+		case verb == "Release":
+			p.releases.Add(1)
+			if p.downAtRelease.Swap(false) {
+				p.down.Store(true)
+			}
 		}
 		forward.ServeHTTP(w, r)
 	}))
@@ -140,6 +169,24 @@ func (p *proxy) awaitRenewals(n int64) {
 	p.service.Helper()
 	n += p.renewals.Load()
 	eventually(p.service, "renewals", func() bool { return p.renewals.Load() >= n })
+}
+
+// awaitRelease waits until there have been more releases than before.
+func (p *proxy) awaitRelease(before int64) {
+	p.service.Helper()
+	eventually(p.service, "the release of the lease", func() bool { return p.releases.Load() > before })
+}
+
+// holdNextPut withholds the responses to Put until resume is called. executed reports whether there is one.
+func (p *proxy) holdNextPut() (executed func() bool, resume func()) {
+	var seen atomic.Bool
+	held, resume := context.WithCancel(p.service.Context())
+	hook := func() {
+		seen.Store(true)
+		<-held.Done()
+	}
+	p.afterPut.Store(&hook)
+	return seen.Load, resume
 }
 
 // worker is a process that runs a recipe.
@@ -157,6 +204,23 @@ func (s *service) start(via *proxy) *worker {
 	p := &worker{process.Start(s, cmd), s, via}
 	s.processes = append(s.processes, p)
 	return p
+}
+
+// startWaiter returns a new process when it has asked for the lease, which another one holds.
+func (s *service) startWaiter() *worker {
+	s.Helper()
+	p := s.start(s.newProxy())
+	eventually(s, "an acquire", func() bool { return p.proxy.acquires.Load() > 0 })
+	return p
+}
+
+// wantOrderlyExit waits for p to exit, and checks that it has finished every step that it began.
+func (p *worker) wantOrderlyExit() {
+	p.service.Helper()
+	p.WantExit(0)
+	if began, finished := len(p.work()), strings.Count(p.Log(), "step finished\n"); finished != began {
+		p.service.Errorf("the process has finished %d of %d steps", finished, began)
+	}
 }
 
 var (

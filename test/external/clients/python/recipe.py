@@ -1,62 +1,40 @@
-"""Runs the code in $RECIPE, which comes from the README, and supplies the names that the README leaves to the application."""
+"""Runs the code in $RECIPE, which comes from the README, as a program or as an application of gunicorn.
 
-import ast
+It supplies only the names that the README leaves to the application: no import, signal handler or loop.
+"""
+
 import asyncio
-import inspect
-import logging
 import os
-import signal
-import sys
 import time
-from datetime import UTC, datetime
+from collections.abc import Callable
+from typing import Any
 
-from apscheduler.schedulers.background import BackgroundScheduler
 
-
-def work(number):
+def step(number: int) -> None:
     """Prints the token or slot that it works for. It is slow for as long as the file $SLOW exists."""
     slow = os.path.exists(os.environ["SLOW"])
     os.write(1, f"{'slow' if slow else 'work'} {number}\n".encode())
     time.sleep(0.05)
     while slow and os.path.exists(os.environ["SLOW"]):
         time.sleep(0.05)
+    os.write(1, b"step finished\n")
 
 
-code = compile(os.environ["RECIPE"], "README.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+def application(environ: dict[str, Any], respond: Callable[..., object]) -> list[bytes]:
+    """Responds with the body of the request, so the client decides how long that takes."""
+    os.write(1, b"request began\n")
+    body = environ["wsgi.input"].read()
+    respond("200 OK", [])
+    return [body]
+
+
 names = {
-    "BackgroundScheduler": BackgroundScheduler,
-    "UTC": UTC,
+    "__name__": __name__,
     "addresses": [os.environ["PROXY"]],
-    "datetime": datetime,
     "fetch_orders": lambda: asyncio.sleep(0),
-    "logging": logging,
-    "poll": work,
-    "save": lambda _, token: work(token),
-    "send_report": lambda slot: work(int(slot.timestamp())),
-    "time": time,
+    "poll": step,
+    "save": lambda _, token: step(token),
+    "send_report": lambda slot: step(int(slot.timestamp())),
 }
-
-
-async def keep_running():
-    while True:
-        try:
-            await eval(code, names)
-        except Exception:
-            logging.exception("recipe")
-
-
-async def main():
-    """Returns at SIGTERM, after which asyncio.run cancels every task."""
-    terminated = asyncio.Event()
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
-    names["task"] = asyncio.create_task(keep_running())
-    await terminated.wait()
-
-
-if code.co_flags & inspect.CO_COROUTINE:
-    asyncio.run(main())
-else:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    exec(code, names)
-    while True:
-        time.sleep(0.1)
+exec(compile(os.environ["RECIPE"], "README.md", "exec"), names)
+globals().update(names)  # for gunicorn's hooks
