@@ -3,6 +3,7 @@ package sqltest
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -124,4 +125,31 @@ func BenchmarkStore_HandOver(b *testing.B) {
 			b.ReportMetric(float64(took.Microseconds())/1000/float64(b.N), "ms/handover")
 		})
 	}
+}
+
+// A connection can die without an error, as in a failover. The callers of one process still pass a lock on.
+func TestListen_SilentConnectionFailsNoLock(t *testing.T) {
+	silent := func(ctx context.Context, _ string, notify func(string)) error {
+		notify("")
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	d := openPostgres(t)
+	d.newStore(t)
+	store := d.newStoreOnPool(t, d.newPool(t), sqlstore.Config{Listen: silent})
+	job := lease.Job{Name: "orders/pay/1", TTL: time.Hour, Poll: time.Hour, MaxWait: time.Minute} // no regular poll helps
+	var callers sync.WaitGroup
+	for range 5 {
+		callers.Go(func() {
+			h, err := lease.Lock(bg, store, job)
+			if err == nil {
+				time.Sleep(100 * time.Millisecond) // the work, during which the others queue
+				err = h.Unlock()
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	callers.Wait()
 }

@@ -44,6 +44,23 @@ func TestRun_Once(t *testing.T) {
 	clitest.Run(t, nil, "run", "nightly", "--once", "today", "--", "true").Want(t, cli.ExitUsage, "--once", "2026-12-24", "24h")
 }
 
+// The store is unavailable for longer than a command on a terminal would stay silent. The run then succeeds, so cron has
+// nothing to mail.
+func TestRun_OnceIsSilentAboutAShortOutage(t *testing.T) {
+	clitest.SkipIfShort(t, "waits for a real outage")
+	t.Parallel()
+	store := "sqlite:" + filepath.Join(t.TempDir(), "leases")
+	clitest.Run(t, nil, "sql", "create", "--store", store, "--table", "other").Want(t, cli.ExitOK)
+	r := startRun(t, "nightly", "--store", store, "--once", "24h", "--", "echo", "ran")
+	time.Sleep(2 * time.Second)
+	clitest.Run(t, nil, "sql", "create", "--store", store).Want(t, cli.ExitOK)
+	r.WantLine("ran")
+	r.WantExit(cli.ExitOK)
+	if s := r.Stderr.String(); s != "" {
+		t.Errorf("stderr %q, want nothing, because cron would mail it", s)
+	}
+}
+
 func TestRun_Limits(t *testing.T) {
 	clitest.SkipIfShort(t, "waits for real time limits")
 	t.Parallel()
