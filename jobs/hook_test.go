@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
 )
 
 func failUpload(context.Context, *jobs.Run) error { return errors.New("the upload broke off") }
@@ -172,4 +173,22 @@ func TestOnResult_ReportsACrashBeforeTheNextRunEnds(t *testing.T) {
 			s.wantEvents(kind)
 		})
 	}
+}
+
+// Unlike a hook, a handler of Options.Events does not keep the job's lease.
+func TestEvents_AHandlerThatHangsStopsOnlyItsReplica(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		answer := make(chan struct{})
+		defer close(answer)
+		for _, events := range []func(lease.HoldEvent){func(lease.HoldEvent) { <-answer }, nil} {
+			s.startReplicas(1, func(r *jobs.Runner, replica string) {
+				r.Cron("sync", "*/10 * * * *", func(context.Context, *jobs.Run) error {
+					s.recordEvent("%s", replica)
+					return nil
+				}, jobs.Options{Events: events})
+			})
+			time.Sleep(22 * time.Minute)
+		}
+		s.wantEvents("r0", "r1", "r1", "r1")
+	})
 }
