@@ -1,6 +1,7 @@
 package commands_test
 
 import (
+	"database/sql"
 	"strings"
 	"testing"
 
@@ -33,4 +34,19 @@ func TestCommand_SQLSeal(t *testing.T) {
 	}
 	clitest.MustAcquire(t, env, "job", "x")
 	clitest.Run(t, env, "sql", "seal").Want(t, cli.ExitOK, "warning", "1 held lease")
+}
+
+// The seal is two triggers, and the name of the second is taken. The first already stops every renewal.
+func TestCommand_SQLSealThatFailsHalfwayHasAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	env := map[string]string{"RAFTLEASE_STORE": clitest.SQLiteFlags(t)[1]}
+	db, err := sql.Open("sqlite", strings.TrimPrefix(env["RAFTLEASE_STORE"], "sqlite:"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Exec(`CREATE TABLE other (id); CREATE TRIGGER raftlease_sealed_insert BEFORE INSERT ON other BEGIN SELECT 1; END`); err != nil {
+		t.Fatal(err)
+	}
+	clitest.Run(t, env, "sql", "seal").Want(t, cli.ExitOutcomeUnknown, "may have taken effect")
 }
