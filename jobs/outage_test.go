@@ -32,3 +32,15 @@ func TestRollback_LogsWhyTheRecordIsNotRestored(t *testing.T) {
 		s.wantLogLines(1, "which describes another release")
 	})
 }
+
+func TestRemove_LogsWhyTheRecordIsNotDeleted(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("report", "@daily", s.recordScheduledTime) })
+		s.must(s.replicas[0].runner.Remove(t.Context(), "report"))
+		s.replicas[0].disconnected.Store(true)
+		time.Sleep(100 * time.Minute) // the first attempt fails
+		s.wantNoWarnings()
+		time.Sleep(3 * time.Hour)
+		s.wantLogLines(1, "cannot delete the records of removed jobs")
+	})
+}
