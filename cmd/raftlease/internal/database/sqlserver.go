@@ -11,12 +11,12 @@ import (
 // go-mssqldb ignores every parameter that it does not know. This file finds those whose absence matters.
 
 var (
-	// foreignTLSMode matches the parameters with which the clients of other databases select TLS.
-	foreignTLSMode = regexp.MustCompile(`(?i)^(ssl[-_ ]?mode|(use|require)?ssl|tls)$`)
+	// foreignTLSMode matches the parameters with which other clients select TLS.
+	foreignTLSMode = regexp.MustCompile(`(?i)^(ssl[-_ ]?mode|(use|require)?ssl|tls|encryption|use encryption for data|verifyservercertificate)$`)
 	// optionalTLSMode matches their values that demand no protection.
-	optionalTLSMode = regexp.MustCompile(`(?i)^(disabled?|false|no|none|off|0|allow|prefer(red)?|optional)?$`)
+	optionalTLSMode = regexp.MustCompile(`(?i)^(disabled?|false|no|none|off|0|allow|prefer(red)?|optional|request)?$`)
 	// databaseParameter matches the usual spellings of a parameter that names a database.
-	databaseParameter = regexp.MustCompile(`(?i)(^|[?&;:])\s*(database(name)?|dbname|initial( |\+|%20)catalog)\s*=\s*[^\s&;]`)
+	databaseParameter = regexp.MustCompile(`(?i)(^|[?&;:])\s*(database(name)?|db(name)?|initial( |\+|%20)catalog)\s*=\s*[^\s&;]`)
 )
 
 // checkSQLServerTLS returns an error if dsn demands TLS with a parameter of another database, such as sslmode, and the
@@ -32,7 +32,8 @@ func checkSQLServerTLS(dsn string) error {
 			continue
 		}
 		skipsVerification := config.TLSConfig == nil || (config.TLSConfig.InsecureSkipVerify && config.Parameters[msdsn.ServerCertificate] == "")
-		if !encrypts || (strings.HasPrefix(strings.ToLower(mode), "verify") && skipsVerification) {
+		demandsVerification := strings.HasPrefix(name, "verify") || strings.HasPrefix(strings.ToLower(mode), "verify")
+		if !encrypts || (demandsVerification && skipsVerification) {
 			return errors.New("SQL Server's driver ignores the parameter " + name + "; want encrypt=true, " +
 				"which also verifies the server unless TrustServerCertificate is set")
 		}
@@ -48,7 +49,12 @@ func IgnoresDatabaseName(text string) bool {
 		return false
 	}
 	config, err := msdsn.Parse(dsn)
-	return err == nil && config.Database == "" && databaseParameter.MatchString(dsn)
+	if err != nil || config.Database != "" {
+		return false
+	}
+	// Other databases have their name in a URL's path. Here the path is an instance, which a port makes irrelevant.
+	hasUnusedPath := strings.HasPrefix(dsn, "sqlserver://") && config.Instance != "" && config.Port != 0
+	return hasUnusedPath || databaseParameter.MatchString(dsn)
 }
 
 // IgnoredNameWarning explains the effect of a connection string for which IgnoresDatabaseName is true.

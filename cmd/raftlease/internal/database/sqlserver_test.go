@@ -18,12 +18,16 @@ func TestSQLServer_IgnoresNoDemandForTLS(t *testing.T) {
 	const url = "sqlserver://app@db?database=app&"
 	for text, accepted := range map[string]bool{
 		url + "sslmode=verify-full": false, url + "SSL-Mode=REQUIRED": false, url + "ssl=true": false, url + "tls=skip-verify": false,
-		url + "sslmode=require&encrypt=false":                                false,
-		url + "sslmode=verify-full&encrypt=true&TrustServerCertificate=true": false,
-		"server=db;database=app;SSL Mode=VerifyFull":                         false,
-		"odbc:server=db;sslmode=require":                                     false,
+		url + "sslmode=require&encrypt=false":                                         false,
+		url + "sslmode=verify-full&encrypt=true&TrustServerCertificate=true":          false,
+		"server=db;database=app;SSL Mode=VerifyFull":                                  false,
+		"server=db;Use Encryption for Data=true":                                      false,
+		url + "encryption=require":                                                    false,
+		url + "verifyServerCertificate=true&encrypt=true&TrustServerCertificate=true": false,
+		"odbc:server=db;sslmode=require":                                              false,
 
 		url + "sslmode=disable": true, url + "sslmode=prefer": true, url + "sslmode=": true, url + "tlsmin=1.2": true,
+		url + "encryption=request": true, url + "verifyServerCertificate=false": true, url + "encryption=require&encrypt=true": true,
 		url + "sslmode=verify-full&encrypt=true":                         true,
 		url + "sslmode=require&encrypt=true&TrustServerCertificate=true": true,
 		"server=db;sslmode=verify-ca;encrypt=strict":                     true,
@@ -39,9 +43,11 @@ func TestSQLServer_FindsAnIgnoredDatabase(t *testing.T) {
 		"sqlserver://db?database=app;": true, "sqlserver://db?database=app;TrustServerCertificate=true": true,
 		"sqlserver://db?app+name=x;Database=app": true, "sqlserver://db?database=100%": true,
 		"sqlserver://db?databaseName=app": true, "sqlserver://db?Initial+Catalog=app": true, "server=db;dbname=app": true,
+		"sqlserver://db:1433/app": true, "sqlserver://db?db=app": true,
 
 		"sqlserver://db": false, "sqlserver://db?database=": false, "sqlserver://db?database=app&TrustServerCertificate=true;": false,
 		"server=db;database=app": false, "server=db;Initial Catalog=app": false, "host=db dbname=app": false,
+		"sqlserver://db/SQLEXPRESS": false, "sqlserver://db:1433/SQLEXPRESS?database=app": false,
 	} {
 		if _, _, _, err := parseDatabase(text); err != nil || IgnoresDatabaseName(text) != want {
 			t.Errorf("%s: the database is ignored: %t (%v), want %t", text, IgnoresDatabaseName(text), err, want)

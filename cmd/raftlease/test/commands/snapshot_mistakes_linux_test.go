@@ -75,7 +75,7 @@ func TestSnapshotSave_ReplacesNoStore(t *testing.T) {
 
 func TestSnapshotRestore_WarnsOfOtherFiles(t *testing.T) {
 	env := enterDirectoryWithBackup(t)
-	createFiles(t, "lib/orders/", "volume/lost+found/", "volume/.snapshot/", "kept/damaged/", "kept/discarded-1-a-7.backup", "kept/old.backup", "uploaded/")
+	createFiles(t, "lib/orders/", "volume/lost+found/", "volume/.snapshot/", "kept/damaged/", "kept/discarded-1-a-7.backup", "kept/old.backup", "kept/old.backup.gz", "uploaded/")
 	clitest.Run(t, env, "snapshot", "save", "uploaded/monday").Want(t, cli.ExitOK)
 	clitest.Run(t, env, "snapshot", "restore", "app.backup", "--dir", "lib/", "--wait", "1m").Want(t, cli.ExitOK, "warning", `such as "orders"`)
 	for _, dir := range []string{"missing", "volume", "kept", "uploaded"} {
@@ -130,7 +130,7 @@ func TestSnapshotRestore_InterruptedSaysThatTheTableIsEmpty(t *testing.T) {
 	var out strings.Builder
 	args := strings.Fields("snapshot restore app.backup --store sqlite:app.db --table new --wait 1h -o json")
 	code := cli.Run(ctx, commands.All, args, cli.Streams{Out: &out, Err: onAccess(signal)}, noVariable)
-	if code == cli.ExitOK || !strings.Contains(out.String(), "no data was restored, but a missing table may have been created") {
+	if code == cli.ExitOK || !strings.Contains(out.String(), "no data was restored, and if the table was missing, it may now exist and be empty") {
 		t.Errorf("exit code %d and %s", code, &out)
 	}
 }
