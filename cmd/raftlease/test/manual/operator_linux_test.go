@@ -25,7 +25,7 @@ const (
 
 var (
 	// stepBlock matches the commands of a procedure. They need an operator's hosts, so TestDocuments_CommandsWork does
-	// not run them. In a block of text, they follow a prompt.
+	// not run them; package procedures does. In a block of text, they follow a prompt.
 	stepBlock   = regexp.MustCompile("(?ms)^ *```(bash|text)\n(.*?)^ *```$")
 	nextHeading = regexp.MustCompile(`(?m)^##+ `)
 	unitFlag    = regexp.MustCompile(`--(cluster|log-store) \S+`)

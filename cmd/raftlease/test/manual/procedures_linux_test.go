@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 )
 
-var stepCommand = regexp.MustCompile(`(?m)(?:^|; |\(|-- /)raftlease ([^|>;)\n]*)`)
+var stepCommand = regexp.MustCompile(`(?m)(?:^|; |&& |\(|-- /)raftlease ([^|>;)&\n]*)`)
 
 // Every command in a procedure exists and accepts its flags, also where no test can run it.
 func TestOperations_StepsParse(t *testing.T) {
