@@ -33,7 +33,7 @@ var imageArgs = map[string][]string{
 	"example.com/orders:broken":       {"-dir="},
 }
 
-// These images run other programs than examples/orders. Those are built only for -lab.jobs.
+// These images run other programs than examples/orders. The second is built only for -lab.jobs.
 const commandImage, moveImage = "example.com/raftlease:1", "example.com/move:1"
 
 // programOf returns the executable of an image, which has the image's name.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -79,6 +80,7 @@ type pod struct {
 	}
 	Spec struct {
 		NodeName, ServiceAccountName string
+		RestartPolicy                string
 		SecurityContext              struct{ RunAsUser, RunAsGroup uint32 }
 		InitContainers, Containers   []container
 		Volumes                      []struct {
@@ -191,13 +193,12 @@ func (k *kubelet) evict(p *pod) {
 }
 
 // attach sends input to a pod's container and closes its standard input, as "kubectl attach -i" does through a real kubelet.
-func (k *kubelet) attach(pod string, input io.Reader) {
-	k.site.t.Helper()
+func (k *kubelet) attach(pod string, input io.Reader) error {
 	value, _ := k.stdinByPod.Load(pod)
 	stdin, ok := value.(io.WriteCloser)
 	if !ok {
-		k.site.t.Fatalf("pod %s has started no container with stdin", pod)
+		return fmt.Errorf("pod %s has started no container with stdin", pod)
 	}
 	_, err := io.Copy(stdin, input)
-	k.site.must(errors.Join(err, stdin.Close()))
+	return errors.Join(err, stdin.Close())
 }

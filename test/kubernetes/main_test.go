@@ -84,9 +84,9 @@ func runIsolated() (code int, err error) {
 		return 0, err
 	}
 	programs := filepath.Join(dir, "bin")
-	build := []string{"build", "-o", programs + "/", "../../examples/orders"}
+	build := []string{"build", "-o", programs + "/", "../../examples/orders", "../../cmd/raftlease"}
 	if *jobsEnabled {
-		build = append(build, "../../cmd/raftlease", "../external/rehearsal/move")
+		build = append(build, "../external/rehearsal/move")
 	}
 	if err := runProgram("", "go", build...); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))

@@ -58,7 +58,7 @@ func TestJobs_MoveFromSQL(t *testing.T) {
 	s.kubectl("wait", "pod/orders-restore", "--for=jsonpath={.status.initContainerStatuses[0].state.running}", "--timeout=2m")
 	file, err := os.ReadFile(backup)
 	s.must(err)
-	s.kubelet.attach("orders-restore", bytes.NewReader(file))
+	s.must(s.kubelet.attach("orders-restore", bytes.NewReader(file)))
 	s.kubectl("wait", "pod/orders-restore", "--for=condition=Ready", "--timeout=2m")
 	s.kubectl("patch", s.workload(), "--patch", `{"spec": {"template": {"spec": {"containers": [{"name": "orders", "args": [`+args+`, "-raft"]}]}}}}`)
 	s.resize(3)

@@ -111,7 +111,16 @@ func (s *site) createNamespace() {
 		"annotations": object{"scheduler.alpha.kubernetes.io/node-selector": "site=" + s.name},
 	}}, nil))
 	s.must(lab.call(http.MethodPost, s.apiPath("secrets"), object{"metadata": object{"name": "raftlease-orders"}, "stringData": object{"secret": s.secret}}, nil))
-	for i := 0; s.kind == statefulSet && i < maxReplicas; i++ {
+	if s.kind == statefulSet {
+		s.createVolumes(maxReplicas)
+	}
+}
+
+// createVolumes creates a persistent volume for the claim of each of the StatefulSet's first replicas. A volume serves only one
+// claim, so a claim that is deleted and made again needs another.
+func (s *site) createVolumes(replicas int) {
+	s.t.Helper()
+	for i := range replicas {
 		s.must(lab.call(http.MethodPost, "/api/v1/persistentvolumes", object{"metadata": object{"generateName": s.name + "-"}, "spec": object{
 			"capacity": object{"storage": "1Gi"}, "accessModes": []string{"ReadWriteOnce"}, "hostPath": object{"path": "/unused"},
 			"claimRef": object{"namespace": s.name, "name": fmt.Sprint("leases-orders-", i)},

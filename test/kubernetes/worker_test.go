@@ -30,6 +30,7 @@ type worker struct {
 	nextStartAt     time.Time // the earliest time for the next start
 	tokenRefreshAt  time.Time // when to refresh the service account token
 	linkDown        bool
+	exitedForGood   bool   // a container has exited in a pod that does not restart
 	finished        bool   // the pod has a final phase
 	publishedStatus string // the latest status that the API server has accepted
 }
@@ -51,7 +52,7 @@ func (w *worker) run(ctx context.Context) {
 			w.initDone++
 		}
 		if w.process != nil && w.process.exited() {
-			w.process = nil
+			w.process, w.exitedForGood = nil, w.pod.Spec.RestartPolicy == "Never"
 			w.nextStartAt = time.Now().Add(min(time.Second<<min(w.startCount-1, 4), 10*time.Second)) // a real kubelet backs off to 5 minutes
 		}
 		if w.machine.reachable() && w.sync() {
@@ -92,6 +93,8 @@ func (w *worker) sync() (done bool) {
 			return lab.call(http.MethodDelete, w.site.apiPath("pods", w.pod.Metadata.Name), options, nil) == nil
 		}
 	case w.finished:
+	case w.exitedForGood:
+		w.finished = w.publishStatus("Failed", terminated, nil)
 	case w.evicted.Load():
 		if w.process.terminate(30 * time.Second) {
 			w.crash()
