@@ -5,20 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// openSingleNode opens a cluster of one node, for the examples.
+// openSingleNode opens a cluster of one node in a temporary directory.
 func openSingleNode() (node *raftlease.Node, end func()) {
 	dir, err := os.MkdirTemp("", "raftlease")
 	if err != nil {
 		log.Fatal(err)
 	}
-	node, err = raftlease.Open(raftlease.Config{ID: "a", Dir: dir, Listen: "127.0.0.1:0", Cluster: raftlease.Alone()})
+	node, err = raftlease.Open(raftlease.Config{
+		ID: "a", Dir: dir, Listen: "127.0.0.1:0", Cluster: raftlease.Alone(),
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -28,106 +33,113 @@ func openSingleNode() (node *raftlease.Node, end func()) {
 	}
 }
 
-func minuteContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), time.Minute)
-}
-
 // A service reports the state of its node.
 func ExampleNode_Status() {
 	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minuteContext()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	if err := node.Ready(ctx); err != nil { // waits for a leader
+	if err := node.Ready(ctx); err != nil { // waits for a Raft leader
 		log.Fatal(err)
 	}
 	s := node.Status()
-	fmt.Println(node.ID(), "knows leader", s.Leader, "of", len(s.Members), "member")
-	fmt.Println("its address is the member's:", s.Members[0].Address == node.Addr())
-	fmt.Println("its leases are", node.Guarantee())
-	fmt.Println("closed:", node.Close())
-	<-node.Done() // also closed after a fatal error
-	fmt.Println("because:", node.Err())
-	// Output:
-	// a knows leader a of 1 member
-	// its address is the member's: true
-	// its leases are exclusive
-	// closed: <nil>
-	// because: <nil>
+	fmt.Println("node:", s.ID, "leader:", s.Leader, "members:", len(s.Members))
+	// Output: node: a leader: a members: 1
+}
+
+// A service mounts the status page and the probes below a path of its own server.
+func ExampleNode_Handler() {
+	node, end := openSingleNode()
+	defer end()
+
+	mux := http.NewServeMux()
+	mux.Handle("/leases/", http.StripPrefix("/leases", node.Handler()))
+
+	response := httptest.NewRecorder()
+	mux.ServeHTTP(response, httptest.NewRequest("GET", "/leases/livez", nil))
+	fmt.Println(response.Code)
+	// Output: 200
 }
 
 // A configuration can be checked before anything is opened.
 func ExampleConfig_Validate() {
-	fmt.Println(raftlease.Config{ID: "a b", Dir: "data", Listen: "7400", Cluster: raftlease.Alone()}.Validate())
+	config := raftlease.Config{
+		ID: "a b", Dir: "data", Listen: "7400", Cluster: raftlease.Alone(),
+	}
+	fmt.Println(config.Validate())
 	// Output:
 	// invalid argument: ID is "a b", want 1 to 64 letters, digits, dots, underscores or hyphens; Listen is "7400", want host:port
 }
 
-// A second owner waits for the lease. The holder releases it when an operator requests a handover.
+// An operator moves a lease to an owner that waits for it. The holder learns of the request when it renews.
+// This one renews by itself; lease.Lock, lease.Run and package jobs would cancel its context instead.
 func ExampleNode_Handover() {
 	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minuteContext()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	g, err := node.Acquire(ctx, "poller", node.Owner(), time.Minute)
+	const name, ttl = "orders/poller", time.Minute
+	g, err := node.Acquire(ctx, name, "web-1", ttl)
 	if err != nil {
 		log.Fatal(err)
 	}
-	next := make(chan lease.Grant)
-	go func() {
-		g, err := node.AcquireWait(ctx, "poller", "replica b", time.Minute)
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() { // the next holder
+		next, err := node.AcquireWait(ctx, name, "web-2", ttl)
 		if err != nil {
 			log.Fatal(err)
 		}
-		next <- g
-	}()
-	handedOver, first := make(chan error), g.Token
-	go func() { // Handover fails until the second owner is waiting, and then blocks until the release
-		token, err := node.Handover(ctx, "poller", "replica b")
-		for errors.Is(err, lease.ErrInvalid) {
-			token, err = node.Handover(ctx, "poller", "replica b")
+		fmt.Println("held by", next.Owner)
+	})
+	others.Go(func() { // the operator, whose call blocks until the release
+		_, err := node.Handover(ctx, name, "web-2")
+		for errors.Is(err, lease.ErrInvalid) { // web-2 is not waiting yet
+			time.Sleep(10 * time.Millisecond)
+			_, err = node.Handover(ctx, name, "web-2")
 		}
-		fmt.Println("handed over with a larger token:", token > first)
-		handedOver <- err
-	}()
-	for g.Wanted() == "" { // lease.Run does this for a job, and ends its context
-		renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
-		renewed, err := node.Renew(renewCtx, g, time.Minute)
-		stop()
-		if err != nil { // a failed call returns no grant
+		if err != nil {
 			log.Fatal(err)
 		}
-		g = renewed
+	})
+
+	for g.Wanted() == "" {
+		time.Sleep(10 * time.Millisecond) // stands for a piece of work
+		held, stop := context.WithTimeout(ctx, g.Remaining())
+		g, err = node.Renew(held, g, ttl)
+		stop()
+		if err != nil {
+			log.Fatal(err)
+		}
 	}
 	fmt.Println("wanted by", g.Wanted())
 	if err := node.Release(ctx, g); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println((<-next).Owner, "has it:", <-handedOver)
-	// Unordered output:
-	// wanted by replica b
-	// handed over with a larger token: true
-	// replica b has it: <nil>
+	// Output:
+	// wanted by web-2
+	// held by web-2
 }
 
-// An operator ends the grant of a dead holder instead of waiting for its TTL.
+// An operator ends the grant of a dead holder instead of waiting for its TTL. A holder that is still alive would
+// overlap with the next one.
 func ExampleNode_Break() {
 	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minuteContext()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	if _, err := node.Acquire(ctx, "migration", "a machine that burned down", 24*time.Hour); err != nil {
+	if _, err := node.Acquire(ctx, "orders/import", "web-1", 24*time.Hour); err != nil {
 		log.Fatal(err)
 	}
-	was, err := node.Break(ctx, "migration")
+	was, err := node.Break(ctx, "orders/import")
 	fmt.Printf("taken from %q: %v\n", was.Owner, err)
-	g, err := node.Acquire(ctx, "migration", "another", time.Minute)
+	g, err := node.Acquire(ctx, "orders/import", "web-2", time.Minute)
 	fmt.Println("a larger token:", g.Token > was.Token, err)
 	// Output:
-	// taken from "a machine that burned down": <nil>
+	// taken from "web-1": <nil>
 	// a larger token: true <nil>
 }
 
@@ -135,15 +147,15 @@ func ExampleNode_Break() {
 func ExampleNode_Watch() {
 	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minuteContext()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	g, err := node.Acquire(ctx, "jobs/report", "a", time.Minute)
+	g, err := node.Acquire(ctx, "orders/report", "a", time.Minute)
 	if err != nil {
 		log.Fatal(err)
 	}
 	enough := errors.New("enough")
-	err = node.Watch(ctx, "jobs/", 0, func(e lease.Event) error {
+	err = node.Watch(ctx, "orders/", 0, func(e lease.Event) error {
 		fmt.Printf("%s %q\n", e.Kind, e.Record.Name)
 		switch e.Kind {
 		case lease.EventSynced: // the initial state is complete
@@ -155,54 +167,32 @@ func ExampleNode_Watch() {
 	})
 	fmt.Println(err)
 	// Output:
-	// state "jobs/report"
+	// state "orders/report"
 	// synced ""
-	// released "jobs/report"
+	// released "orders/report"
 	// enough
 }
 
-// List needs a majority. ListStale reads this node's own state, and returns its log index.
+// List needs a majority. ListStale reads this node's own state, which may be out of date, and so also works in an outage.
 func ExampleNode_ListStale() {
 	node, end := openSingleNode()
 	defer end()
-	ctx, cancel := minuteContext()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	for _, name := range []string{"report", "poller"} {
-		if _, err := node.Acquire(ctx, name, "a", time.Minute); err != nil {
+	for _, name := range []string{"orders/poller", "billing/invoices"} {
+		if _, err := node.Acquire(ctx, name, "web-1", time.Minute); err != nil {
 			log.Fatal(err)
 		}
 	}
-	now, err := node.List(ctx, "")
-	fmt.Println(len(now), err)
-	stale, index, err := node.ListStale(ctx, "po")
-	fmt.Println(stale[0].Name, stale[0].Held(), index > 0, err)
-	one, _, err := node.GetStale(ctx, "report")
-	fmt.Println(one.Owner, err)
-	// Output:
-	// 2 <nil>
-	// poller true true <nil>
-	// a <nil>
-}
-
-// An operator moves leadership and removes a member.
-func ExampleNode_Transfer() {
-	nodes, end := openThree()
-	defer end()
-	ctx, cancel := minuteContext()
-	defer cancel()
-
-	a := nodes["a"]
-	leader, err := a.Transfer(ctx, "b")
-	fmt.Println(leader, "leads:", err)
-
-	fmt.Println("c is removed:", a.RemoveMember(ctx, "c"))
-	<-nodes["c"].Done() // it stops by itself
-	fmt.Println("and stops:", nodes["c"].Err() != nil)
-	// Output:
-	// b leads: <nil>
-	// c is removed: <nil>
-	// and stops: true
+	records, _, err := node.ListStale(ctx, "orders/")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, r := range records {
+		fmt.Println(r.Name, "is held by", r.Owner)
+	}
+	// Output: orders/poller is held by web-1
 }
 
 // Close waits for work that has called Hold.

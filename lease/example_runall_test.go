@@ -10,17 +10,31 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// A merge holds both records at once, with a grant for each.
+// A transfer locks both accounts together. Its ID makes it safe to repeat.
 func ExampleRunAll() {
 	store := memstore.New() // or a node, a client or the SQL store
 	defer store.Close()
-	job, names := lease.Job{MaxWait: time.Minute}, []string{"customer/17", "customer/42"}
-	err := lease.RunAll(context.Background(), store, job, names, func(_ context.Context, grants []lease.Grant) error {
-		fmt.Println("merging", grants[0].Name, "into", grants[1].Name)
+	ctx := context.Background()
+
+	recorded := map[string]bool{} // stands for your database
+	move := func(_ context.Context, grants []lease.Grant) error {
+		// In one transaction, check both tokens, record the ID and move the money.
+		if recorded["transfer-1"] {
+			fmt.Println("already done")
+			return nil
+		}
+		recorded["transfer-1"] = true
+		fmt.Println("moving from", grants[0].Name, "to", grants[1].Name)
 		return nil
-	})
-	if err != nil {
-		log.Fatal(err)
 	}
-	// Output: merging customer/17 into customer/42
+	job := lease.Job{MaxWait: 2 * time.Second}
+	keys := []string{"bank/account/42", "bank/account/17"}
+	for range 2 { // the caller repeats its request
+		if err := lease.RunAll(ctx, store, job, keys, move); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// moving from bank/account/42 to bank/account/17
+	// already done
 }

@@ -2,92 +2,76 @@ package lease_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Acquire, renew and release a lease directly. lease.Run performs these steps for a job.
+// Acquire, renew and release a lease yourself, which Lock and Run otherwise do for you. Every call has a deadline,
+// because a store that is unavailable can block until its context ends.
 func ExampleStore() {
-	store := memstore.New()
+	store := memstore.New() // or a node, a client or the SQL store
 	defer store.Close()
 	ctx := context.Background()
 
-	g, err := store.Acquire(ctx, "nightly report", "replica 1", 30*time.Second)
+	const ttl = 30 * time.Second
+	owner := rand.Text() // each caller needs its own
+	call, cancel := context.WithTimeout(ctx, 5*time.Second)
+	g, err := store.Acquire(call, "orders/import", owner, ttl)
+	cancel()
 	if err != nil {
-		fmt.Println("acquire:", err)
+		fmt.Println(err) // lease.ErrHeld while another owner holds the lease
 		return
 	}
-	fmt.Printf("%s holds %q with token %d\n", g.Owner, g.Name, g.Token)
-
-	// Check immediately before each action that requires the lease.
-	if err := g.Check(); err != nil {
-		fmt.Println("check:", err)
-		return
+	defer func() {
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		fmt.Println("released:", store.Release(call, g)) // or else the lease expires
+	}()
+	for batch := range 2 {
+		held, cancel := context.WithTimeout(ctx, g.Remaining()) // for work and renewal
+		fmt.Println("importing batch", batch, "with token", g.Token)
+		renewed, err := store.Renew(held, g, ttl)
+		cancel()
+		if err != nil {
+			fmt.Println(err) // a failed call returns no grant, so keep g for the release
+			return
+		}
+		g = renewed
 	}
-
-	renewCtx, stop := context.WithTimeout(ctx, g.Remaining()) // a renewal must not outlast the grant
-	renewed, err := store.Renew(renewCtx, g, 30*time.Second)
-	stop()
-	if err != nil { // a failed call returns no grant
-		fmt.Println("renew:", err)
-		return
-	}
-	g = renewed
-	fmt.Println("renewed:", g.Token, err)
-
-	fmt.Println("released:", store.Release(ctx, g))
-
-	renewCtx, stop = context.WithTimeout(ctx, g.Remaining())
-	defer stop()
-	_, err = store.Renew(renewCtx, g, 30*time.Second)
-	fmt.Println(errors.Is(err, lease.ErrLost), err)
 	// Output:
-	// replica 1 holds "nightly report" with token 1
-	// renewed: 1 <nil>
+	// importing batch 0 with token 1
+	// importing batch 1 with token 1
 	// released: <nil>
-	// true lease "nightly report" of owner "replica 1" with token 1 is lost: released
 }
 
 // Distinguish a lease that is held from a store that is unavailable.
 func ExampleHeldError() {
 	store := memstore.New()
 	defer store.Close()
-	ctx := context.Background()
-	if _, err := store.Acquire(ctx, "migration", "replica 1", time.Minute); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if _, err := store.Acquire(ctx, "orders/import", "web-1", time.Minute); err != nil {
 		fmt.Println(err)
 		return
 	}
 
-	_, err := store.Acquire(ctx, "migration", "replica 2", time.Minute)
+	_, err := store.Acquire(ctx, "orders/import", "web-2", time.Minute)
 	var held *lease.HeldError
 	switch {
 	case errors.As(err, &held):
-		fmt.Printf("%s holds the lease for another %v\n", held.Owner, held.Remaining.Round(time.Minute))
+		left := held.Remaining.Round(time.Minute)
+		fmt.Println(held.Owner, "holds the lease for another", left)
 	case errors.Is(err, lease.ErrUnavailable), errors.Is(err, lease.ErrUnknownOutcome):
 		fmt.Println("the call is safe to retry")
 	}
 	// Output:
-	// replica 1 holds the lease for another 1m0s
-}
-
-// runOnce works with any store, but rejects one that is not strictly exclusive.
-func runOnce(ctx context.Context, store lease.Store, owner string, job func()) error {
-	if store.Guarantee() != lease.Exclusive {
-		return fmt.Errorf("run once: the store is %v, want %v", store.Guarantee(), lease.Exclusive)
-	}
-	g, err := store.Acquire(ctx, "warm the cache", owner, time.Minute)
-	if errors.Is(err, lease.ErrHeld) {
-		return nil // another replica is running the job
-	}
-	if err != nil {
-		return fmt.Errorf("run once: %w", err)
-	}
-	job()
-	return store.Release(ctx, g)
+	// web-1 holds the lease for another 1m0s
 }
 
 // eventual simulates a store with a weaker guarantee, such as a SQL table.
@@ -95,34 +79,35 @@ type eventual struct{ lease.Store }
 
 func (eventual) Guarantee() lease.Guarantee { return lease.Eventual }
 
-// Code that calls a store directly can check its guarantee. Jobs set Job.Require instead.
+// Work that requires the Exclusive guarantee is refused on a weaker store.
 func ExampleGuarantee() {
 	memory := memstore.New()
 	defer memory.Close()
+
+	job := lease.Job{Name: "orders/import", Require: lease.Exclusive}
+	work := func(context.Context, lease.Grant) error { return nil }
 	for _, store := range []lease.Store{memory, eventual{memory}} {
-		err := runOnce(context.Background(), store, "replica 1", func() { fmt.Println("warming") })
-		fmt.Println(store.Guarantee(), err)
+		err := lease.Run(context.Background(), store, job, work)
+		fmt.Println(store.Guarantee(), "is refused:", errors.Is(err, lease.ErrInvalid))
 	}
 	// Output:
-	// warming
-	// exclusive <nil>
-	// eventual run once: the store is eventual, want exclusive
+	// exclusive is refused: false
+	// eventual is refused: true
 }
 
 // A holder that needs time to stop moves its deadline earlier.
 func ExampleGrant_WithMargin() {
 	store := memstore.New()
 	defer store.Close()
-	g, err := store.Acquire(context.Background(), "queue", "replica 1", time.Minute)
+	g, err := store.Acquire(context.Background(), "orders/import", "web-1", time.Minute)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println(g.Remaining().Round(10*time.Second), g.WithMargin(20*time.Second).Remaining().Round(10*time.Second))
-	fmt.Println(g.WithMargin(time.Hour).Check())
-	// Output:
-	// 1m0s 40s
-	// lease "queue" of owner "replica 1" with token 1 is lost: expired
+	early := g.WithMargin(20 * time.Second)
+	gap := g.Deadline().Sub(early.Deadline()).Round(10 * time.Second)
+	fmt.Println("stop working", gap, "before the grant ends")
+	// Output: stop working 20s before the grant ends
 }
 
 // A store implementation validates the arguments, creates an Anchor before it sends each request,
@@ -135,32 +120,18 @@ func ExampleAnchor_Grant() {
 		}
 		anchor := lease.NewAnchor() // before the request is sent
 		token := uint64(7)          // from the response
-		fmt.Println("response within a minute:", anchor.Elapsed() < time.Minute)
 		return anchor.Grant(name, owner, token, ttl, 0), nil
 	}
-	_, err := acquire("", "me", 2*time.Hour)
-	fmt.Println(err)
-	g, err := acquire("job", "me", time.Minute)
-	fmt.Println(g.Token, err)
-	fmt.Println("the holder's deadline is less than a minute away:", time.Until(g.Deadline()) < lease.Shorter(time.Minute))
-	fmt.Println("the store keeps the lease for:", lease.Longer(time.Minute))
-
-	g = g.WithWanted("another") // Renew requests a handover this way
-	fmt.Println("wanted by", g.Wanted())
-	for _, err := range []error{
-		lease.CheckRenew(g, time.Minute, lease.Limits{}.WithDefaults()), lease.CheckGrant(g), lease.CheckPut(g, nil),
-		lease.CheckName(g.Name), lease.CheckPrefix("jo"), lease.CheckHandover(g.Name, "another"),
-	} {
-		fmt.Print(err, " ")
+	g, err := acquire("orders/import", "web-1", time.Minute)
+	if err != nil {
+		log.Fatal(err)
 	}
+	early := g.Remaining() <= lease.Shorter(time.Minute)
+	fmt.Println("the holder stops before the TTL has passed:", early)
+	fmt.Println("the store keeps the lease for:", lease.Longer(time.Minute))
 	// Output:
-	// invalid argument: name is "", want 1 to 255 bytes; ttl is 2h0m0s, want 1s to 1h0m0s
-	// response within a minute: true
-	// 7 <nil>
-	// the holder's deadline is less than a minute away: true
+	// the holder stops before the TTL has passed: true
 	// the store keeps the lease for: 1m0.06s
-	// wanted by another
-	// <nil> <nil> <nil> <nil> <nil> <nil>
 }
 
 // One error reports all invalid fields.

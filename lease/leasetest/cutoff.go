@@ -10,7 +10,7 @@ import (
 )
 
 // CutOff tests that a job loses its lease on time when it cannot reach the store, as in a network
-// partition (G4). It runs a job with a TTL of 2 s on s, and calls cut once the job holds the lease.
+// partition. It runs a job with a TTL of 2 s on s, and calls cut once the job holds the lease.
 // cut must make all calls to s fail or hang until CutOff returns.
 //
 // CutOff checks that the job's context is canceled with [lease.ReasonExpired], and that the

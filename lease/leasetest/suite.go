@@ -43,7 +43,7 @@
 // not be empty.
 //
 // The suite is a black-box test of a healthy store. Crashes, disk and network failures, and clock
-// steps need separate tests. So does G4 for a store that makes several requests in one call: the
+// steps need separate tests. So does local expiry, for a store that makes several requests in one call: the
 // suite cannot see which of them grants the lease, and detects only a deadline that starts in the
 // last tenth of the call. The cases for atomicity race calls against each other, so they can miss a
 // short gap between a check and its write.

@@ -90,7 +90,7 @@ type Server struct {
 	Leaving       bool   `protobuf:"varint,8,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // it asks to give up its vote
 	LastTerm      uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"` // term of the last entry in its log
 	LastIndex     uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
-	Reads         uint32 `protobuf:"varint,11,opt,name=reads,proto3" json:"reads,omitempty"`    // the newest format level of its process (docs/design/formats.md)
+	Reads         uint32 `protobuf:"varint,11,opt,name=reads,proto3" json:"reads,omitempty"`    // the newest format level that its process can read
 	Machine       string `protobuf:"bytes,12,opt,name=machine,proto3" json:"machine,omitempty"` // its failure domains, if the registry reports them
 	Zone          string `protobuf:"bytes,13,opt,name=zone,proto3" json:"zone,omitempty"`
 	Problem       string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"` // why it cannot serve its own jobs; empty if it can
@@ -754,7 +754,8 @@ func (*PeerCall_Picture) isPeerCall_Call() {}
 func (*PeerCall_Record) isPeerCall_Call() {}
 
 // Confirm is the request of a quorum check. It asks for the highest term that the server has ever
-// adopted or voted in (see docs/design/overview.md).
+// adopted or voted in. See
+// https://github.com/raftlease/raftlease/blob/main/docs/design/overview.md#7-the-quorum-check.
 type Confirm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -792,7 +793,7 @@ func (*Confirm) Descriptor() ([]byte, []int) {
 }
 
 // Operation is a lease operation that a member forwards to the leader. Each verb uses the fields of its
-// request in lease.proto or cluster.proto.
+// request to LeaseService or ClusterService.
 type Operation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Verb          uint32                 `protobuf:"varint,1,opt,name=verb,proto3" json:"verb,omitempty"` // granter.Verb
