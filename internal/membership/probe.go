@@ -38,6 +38,10 @@ type ProbeResponse struct {
 	Settings    *Settings         // nil from an older version, which also sends no SameMembers, Warnings or Outages
 	Warnings    []cluster.Warning // the responder's own warnings
 	Outages     []Outage          // sent only by a leader
+
+	// behind is how many commits the receiver knew beyond From.Committed when the response arrived. The commit indexes
+	// alone would favor a distant server, which reads its own later than a near one does.
+	behind uint64
 }
 
 // HandleProbe responds to another node's probe. It does not trust the probe's content: a forged claim that a member has

@@ -50,6 +50,24 @@ func TestPromotion_PrefersTheStandbyThatIsAhead(t *testing.T) {
 	}
 }
 
+// A probe reaches the distant standby later than the near one, so its response can have the higher commit index.
+func TestPromotion_PrefersTheNearStandby(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: thousands of entries")
+	}
+	for phase := range 3 {
+		inCluster(t, withRegistry(layout{standbys: 2, distance: 25 * ms, slowWrite: ms, fastWrite: ms}), func(t *testing.T, idle *testCluster) {
+			time.Sleep(time.Duration(phase) * 1006 * ms)
+			c := idle.startLoad(load{entriesPerSecond: 100})
+			c.stopJob()
+			time.Sleep(time.Second)
+			if promoted := c.silenceVoter(); promoted != nodeID(3) {
+				t.Errorf("%q has the vote, want n3", promoted)
+			}
+		})
+	}
+}
+
 // The only standby is distant and slow, but follows the log.
 func TestPromotion_DistantStandbyReplacesASilentVoter(t *testing.T) {
 	if testing.Short() {
