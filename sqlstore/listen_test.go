@@ -277,6 +277,14 @@ func TestListen_LogsALastingFailure(t *testing.T) {
 				t.Errorf("a failure of %v: want %d lines with its cause, got: %s", c.lasts, c.lines, &log)
 			}
 		}
+		log.Reset()
+		for range 2 {
+			waitFor(5*time.Second, errors.New("connection refused"))
+			time.Sleep(24 * time.Hour)
+		}
+		if log.Len() > 0 {
+			t.Errorf("two short failures without a waiter in between were logged: %s", &log)
+		}
 	})
 }
 
