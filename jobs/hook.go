@@ -13,6 +13,9 @@ import (
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
+// lateHookInterval limits the errors about the hooks of one job, which may be slow after every run of every shard.
+const lateHookInterval = 6 * time.Hour
+
 // resultHook is a hook of Runner.OnResult.
 type resultHook func(name, kind string, result Result, err error)
 
@@ -48,12 +51,18 @@ func (j *job) callHook(ctx context.Context, hook resultHook, o outcome) {
 		case <-done:
 			return
 		case <-check.C:
-			if j.hasLateWork(jobrecord.Now(ctx)) {
+			if j.hasLateWork(jobrecord.Now(ctx)) && j.claimHookReport() {
 				logError("a hook of OnResult has not returned, and the job waits for it")
 				check.Stop()
 			}
 		}
 	}
+}
+
+// claimHookReport reports whether a hook that holds up the job may be logged now. If so, it counts that as done.
+func (j *job) claimHookReport() bool {
+	last, now := j.lateHookAt.Load(), time.Now()
+	return (last == nil || now.Sub(*last) >= lateHookInterval) && j.lateHookAt.CompareAndSwap(last, &now)
 }
 
 // hasLateWork reports whether a hook that has run for jobrecord.OverdueAfter is in the way of the job. It need not be, because

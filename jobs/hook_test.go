@@ -94,6 +94,17 @@ func TestOnResult_ASlowHookThatDelaysNoRunIsNotLogged(t *testing.T) {
 	})
 }
 
+func TestOnResult_AHookThatIsAlwaysSlowDoesNotFloodTheLog(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) {
+			r.Shards("sync", 4, failUpload, jobs.Options{Backoff: 10 * time.Minute})
+			r.OnResult(func(string, string, jobs.Result, error) { time.Sleep(70 * time.Second) })
+		})
+		time.Sleep(time.Hour)
+		s.wantLogLines(1, hookIsLate)
+	})
+}
+
 func TestOnResult_APanicEndsNeitherTheJobNorTheOtherHooks(t *testing.T) {
 	for want, hook := range map[string]func(string, string, jobs.Result, error){
 		"nil pointer dereference": func(_, _ string, _ jobs.Result, err error) { _ = err.Error() },

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
@@ -47,6 +48,8 @@ type job struct {
 	rival     rival
 	warnedAt  time.Time // the start of the last conflict that was logged
 	zoneCheck zoneCheck
+
+	lateHookAt atomic.Pointer[time.Time] // when a hook that holds up the job was last logged
 
 	unconfirmed []outcome // written to the record, but not known to be stored; guarded by feed.writing
 }

@@ -1,9 +1,11 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -185,7 +187,8 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 func (r *Runner) logStop(cause error) {
-	r.config.Logger.Error("this replica runs no jobs", "error", cause)
+	// The logger is nil in a Runner that does not come from New.
+	cmp.Or(r.config.Logger, slog.Default()).Error("this replica runs no jobs", "error", cause)
 }
 
 // holdStore makes a store that drains, such as a node, wait for the runner before it closes.

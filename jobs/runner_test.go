@@ -136,3 +136,9 @@ func TestRunner_RecordsTheOutcomeWhileItsNodeCloses(t *testing.T) {
 		s.wantStatus("job", "failed {0 0 1 0 0}")
 	})
 }
+
+func TestRun_RejectsAZeroRunner(t *testing.T) {
+	if err := new(jobs.Runner).Run(t.Context()); !errors.Is(err, lease.ErrInvalid) {
+		t.Errorf("got %v, want ErrInvalid", err)
+	}
+}
