@@ -12,126 +12,233 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-// Any process that can reach the store reads the status of a job.
+// Any process that can reach the store reads the status of a job. Its Problems say
+// whether the job needs attention.
 func ExampleGet() {
 	store := memstore.New()
 	defer store.Close()
-	r := jobs.New(store, jobs.Config{})
-	r.Startup("migrate", "v7", func(context.Context, *jobs.Run) error { return errors.New("table is locked") }, jobs.Options{Attempts: 1})
-	log.Print(r.Run(context.Background()))
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
 
-	status, err := jobs.Get(context.Background(), store, "migrate")
+	r := jobs.New(store, jobs.Config{})
+	r.Startup("billing/migrate", "v7", func(context.Context, *jobs.Run) error {
+		return errors.New("table is locked")
+	}, jobs.Options{Attempts: 1})
+	_ = r.Run(ctx) // returns the task's error, with which a service exits
+
+	status, err := jobs.Get(ctx, store, "billing/migrate")
 	if err != nil {
 		log.Fatal(err)
 	}
-	if status.Kind == jobs.KindStartup && status.State == jobs.StateFailed {
-		fmt.Println(status.LastFailure.Outcome == jobs.OutcomeFailed, status.LastFailure.Error)
+	fmt.Println("problems:", status.Problems)
+	if status.LastFailure != nil {
+		fmt.Println("last error:", status.LastFailure.Error)
 	}
-	fmt.Println("one failure and nothing else:", status.Counts == jobs.Counts{Failed: 1})
+	fmt.Println("failed runs:", status.Counts.Failed)
 	// Output:
-	// true table is locked
-	// one failure and nothing else: true
+	// problems: [failed]
+	// last error: table is locked
+	// failed runs: 1
 }
 
-// The first error is worth another attempt. The second is not.
-func ExamplePermanent() {
+// An operator pauses a poller during maintenance of its database, and then resumes it.
+func ExamplePause() {
 	store := memstore.New()
 	defer store.Close()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+
+	events := make(chan string, 4)
 	r := jobs.New(store, jobs.Config{})
-	r.Startup("migrate", "v7", func(_ context.Context, run *jobs.Run) error {
-		fmt.Println("attempt", run.Attempt)
+	r.Loop("billing/poller", func(ctx context.Context, _ *jobs.Run) error {
+		events <- "the poller has started"
+		<-ctx.Done() // a pause ends this context
+		events <- "the poller has stopped"
+		return nil
+	})
+	ended := make(chan error, 1)
+	go func() { ended <- r.Run(ctx) }()
+	fmt.Println(<-events)
+
+	call, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	// With a limit, the job continues even if nobody remembers to resume it.
+	if err := jobs.Pause(call, store, "billing/poller", time.Hour); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(<-events) // Pause itself does not wait for the function
+
+	if err := jobs.Resume(call, store, "billing/poller"); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(<-events)
+
+	stop()
+	if err := <-ended; err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// the poller has started
+	// the poller has stopped
+	// the poller has started
+}
+
+// A nightly cleanup runs once more, right now. To repeat the work of a past scheduled
+// time, use Rerun instead, because the period of a triggered run is empty.
+func ExampleTrigger() {
+	store := memstore.New()
+	defer store.Close()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+
+	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
+	r.Cron("billing/cleanup", "30 2 * * *", func(_ context.Context, run *jobs.Run) error {
+		if run.Manual {
+			fmt.Println("cleaning up on request")
+			stop() // ends the example
+		}
+		return nil
+	}, jobs.Options{Timeout: time.Hour})
+	ended := make(chan error, 1)
+	go func() { ended <- r.Run(ctx) }()
+
+	call, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	err := jobs.Trigger(call, store, "billing/cleanup")
+	for errors.Is(err, lease.ErrNotFound) { // the runner has not stored the new job yet
+		time.Sleep(10 * time.Millisecond)
+		err = jobs.Trigger(call, store, "billing/cleanup")
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := <-ended; err != nil {
+		log.Fatal(err)
+	}
+	// Output: cleaning up on request
+}
+
+// A hook sees the outcome of every attempt, for example to report errors to a tracker.
+func ExampleRunner_OnResult() {
+	store := memstore.New()
+	defer store.Close()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+
+	r := jobs.New(store, jobs.Config{})
+	r.OnResult(func(name, _ string, result jobs.Result, err error) {
+		// The job waits for its hook, so give any request from here a timeout.
+		fmt.Printf("%s, attempt %d: %s, error: %v\n",
+			name, result.Attempt, result.Outcome, err)
+		if result.Outcome == jobs.OutcomeSucceeded {
+			stop() // ends the example
+		}
+	})
+	r.Startup("billing/migrate", "v7", func(_ context.Context, run *jobs.Run) error {
 		if run.Attempt == 1 {
 			return errors.New("connection refused")
 		}
-		return jobs.Permanent(errors.New("syntax error"))
-	}, jobs.Options{Attempts: 10, Backoff: 10 * time.Millisecond})
-	fmt.Println("the task has failed:", r.Run(context.Background()) != nil)
+		return nil
+	}, jobs.Options{Attempts: 3, Backoff: 10 * time.Millisecond})
+	if err := r.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
 	// Output:
-	// attempt 1
-	// attempt 2
-	// the task has failed: true
+	// billing/migrate, attempt 1: failed, error: connection refused
+	// billing/migrate, attempt 2: succeeded, error: <nil>
 }
 
-// The delays between these attempts are 1, 2, 4 and 8 minutes, and then 15, so the job outlasts an outage of an hour.
-func ExampleOptions_maxBackoff() {
-	r := jobs.New(nil, jobs.Config{}) // Validate needs no store
-	report := func(context.Context, *jobs.Run) error { return nil }
-	r.Cron("report", "@daily", report, jobs.Options{Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute})
-	fmt.Println(r.Validate())
-	// Output: <nil>
-}
-
-// A backfill runs three nights from before the job existed. Each run bills its own period.
+// A backfill runs three nights from before the job existed, each with its own period.
+// It also repeats runs that have succeeded, so the work must be safe to repeat.
 func ExampleRerunRange() {
 	store := memstore.New()
 	defer store.Close()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	from, through := time.Date(2025, 3, 1, 3, 0, 0, 0, time.UTC), time.Date(2025, 3, 3, 3, 0, 0, 0, time.UTC)
+	from := time.Date(2025, 3, 1, 3, 0, 0, 0, time.UTC)
+	through := from.AddDate(0, 0, 2)
 
+	const margin = 5 * time.Minute // for orders that commit late
 	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
-	r.Cron("invoices", "0 3 * * *", func(_ context.Context, run *jobs.Run) error {
+	r.Cron("billing/archive", "0 3 * * *", func(_ context.Context, run *jobs.Run) error {
+		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
 		if run.Manual {
-			fmt.Println("billing from", run.PeriodStart.Format(time.Stamp), "to", run.ScheduledAt.Format(time.Stamp))
+			fmt.Println("copying", start.Format(time.Stamp), "to", end.Format(time.Stamp))
 		}
 		if run.ScheduledAt.Equal(through) {
-			stop()
+			stop() // ends the example
 		}
 		return nil
-	}, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour})
-	go func() {
-		awaitRegistration(store, "invoices")
-		if _, err := jobs.RerunRange(context.Background(), store, "invoices", from, through); err != nil {
-			log.Fatal(err)
-		}
-	}()
-	if err := r.Run(ctx); err != nil {
-		log.Print(err)
+	}, jobs.Options{EveryTime: true, CatchUp: 72 * time.Hour, Timeout: time.Hour})
+	ended := make(chan error, 1)
+	go func() { ended <- r.Run(ctx) }()
+
+	call, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	_, err := jobs.RerunRange(call, store, "billing/archive", from, through)
+	for errors.Is(err, lease.ErrNotFound) { // the runner has not stored the new job yet
+		time.Sleep(10 * time.Millisecond)
+		_, err = jobs.RerunRange(call, store, "billing/archive", from, through)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := <-ended; err != nil {
+		log.Fatal(err)
 	}
 	// Output:
-	// billing from Feb 28 03:00:00 to Mar  1 03:00:00
-	// billing from Mar  1 03:00:00 to Mar  2 03:00:00
-	// billing from Mar  2 03:00:00 to Mar  3 03:00:00
+	// copying Feb 28 02:55:00 to Mar  1 02:55:00
+	// copying Mar  1 02:55:00 to Mar  2 02:55:00
+	// copying Mar  2 02:55:00 to Mar  3 02:55:00
 }
 
-// While the service is down, an operator requests a backfill of March, and then drops its first ten nights.
+// While the service is down, an operator requests a backfill of March, and then gives up
+// its first ten nights.
 func ExampleDismissRange() {
 	store := memstore.New()
 	defer store.Close()
-	running, stop := context.WithCancel(context.Background())
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+
+	// The service runs until it has stored its job.
+	const name = "billing/archive"
+	running, stop := context.WithCancel(ctx)
 	r := jobs.New(store, jobs.Config{})
-	r.Cron("invoices", "0 3 * * *", func(context.Context, *jobs.Run) error { return nil })
+	r.Cron(name, "0 3 * * *", func(context.Context, *jobs.Run) error { return nil })
 	go func() {
-		awaitRegistration(store, "invoices")
-		stop()
+		defer stop()
+		for {
+			if _, err := jobs.Get(ctx, store, name); !errors.Is(err, lease.ErrNotFound) {
+				return
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
 	}()
 	if err := r.Run(running); err != nil {
 		log.Fatal(err)
 	}
 
-	ctx := context.Background()
-	march := func(day int) time.Time { return time.Date(2025, 3, day, 3, 0, 0, 0, time.UTC) }
-	fmt.Println(jobs.RerunRange(ctx, store, "invoices", march(1), march(31)))
-	fmt.Println(jobs.DismissRange(ctx, store, "invoices", time.Time{}, march(10)))
-	status, err := jobs.Get(ctx, store, "invoices")
+	march := func(day int) time.Time {
+		return time.Date(2025, 3, day, 3, 0, 0, 0, time.UTC)
+	}
+	requested, err := jobs.RerunRange(ctx, store, name, march(1), march(31))
+	if err != nil {
+		log.Fatal(err)
+	}
+	dismissed, err := jobs.DismissRange(ctx, store, name, march(1), march(10))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(requested, "requested,", dismissed, "dismissed")
+
+	status, err := jobs.Get(ctx, store, name)
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, owed := range status.Owed { // each is a jobs.Range
-		fmt.Println(owed.Times, "times are owed, from", owed.From.Format(time.DateOnly), "through", owed.Through.Format(time.DateOnly))
+		fmt.Println(owed.Times, "left, from", owed.From.Format(time.DateOnly))
 	}
 	// Output:
-	// 31 <nil>
-	// 10 <nil>
-	// 21 times are owed, from 2025-03-11 through 2025-03-31
-}
-
-// awaitRegistration waits until a runner has stored the job.
-func awaitRegistration(store jobs.Store, name string) {
-	for {
-		if _, err := jobs.Get(context.Background(), store, name); !errors.Is(err, lease.ErrNotFound) {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	// 31 requested, 10 dismissed
+	// 21 left, from 2025-03-11
 }
