@@ -152,17 +152,6 @@ func TestDialect_ClusterSchemaIsRunByHand(t *testing.T) {
 	}
 }
 
-// A service whose replicas have one database and one configuration.
-func Example_cluster() {
-	open := func(db *sql.DB) (*raftlease.Node, error) {
-		return raftlease.Open(raftlease.Config{ // the same in every replica
-			Dir: "/var/lib/orders", Listen: ":7400", Secret: os.Getenv("RAFTLEASE_SECRET"),
-			Cluster: sqlstore.Cluster(db, sqlstore.Postgres, "orders"),
-		})
-	}
-	_ = open
-}
-
 func TestCluster_RejectsInvalidConfigAndTable(t *testing.T) {
 	db := openSQLite(t).DB
 	for want, c := range map[string]cluster.Cluster{

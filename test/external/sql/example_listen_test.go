@@ -2,12 +2,14 @@ package sqltest
 
 import (
 	"context"
-	"database/sql"
+	"fmt"
 	"log"
 	"os"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
@@ -33,17 +35,38 @@ func listenBy(dsn string) sqlstore.Listener {
 	}
 }
 
-// On PostgreSQL a job that waits begins as soon as the lease is released.
+// On PostgreSQL, a replica that waits gets the lease as soon as another has released it.
 func ExampleListener() {
-	dsn := os.Getenv("DATABASE_URL")
-	db, err := sql.Open("pgx", dsn)
+	ctx, dsn := context.Background(), os.Getenv("DATABASE_URL")
+	connect := func() *sqlstore.Store { // once in each replica
+		store, err := sqlstore.Config{Listen: listenBy(dsn)}.Connect(ctx, "pgx", dsn)
+		if err != nil {
+			log.Fatal(err)
+		}
+		return store
+	}
+	first, second := connect(), connect()
+	defer first.Close()
+	defer second.Close()
+
+	job := lease.Job{Name: "orders/import"}
+	h, err := lease.Lock(ctx, first, job)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer db.Close()
-	store, err := sqlstore.Config{Listen: listenBy(dsn)}.Open(db, sqlstore.Postgres)
+	go func() {
+		defer h.Unlock()
+		time.Sleep(100 * time.Millisecond) // stands for the work
+		fmt.Println("the first replica has finished")
+	}()
+	err = lease.Run(ctx, second, job, func(context.Context, lease.Grant) error {
+		fmt.Println("the second replica has the lease")
+		return nil
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	_ = store // for lease.Run
+	// Prints:
+	// the first replica has finished
+	// the second replica has the lease
 }

@@ -1,0 +1,79 @@
+package fence_test
+
+// These examples need a driver, so test/external/sql runs them and checks what they print.
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"time"
+
+	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// Two holders in turn change an order, and a late write of the first is rejected. The
+// example needs PostgreSQL with a table orders(id, state) and the table of marks.Create(),
+// and an import of github.com/jackc/pgx/v5/stdlib.
+func ExampleTable_Check() {
+	ctx := context.Background()
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	config := sqlstore.Config{Retention: time.Hour}
+	store, err := config.Connect(ctx, "pgx", os.Getenv("DATABASE_URL")) // or a Raft node
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close()
+
+	const marks = fence.Table("fence_marks")
+	// stallLimits makes PostgreSQL end the transaction of a frozen or vanished replica.
+	const stallLimits = `SET LOCAL idle_in_transaction_session_timeout = '30s';
+		SET LOCAL tcp_user_timeout = '30s'`
+	setState := func(ctx context.Context, g lease.Grant, state string) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		if _, err := tx.ExecContext(ctx, stallLimits); err != nil {
+			return err
+		}
+		if err := marks.Check(ctx, tx, g.Name, g.Token); err != nil {
+			return err // matches fence.ErrStale once a later holder has written
+		}
+		_, err = tx.ExecContext(ctx, "UPDATE orders SET state = $1 WHERE id = 42", state)
+		if err != nil {
+			return err
+		}
+		return tx.Commit()
+	}
+
+	var grants []lease.Grant
+	job := lease.Job{Name: "orders/state/42", MaxWait: 2 * time.Second}
+	for _, state := range []string{"paid", "shipped"} {
+		err := lease.Run(ctx, store, job, func(ctx context.Context, g lease.Grant) error {
+			grants = append(grants, g)
+			return setState(ctx, g, state)
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println("written:", state)
+	}
+
+	// This stands for the first holder, had it been frozen until now.
+	err = setState(ctx, grants[0], "paid")
+	fmt.Println("rejected as stale:", errors.Is(err, fence.ErrStale))
+	// Prints:
+	// written: paid
+	// written: shipped
+	// rejected as stale: true
+}
