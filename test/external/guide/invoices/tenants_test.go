@@ -40,15 +40,17 @@ func readSchedules(ctx context.Context, db *sql.DB) (map[string]string, error) {
 // newUpdate returns the function that makes r follow the table of tenants.
 func newUpdate(r *jobs.Runner, store jobs.Store, db *sql.DB) func(context.Context) error {
 	invoice := func(ctx context.Context, run *jobs.Run) error {
+		tenant := strings.TrimPrefix(run.Name, prefix)
 		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
-		job, err := jobs.Get(ctx, store, run.Name)
-		if err != nil {
+		const query = "SELECT max(period_end) FROM invoices WHERE tenant = $1"
+		var last sql.NullTime // the zero time if the tenant has no invoice yet
+		if err := db.QueryRowContext(ctx, query, tenant).Scan(&last); err != nil {
 			return err
 		}
-		if job.Counts.Succeeded == 0 {
-			start = time.Time{} // the first invoice includes all earlier orders
+		if last.Time.Before(start) {
+			start = last.Time
 		}
-		return bill(ctx, db, strings.TrimPrefix(run.Name, prefix), start, end)
+		return bill(ctx, db, tenant, start, end)
 	}
 	var known map[string]string // the expression of each job that may exist, by name
 	update := func(ctx context.Context) error {
@@ -167,15 +169,35 @@ func TestTenants_OneThatJoinsInAnOutageIsBilledFromTheStart(t *testing.T) {
 	}
 }
 
-// Only the first run has no lower bound. A later one leaves the orders of other periods alone, marked or not.
-func TestTenants_LaterRunsKeepToTheirPeriods(t *testing.T) {
+// The record of a removed job is kept for a while, so the job of a tenant that returns is not new.
+func TestTenants_OneThatReturnsInAnOutageIsBilled(t *testing.T) {
 	withShop(t, func(t *testing.T, s *shop) {
 		s.setTenant("acme", "@hourly", true)
+		s.addOrders("acme", 0, time.Hour)
+		s.start(2, serveTenants)
+		sleepUntil(75 * time.Minute)
+		s.setTenant("acme", "@hourly", false)
+		sleepUntil(80 * time.Minute)
+		s.wantJobs()
+		s.stopAll()
+		s.setTenant("acme", "@hourly", true)
+		s.addOrders("acme", time.Hour, 3*time.Hour)
+		sleepUntil(140 * time.Minute)
+		s.start(2, serveTenants)
+		sleepUntil(230 * time.Minute)
+		s.wantInvoices("acme Jan 1 00:55 1", "acme Jan 1 02:55 2")
+	})
+}
+
+// A service that has just added the column may not have marked those orders.
+func TestTenants_OrdersBeforeTheLastInvoiceAreLeftAlone(t *testing.T) {
+	withShop(t, func(t *testing.T, s *shop) {
+		s.setTenant("acme", "@hourly", true)
+		s.addOrders("acme", -day, time.Hour)
+		s.exec("INSERT INTO invoices VALUES ('acme', '2000-01-01 00:00Z', 24)")
 		s.start(1, serveTenants)
 		sleepUntil(90 * time.Minute)
-		s.addOrders("acme", -day, 2*time.Hour)
-		sleepUntil(150 * time.Minute)
-		s.wantInvoices("acme Jan 1 01:55 1")
+		s.wantInvoices("acme Jan 1 00:00 24", "acme Jan 1 00:55 1")
 	})
 }
 
