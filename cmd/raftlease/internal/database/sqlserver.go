@@ -58,5 +58,6 @@ func IgnoresDatabaseName(text string) bool {
 }
 
 // IgnoredNameWarning explains the effect of a connection string for which IgnoresDatabaseName is true.
-const IgnoredNameWarning = "SQL Server's driver ignores the database in this connection string, so the table is in the login's default database. " +
+const IgnoredNameWarning = "SQL Server's driver finds no database in this connection string (a URL's path is an instance), " +
+	"so the table is in the login's default database. " +
 	"Name that one with database=, and in a URL separate parameters with &; any other database would be a second store"
