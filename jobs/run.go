@@ -41,14 +41,16 @@ type Run struct {
 	Attempt     int         // 1, plus the preceding attempts that did not succeed
 	Shard       int         // from 0, in a job registered with Shards
 
-	// PeriodStart is, in a cron job, the scheduled time before this one, in the job's zone. The run covers the period
-	// from there up to ScheduledAt. Each period starts where the previous one ends, even if the schedule or the zone has
-	// changed. With [Options.EveryTime] every period gets a run; without it, a skipped time's period gets none.
+	// PeriodStart is, in a cron job, the scheduled time before this one, in the job's zone. The
+	// run covers the period from there up to ScheduledAt. Each period starts where the previous
+	// one ends, even if the schedule or the zone has changed. With [Options.EveryTime] every
+	// period gets a run; without it, a skipped time's period gets none.
 	//
-	// Every attempt, restart and rerun of an unfinished time has the same period. A job's first period starts at the last
-	// time of its schedule before the registration, or where its backfill ends. The rerun of a time that has succeeded, was
-	// dismissed or precedes the job gets the previous time of the schedule. A trigger's period
-	// is empty: PeriodStart equals ScheduledAt.
+	// Every attempt, restart and rerun of an unfinished time has the same period. A job's first
+	// period starts at the last time of its schedule before the registration, or where its
+	// backfill ends. The rerun of a time that has succeeded, was dismissed or precedes the job
+	// gets the previous time of the schedule. A trigger's period is empty: PeriodStart equals
+	// ScheduledAt.
 	PeriodStart time.Time
 
 	saveCheckpoint func(context.Context, []byte) error
