@@ -62,7 +62,7 @@ func ExamplePause() {
 
 	call, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	// With a limit, the job continues even if nobody remembers to resume it.
+	// With a limit, the job continues even if the operator forgets to resume it.
 	if err := jobs.Pause(call, store, "billing/poller", time.Hour); err != nil {
 		log.Fatal(err)
 	}
