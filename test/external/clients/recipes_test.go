@@ -159,6 +159,15 @@ func checkFaultsInScheduledRun(s *service) {
 		s.Error("SIGTERM has lost the slot that was being recorded")
 	}
 
+	if s.recipe.stopsAtLoss { // also if the process is already on its way out
+		p, slot = startSlowRun()
+		p.Signal(syscall.SIGTERM)
+		p.proxy.awaitRenewals(2)
+		p.proxy.down.Store(true)
+		p.awaitLog(fmt.Sprint("aborted ", slot))
+		p.WantExit(0)
+	}
+
 	p, slot = startSlowRun()
 	p.proxy.down.Store(true)
 	p.awaitLog("is lost")
