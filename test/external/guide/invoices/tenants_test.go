@@ -201,6 +201,26 @@ func TestTenants_OrdersBeforeTheLastInvoiceAreLeftAlone(t *testing.T) {
 	})
 }
 
+// The first invoice covers the tenant's whole history. Later invoices exist when it is voided, one of them for late orders inside its span.
+func TestTenants_ABackfillReplacesAVoidedInvoice(t *testing.T) {
+	withShop(t, func(t *testing.T, s *shop) {
+		s.setTenant("acme", "@hourly", true)
+		s.addOrders("acme", -3*time.Hour, 2*time.Hour)
+		s.start(2, serveTenants)
+		sleepUntil(140 * time.Minute)
+		s.addOrders("acme", -2*time.Hour, -time.Hour)
+		s.backfill(-time.Hour)
+		sleepUntil(160 * time.Minute)
+		s.wantInvoices("acme Dec 31 22:55 1", "acme Jan 1 00:55 4", "acme Jan 1 01:55 1")
+
+		s.exec(`WITH voided AS (DELETE FROM invoices WHERE period_end = $1)
+			UPDATE orders SET billed_for = NULL WHERE billed_for = $1`, epoch.Add(time.Hour-margin))
+		s.backfill(-150 * time.Minute) // the time of the oldest order
+		sleepUntil(175 * time.Minute)
+		s.wantBilledOnce(6)
+	})
+}
+
 func TestTenants_JobsFollowTheTable(t *testing.T) {
 	withShop(t, func(t *testing.T, s *shop) {
 		s.setTenant("acme", "40 * * * *", true)
