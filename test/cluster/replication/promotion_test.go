@@ -55,7 +55,7 @@ func TestPromotion_PrefersTheNearStandby(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: thousands of entries")
 	}
-	for phase := range 3 {
+	for phase := range 10 { // only some probes meet that case
 		inCluster(t, withRegistry(layout{standbys: 2, distance: 25 * ms, slowWrite: ms, fastWrite: ms}), func(t *testing.T, idle *testCluster) {
 			time.Sleep(time.Duration(phase) * 1006 * ms)
 			c := idle.startLoad(load{entriesPerSecond: 100})
