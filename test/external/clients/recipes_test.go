@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -69,9 +70,27 @@ func nodeRecipes(t *testing.T, dir string) map[string]recipe {
 	start := codeBlock(t, readme, exampleAddresses, exampleAddresses, "addresses, { timeoutMs: 500 }", `await leases.run("orders", `, "const job = (")
 	loop := codeBlock(t, readme, "orders job:", "job, { ", "job, { ttlMs: 3_000, ", "5_000", "100")
 	schedule := codeBlock(t, readme, "cron.schedule", "0 * * * *", "* * * * * *", "{ signal: ", "{ ttlMs: 3_000, signal: ")
+	wantMarginAbovePoll(t, schedule)
 	return map[string]recipe{
 		"loop":      {dir: dir, command: command, code: start + loop},
 		"node-cron": {dir: dir, command: command, code: start + schedule, scheduled: true, stopsAtLoss: true},
+	}
+}
+
+// wantMarginAbovePoll checks that the recipe for node-cron sees a loss before another process can start. The gap is too
+// short to measure on a busy machine.
+func wantMarginAbovePoll(t *testing.T, code string) {
+	t.Helper()
+	number := func(pattern string) int {
+		match := regexp.MustCompile(pattern).FindStringSubmatch(code)
+		if match == nil {
+			t.Fatalf("the recipe for node-cron does not match %s", pattern)
+		}
+		n, _ := strconv.Atoi(match[1])
+		return n
+	}
+	if margin, poll := number(`marginMs: (\d+)`), number(`(?s)setInterval\(.*?\}, (\d+)\);`); margin <= poll {
+		t.Errorf("the recipe for node-cron has a margin of %d ms, want more than its poll's %d ms", margin, poll)
 	}
 }
 
