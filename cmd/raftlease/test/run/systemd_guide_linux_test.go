@@ -21,10 +21,10 @@ import (
 )
 
 // guideProgram stands in for the guide's programs. It prints two lines, and waits between them while the file "hold"
-// exists. It records each start with its scheduled time, and the PIDs of its command and of itself.
+// exists. It records each start with its scheduled time, the PIDs of its command and of itself, and its grant.
 const guideProgram = `#!/bin/sh
 echo first order
-echo "slot=$RAFTLEASE_SCHEDULED_AT $COMMAND_PID $$" >>"$DIR/started"
+echo "slot=$RAFTLEASE_SCHEDULED_AT $COMMAND_PID $$ $RAFTLEASE_OWNER $RAFTLEASE_TOKEN" >>"$DIR/started"
 while [ -e "$DIR/hold" ]; do sleep 0.05; done
 if rm "$DIR/fail" 2>/dev/null; then exit 1; fi
 echo last order
@@ -43,6 +43,7 @@ type guideMachines struct {
 type guideRun struct {
 	slot             string
 	command, program int
+	grant            lease.Grant
 }
 
 func newGuideMachines(t *testing.T, leaseName string) *guideMachines {
@@ -117,27 +118,31 @@ func (m *guideMachines) start(n int, line string) {
 func (m *guideMachines) awaitRun(n int) (run guideRun) {
 	m.Helper()
 	clitest.WaitUntil(m, fmt.Sprint("start ", n, " of the program"), func() bool { return len(m.lines("started")) >= n })
-	_, err := fmt.Sscan(m.lines("started")[n-1], &run.slot, &run.command, &run.program)
+	_, err := fmt.Sscan(m.lines("started")[n-1], &run.slot, &run.command, &run.program, &run.grant.Owner, &run.grant.Token)
 	m.must(err)
+	run.grant.Name = m.lease
 	return run
 }
 
 // finishRuns lets the programs go on, now and in the future.
 func (m *guideMachines) finishRuns() { m.must(os.Remove(filepath.Join(m.dir, "hold"))) }
 
-// endGrant frees the lease without telling its holder, as an expiry does.
-func (m *guideMachines) endGrant() {
-	store := clitest.OpenStore(m, []string{"--addr", m.addr})
-	record, err := store.Get(m.Context(), m.lease)
-	m.must(err)
-	m.must(store.Release(m.Context(), lease.Grant{Name: m.lease, Owner: record.Owner, Token: record.Token}))
+// endGrant ends the grant of run without telling its holder, as an expiry does.
+func (m *guideMachines) endGrant(run guideRun) {
+	m.must(clitest.OpenStore(m, []string{"--addr", m.addr}).Release(m.Context(), run.grant))
 }
 
-// crash kills the command of run, and saves the wait for its TTL.
+// crash ends run without a release, as the crash of its machine does, and saves the wait for its TTL. It kills the
+// keeper process, because that would outlive a killed command and release the lease.
 func (m *guideMachines) crash(run guideRun) {
+	m.must(signalPID(childOf(m, run.command), syscall.SIGKILL))
+	waitForDeath(m, "the program of the crashed command", run.program)
+	m.endGrant(run)
+}
+
+func (m *guideMachines) kill(run guideRun) {
 	m.must(syscall.Kill(run.command, syscall.SIGKILL))
 	waitForDeath(m, "the program of the killed command", run.program)
-	m.endGrant()
 }
 
 func (m *guideMachines) stop(run guideRun) {
@@ -146,7 +151,7 @@ func (m *guideMachines) stop(run guideRun) {
 }
 
 func (m *guideMachines) loseLease(run guideRun) {
-	m.endGrant()
+	m.endGrant(run)
 	waitForDeath(m, "the program that has lost its lease", run.program)
 }
 
@@ -205,6 +210,7 @@ func TestSystemdGuide_CrontabWritesOneReport(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*guideMachines, guideRun){
 		"crash":      (*guideMachines).crash,
+		"kill":       (*guideMachines).kill,
 		"lost lease": (*guideMachines).loseLease,
 		"failure":    (*guideMachines).failOnce,
 		"stop":       (*guideMachines).stop,
