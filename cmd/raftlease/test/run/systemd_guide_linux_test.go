@@ -217,7 +217,7 @@ func TestSystemdGuide_CrontabWritesOneReport(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newGuideMachines(t, "billing/report")
-			m.write("report", m.printed("(?s)```bash\n(.*?)```"))
+			m.write("report", m.printed(reportScript))
 			m.write("orders.gz", "yesterday\n")
 			// With a fixed day, the test can run at midnight.
 			line := strings.Replace(m.printed("```cron\n(?:\\S+ ){5}(.*)\n```"), "--once 24h", "--once 2020-12-24", 1)
@@ -240,14 +240,40 @@ func TestSystemdGuide_CrontabWritesOneReport(t *testing.T) {
 			if started, finished := len(m.lines("started")), len(m.lines("finished")); started != 2 || finished != 1 {
 				t.Errorf("%d reports have started and %d have finished, want 2 and 1", started, finished)
 			}
-			file, err := os.Open(filepath.Join(m.dir, "orders.gz"))
-			m.must(err)
-			defer file.Close()
-			unzipped, err := gzip.NewReader(file)
-			m.must(err)
-			if report, err := io.ReadAll(unzipped); err != nil || string(report) != "first order\nlast order\n" {
-				t.Errorf("the report is %q; error: %v", report, err)
-			}
+			m.wantCompleteReport()
 		})
+	}
+}
+
+// A machine that was paused past its lease can go on for a moment, after another has finished the report.
+func TestSystemdGuide_ResumedScriptDoesNotDamageTheReport(t *testing.T) {
+	m := newGuideMachines(t, "billing/report")
+	m.write("report", m.printed(reportScript))
+	m.start(1, "HOSTNAME=paused report")
+	clitest.WaitUntil(t, "the first script writes its file", func() bool {
+		files, _ := filepath.Glob(filepath.Join(m.dir, "orders.gz*"))
+		return len(files) > 0 && len(m.lines("started")) > 0
+	})
+	m.start(1, fmt.Sprintf("HOSTNAME=next DIR=%s report", t.TempDir())) // that directory has no file "hold"
+	m.shells[1].WantExit(0)
+
+	m.write("fail", "") // the first script writes half of its report, and is then stopped
+	m.finishRuns()
+	m.shells[0].WantExit(1)
+	m.wantCompleteReport()
+}
+
+// reportScript matches the guide's script /usr/local/bin/report.
+const reportScript = "(?s)```bash\n(.*?)```"
+
+func (m *guideMachines) wantCompleteReport() {
+	m.Helper()
+	file, err := os.Open(filepath.Join(m.dir, "orders.gz"))
+	m.must(err)
+	defer file.Close()
+	unzipped, err := gzip.NewReader(file)
+	m.must(err)
+	if report, err := io.ReadAll(unzipped); err != nil || string(report) != "first order\nlast order\n" {
+		m.Errorf("the report is %q; error: %v", report, err)
 	}
 }
