@@ -38,16 +38,17 @@ func TestRun_SignalsReachOnlyTheProgram(t *testing.T) {
 	r.WantExit(cli.ExitOK)
 }
 
-// The --on-lost command also runs after both the front and the keeper were frozen, as in a paused container.
+// The --on-lost command also runs after both the front and the keeper were frozen, as in a paused container. The front
+// kills the program's descendants when it resumes.
 func TestRun_OnLostAfterAFreeze(t *testing.T) {
 	t.Parallel()
 	addr := clitest.OpenSingleNode(t)
 	onLost := clitest.WriteTempFile(t, "on-lost", `echo "$RAFTLEASE_NAME $RAFTLEASE_TOKEN"`, 0o600)
 	clitest.WithGrowingLimit(t, time.Second, func(ttl time.Duration) error {
-		const script = `echo $RAFTLEASE_TOKEN $PPID; kill -STOP ` + frontPIDExpression + ` $PPID; exec sleep 1000`
+		const script = `sleep 1000 & echo $RAFTLEASE_TOKEN $PPID $!; kill -STOP ` + frontPIDExpression + ` $PPID; exec sleep 1000`
 		r := startRun(t, "jöb", "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", script)
-		var token, keeper int
-		_, err := fmt.Sscan(r.ReadLine(), &token, &keeper)
+		var token, keeper, child int
+		_, err := fmt.Sscan(r.ReadLine(), &token, &keeper, &child)
 		if err == nil {
 			waitForDeath(t, "the frozen keeper", keeper)
 		}
@@ -59,6 +60,7 @@ func TestRun_OnLostAfterAFreeze(t *testing.T) {
 		if want := fmt.Sprintln("jöb", token); got.Out != want {
 			t.Errorf("--on-lost wrote %q, want %q", got.Out, want)
 		}
+		wantPIDsDead(t, fmt.Sprint(child))
 		return nil
 	})
 }
