@@ -102,7 +102,8 @@ func (m *guideMachines) must(err error) {
 func (m *guideMachines) start(n int, line string) {
 	for range n {
 		cmd := exec.Command("sh", "-c", line)
-		cmd.Env = append(os.Environ(), "DIR="+m.dir, "RAFTLEASE_ADDR="+m.addr, "PATH="+m.dir+":"+os.Getenv("PATH"))
+		cmd.Env = append(os.Environ(), "DIR="+m.dir, "RAFTLEASE_ADDR="+m.addr, "PATH="+m.dir+":"+os.Getenv("PATH"),
+			fmt.Sprint("HOSTNAME=machine", len(m.shells)))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		shell := process.Start(m, cmd)
 		m.Cleanup(func() {
@@ -249,12 +250,12 @@ func TestSystemdGuide_CrontabWritesOneReport(t *testing.T) {
 func TestSystemdGuide_ResumedScriptDoesNotDamageTheReport(t *testing.T) {
 	m := newGuideMachines(t, "billing/report")
 	m.write("report", m.printed(reportScript))
-	m.start(1, "HOSTNAME=paused report")
+	m.start(1, "report")
 	clitest.WaitUntil(t, "the first script writes its file", func() bool {
 		files, _ := filepath.Glob(filepath.Join(m.dir, "orders.gz*"))
 		return len(files) > 0 && len(m.lines("started")) > 0
 	})
-	m.start(1, fmt.Sprintf("HOSTNAME=next DIR=%s report", t.TempDir())) // that directory has no file "hold"
+	m.start(1, fmt.Sprintf("DIR=%s report", t.TempDir())) // that directory has no file "hold"
 	m.shells[1].WantExit(0)
 
 	m.write("fail", "") // the first script writes half of its report, and is then stopped
