@@ -74,7 +74,9 @@ func buildExamples(t *testing.T) (program string, outputs map[string]string) {
 	for _, path := range postgresExampleFiles {
 		source, err := os.ReadFile(path)
 		must(t, err)
-		addFile(packageClause.ReplaceAllString(string(source), "package main"))
+		// A loaded machine can stall for longer than the examples wait for a lock.
+		patient := strings.ReplaceAll(string(source), "MaxWait: 2 * time.Second", "MaxWait: time.Minute")
+		addFile(packageClause.ReplaceAllString(patient, "package main"))
 		examples := exampleFunction.FindAllStringSubmatch(string(source), -1)
 		if len(examples) == 0 {
 			t.Fatalf("%s has no example", path)

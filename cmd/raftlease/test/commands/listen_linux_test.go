@@ -11,7 +11,8 @@ import (
 	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
-// Under cron, any output of "run --once" becomes a mail. Each waiter's user may open one connection, so it cannot listen.
+// Under cron, any output of "run --once" becomes a mail. The waiters cannot listen, because their users may not call
+// pg_backend_pid, with which the listener detects a pooler.
 func TestCommand_OnceIsSilentAboutAFailingListen(t *testing.T) {
 	t.Parallel() // a failure is logged only when it has lasted a minute
 	s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
@@ -24,8 +25,8 @@ func TestCommand_OnceIsSilentAboutAFailingListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if _, err := db.Exec(`CREATE USER plain CONNECTION LIMIT 1; CREATE USER once CONNECTION LIMIT 1;
-		GRANT ALL ON raftlease TO plain, once`); err != nil {
+	if _, err := db.Exec(`CREATE USER plain; CREATE USER once; GRANT ALL ON raftlease TO plain, once;
+		REVOKE EXECUTE ON FUNCTION pg_backend_pid() FROM PUBLIC`); err != nil {
 		t.Fatal(err)
 	}
 
