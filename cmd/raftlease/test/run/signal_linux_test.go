@@ -45,12 +45,13 @@ func TestRun_OnLostAfterAFreeze(t *testing.T) {
 	addr := clitest.OpenSingleNode(t)
 	onLost := clitest.WriteTempFile(t, "on-lost", `echo "$RAFTLEASE_NAME $RAFTLEASE_TOKEN"`, 0o600)
 	clitest.WithGrowingLimit(t, time.Second, func(ttl time.Duration) error {
-		const script = `sleep 1000 & echo $RAFTLEASE_TOKEN $PPID $!; kill -STOP ` + frontPIDExpression + ` $PPID; exec sleep 1000`
+		const script = `sleep 1000 & echo $RAFTLEASE_TOKEN $PPID $$ $!; kill -STOP ` + frontPIDExpression + ` $PPID; exec sleep 1000`
 		r := startRun(t, "jöb", "--addr", addr, "--ttl", ttl.String(), "--on-lost", "sh "+onLost, "--", "sh", "-c", script)
-		var token, keeper, child int
-		_, err := fmt.Sscan(r.ReadLine(), &token, &keeper, &child)
+		var token, keeper, program, child int
+		_, err := fmt.Sscan(r.ReadLine(), &token, &keeper, &program, &child)
 		if err == nil {
 			waitForDeath(t, "the frozen keeper", keeper)
+			waitForDeath(t, "the program", program) // a slow one could otherwise freeze the front after SIGCONT
 		}
 		r.Signal(syscall.SIGCONT)
 		got := r.Wait()
