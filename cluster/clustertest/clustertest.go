@@ -1,11 +1,9 @@
 // Package clustertest tests implementations of [cluster.Registry]. Call [Run] from a test:
 //
-//	func TestContract(t *testing.T) {
-//		clustertest.Run(t, "/var/lib/orders", func(t testing.TB) []cluster.Registry {
-//			r := newRegistry(t) // your implementation, with no record yet
-//			return []cluster.Registry{r.Replica("a"), r.Replica("b")}
-//		})
-//	}
+//	clustertest.Run(t, "/var/lib/orders", func(t testing.TB) []cluster.Registry {
+//		r := newRegistry(t) // your implementation, with no record yet
+//		return []cluster.Registry{r.Replica("a"), r.Replica("b")}
+//	})
 //
 // The suite retries failed calls for 30 s, so a correct registry passes on a slow machine and despite
 // occasional errors. It sees only running replicas. Write your own tests to show that
