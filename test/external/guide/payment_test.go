@@ -20,13 +20,14 @@ type shopRecords struct {
 	gate *fence.Gate
 
 	mu      sync.Mutex
-	paid    map[int]bool         // like a database, it takes an ID as a number
+	tried   map[int]bool         // like a database, it takes an ID as a number
+	paid    map[int]bool         // likewise
 	keys    map[string]time.Time // when the provider forgets each idempotency key
 	charges int
 }
 
 func newShopRecords() *shopRecords {
-	return &shopRecords{gate: fence.NewGate(fence.NewMemory()), paid: map[int]bool{}, keys: map[string]time.Time{}}
+	return &shopRecords{gate: fence.NewGate(fence.NewMemory()), tried: map[int]bool{}, paid: map[int]bool{}, keys: map[string]time.Time{}}
 }
 
 func (r *shopRecords) wantOneCharge(t *testing.T) {
@@ -38,7 +39,7 @@ func (r *shopRecords) wantOneCharge(t *testing.T) {
 	}
 }
 
-// shop is one replica. Its steps ignore their context, as a request does that is already in flight.
+// shop is one replica. A step that has begun ignores its context, as a request does that is already in flight.
 type shop struct {
 	*shopRecords
 	faultAfter string // the name of a step
@@ -65,6 +66,14 @@ func (s *shop) isPaid(ctx context.Context, id string) (paid bool, err error) {
 	return paid, err
 }
 
+func (s *shop) markTried(ctx context.Context, id string) error {
+	number, err := strconv.Atoi(id)
+	if err != nil {
+		return err
+	}
+	return s.step(ctx, "markTried", func() { s.tried[number] = true })
+}
+
 func (s *shop) charge(ctx context.Context, _, key string) error {
 	return s.step(ctx, "charge", func() {
 		if time.Now().After(s.keys[key]) {
@@ -77,6 +86,9 @@ func (s *shop) charge(ctx context.Context, _, key string) error {
 func (s *shop) markPaid(ctx context.Context, id string, g lease.Grant) error {
 	number, err := strconv.Atoi(id)
 	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := s.gate.Check(ctx, g.Name, g.Token); err != nil {
@@ -104,7 +116,7 @@ func TestPayment_TwoSpellingsOfAnOrderChargeOnce(t *testing.T) {
 
 // A replica fails after each step of a payment, and the client sends its request to another replica.
 func TestPayment_ChargesOnceThroughAFault(t *testing.T) {
-	for _, step := range []string{"isPaid", "charge", "markPaid"} {
+	for _, step := range []string{"isPaid", "markTried", "charge", "markPaid"} {
 		t.Run("after "+step, func(t *testing.T) {
 			forEachHolderFault(t, func(t *testing.T, c *faultyCluster) {
 				records := newShopRecords()
@@ -131,4 +143,30 @@ func TestPayment_ChargesOnceAfterTheProviderForgetsTheKey(t *testing.T) {
 		}
 		s.wantOneCharge(t)
 	})
+}
+
+// The request's deadline passes during the charge, and the customer does not try again.
+func TestPayment_RecordsAChargeThatEndsLate(t *testing.T) {
+	for name, c := range map[string]struct {
+		response error
+		wantPaid bool
+	}{
+		"no response":   {context.DeadlineExceeded, false},
+		"late response": {nil, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				store := memstore.New()
+				defer store.Close()
+				s := &shop{shopRecords: newShopRecords(), faultAfter: "charge", fault: func(ctx context.Context) error {
+					<-ctx.Done()
+					return c.response
+				}}
+				post(store, "7", s.pay)
+				if s.charges != 1 || !s.tried[7] || s.paid[7] != c.wantPaid {
+					t.Errorf("%d charges, tried: %t, paid: %t; want 1, true and %t", s.charges, s.tried[7], s.paid[7], c.wantPaid)
+				}
+			})
+		})
+	}
 }
