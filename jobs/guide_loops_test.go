@@ -14,7 +14,10 @@ import (
 
 // This file has the loop and the shards of docs/guides/loops.md.
 
-func poller(r *jobs.Runner, pollOnce func(context.Context) error) {
+func poller(store jobs.Store, pollOnce func(context.Context) error) *jobs.Runner {
+	r := jobs.New(store, jobs.Config{
+		Margin: 2 * time.Second, // the time that pollOnce needs to stop
+	})
 	r.Loop("billing/poller", func(ctx context.Context, _ *jobs.Run) error {
 		for ctx.Err() == nil { // ctx ends if this replica stops or loses the lease
 			if err := pollOnce(ctx); err != nil {
@@ -23,36 +26,44 @@ func poller(r *jobs.Runner, pollOnce func(context.Context) error) {
 		}
 		return nil
 	})
+	return r
 }
 
-// The fault strikes the holder in the middle of a poll, which takes a second unless its context ends.
+// The fault strikes the holder in the middle of a poll, which takes a second. If its context ends, it needs another to clean up.
 func TestPoller_PollsOnOneReplicaThroughAFault(t *testing.T) {
 	for name, c := range map[string]struct {
-		fault func(*replica)
-		pause time.Duration // the longest time without a completed poll
+		disconnect, stop bool
+		pause            time.Duration // the longest time without a completed poll
 	}{
-		"stop":       {(*replica).stop, lease.DefaultTTL / 2}, // the other replica polls for the lease
-		"crash":      {(*replica).kill, lease.DefaultTTL + 3*time.Second},
-		"lost lease": {func(r *replica) { r.disconnected.Store(true) }, lease.DefaultTTL + 3*time.Second},
+		"stop":       {false, true, lease.DefaultTTL / 2},
+		"crash":      {true, true, lease.DefaultTTL + 3*time.Second},
+		"lost lease": {true, false, lease.DefaultTTL + 3*time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(t *testing.T, s *service) {
 				var polling, polls atomic.Int32
-				s.startReplicas(2, func(r *jobs.Runner, replica string) {
-					poller(r, func(ctx context.Context) error {
-						defer polling.Add(-1)
-						if polling.Add(1) > 1 {
-							t.Errorf("%s polls beside another replica", replica)
-						}
-						if err := workFor(time.Second)(ctx, nil); err != nil {
-							return err
-						}
-						polls.Add(1)
-						return nil
-					})
-				})
+				pollOnce := func(ctx context.Context) error {
+					defer polling.Add(-1)
+					if polling.Add(1) > 1 {
+						t.Error("two replicas poll")
+					}
+					if err := workFor(time.Second)(ctx, nil); err != nil {
+						time.Sleep(time.Second)
+						return err
+					}
+					polls.Add(1)
+					return nil
+				}
+				holder := &replica{Store: s.store, service: s}
+				stop := runInBackground(poller(holder, pollOnce))
+				defer stop()
+				sleepUntil(5 * time.Second)
+				defer runInBackground(poller(s.store, pollOnce))()
 				sleepUntil(10500 * time.Millisecond)
-				c.fault(s.holder("billing/poller"))
+				holder.disconnected.Store(c.disconnect)
+				if c.stop {
+					stop()
+				}
 				sleepUntil(time.Minute)
 				if got, want := polls.Load(), int32((time.Minute-c.pause)/time.Second); got < want {
 					t.Errorf("%d polls in a minute, want at least %d", got, want)
@@ -62,7 +73,14 @@ func TestPoller_PollsOnOneReplicaThroughAFault(t *testing.T) {
 	}
 }
 
-func partitions(r *jobs.Runner, consume func(ctx context.Context, partition int, offset []byte) ([]byte, error)) {
+type consumeFunc = func(ctx context.Context, partition int, offset []byte) ([]byte, error)
+
+// shardsFunc is Runner.Shards, or a release that registers the same function under another name or number.
+type shardsFunc func(name string, n int, f jobFunc)
+
+func (f shardsFunc) Shards(name string, n int, work jobFunc) { f(name, n, work) }
+
+func partitions(r shardsFunc, consume consumeFunc) {
 	r.Shards("billing/events", 64, func(ctx context.Context, run *jobs.Run) error {
 		for ctx.Err() == nil {
 			offset, err := consume(ctx, run.Shard, run.LastCheckpoint())
@@ -87,7 +105,8 @@ type partitionLog struct {
 
 // register makes a replica consume a batch a second. It finishes a batch that it has begun, as a sender of mail does.
 func (l *partitionLog) register(r *jobs.Runner, _ string) {
-	partitions(r, func(_ context.Context, partition int, offset []byte) ([]byte, error) {
+	shards := func(name string, n int, f jobFunc) { r.Shards(name, n, f) }
+	partitions(shards, func(_ context.Context, partition int, offset []byte) ([]byte, error) {
 		n, _ := strconv.ParseInt(string(offset), 10, 64)
 		want := l.next[partition].Swap(n + 1)
 		if n > want {
@@ -139,6 +158,82 @@ func TestPartitions_RepeatAtMostOneBatchAfterACrash(t *testing.T) {
 		time.Sleep(2 * lease.DefaultTTL)
 		log.wantProgress(1)
 	})
+}
+
+// eventLog is a log in which an event arrives every 20 ms for two minutes. Its offsets are the IDs of the events.
+type eventLog struct {
+	began    time.Time
+	consumed [6000]atomic.Bool
+}
+
+// release returns a version of the service with n shards, each of which polls every 5 s. Two shards lag by 30 s, as when
+// a backlog is the reason for more shards.
+func (l *eventLog) release(name string, n int) func(*jobs.Runner, string) {
+	consume := func(ctx context.Context, shard int, offset []byte) ([]byte, error) {
+		if err := workFor(5*time.Second)(ctx, nil); err != nil {
+			return nil, err
+		}
+		age := time.Since(l.began)
+		if shard == 5 || shard == 70 {
+			age -= 30 * time.Second
+		}
+		last, _ := strconv.Atoi(string(offset))
+		for id := last + 1; id <= min(len(l.consumed), int(age/(20*time.Millisecond))); id++ {
+			if key := id * 7919 % 1009; key%n == shard {
+				l.consumed[id-1].Store(true)
+				last = id
+			}
+		}
+		return strconv.AppendInt(nil, int64(last), 10), nil
+	}
+	return func(r *jobs.Runner, _ string) {
+		partitions(func(_ string, _ int, f jobFunc) { r.Shards(name, n, f) }, consume)
+	}
+}
+
+// The test takes the guide's steps. The cases that lose events are those against which it warns.
+func TestPartitions_ChangeTheirNumberWithoutLosingEvents(t *testing.T) {
+	const oldName, newName = "billing/events", "billing/events-2"
+	for name, c := range map[string]struct {
+		from, to int
+		name     string
+		wantLoss bool
+	}{
+		"doubled":                 {64, 128, oldName, false},
+		"no multiple":             {64, 96, oldName, true},
+		"no multiple and renamed": {64, 96, newName, false},
+		"halved":                  {128, 64, oldName, true},
+		"halved and renamed":      {128, 64, newName, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, func(t *testing.T, s *service) {
+				log := &eventLog{began: time.Now()}
+				s.startReplicas(2, log.release(oldName, c.from))
+				sleepUntil(time.Minute)
+				s.must(jobs.Pause(t.Context(), s.store, oldName, 0))
+				for i := range 2 {
+					time.Sleep(10 * time.Second)
+					s.startReplicas(1, log.release(c.name, c.to))
+					s.replicas[i].stop()
+				}
+				if c.name == oldName {
+					s.must(jobs.Resume(t.Context(), s.store, oldName))
+				} else {
+					s.must(jobs.Forget(t.Context(), s.store, oldName))
+				}
+				sleepUntil(3 * time.Minute)
+				lost := 0
+				for i := range log.consumed {
+					if !log.consumed[i].Load() {
+						lost++
+					}
+				}
+				if (lost > 0) != c.wantLoss {
+					t.Errorf("%d events are lost; want a loss: %t", lost, c.wantLoss)
+				}
+			})
+		})
+	}
 }
 
 // blockedWrites is a store whose Put waits for its context, as on a node without a majority.
