@@ -204,8 +204,10 @@ func exists(path ...string) bool {
 // run. The tests in cmd/raftlease/test/manual run the manual's shell commands.
 func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	var sources []string
-	for _, source := range readRepoFiles(t, "_test.go") {
-		sources = append(sources, leadingIndent.ReplaceAllString(source, ""))
+	for path, source := range readRepoFiles(t, ".go") {
+		if strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, repoRoot+"/examples/") {
+			sources = append(sources, leadingIndent.ReplaceAllString(source, ""))
+		}
 	}
 	found := 0
 	for path, text := range readRepoFiles(t, ".md") {

@@ -1,9 +1,10 @@
-package invoices
+package main
 
 import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,33 +15,10 @@ import (
 	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
-// bill writes one invoice for the tenant's unbilled orders with start <= created < end.
-func bill(ctx context.Context, db *sql.DB, tenant string, start, end time.Time) error {
-	_, err := db.ExecContext(ctx, `
-		WITH marked AS (
-			UPDATE orders SET billed_for = $3
-			WHERE tenant = $1 AND created >= $2 AND created < $3
-				AND billed_for IS NULL
-			RETURNING amount
-		)
-		INSERT INTO invoices (tenant, period_end, total)
-		SELECT $1, $3, sum(amount) FROM marked HAVING count(*) > 0`,
-		tenant, start, end)
-	return err
-}
-
-const margin = 5 * time.Minute // for orders that commit late
-
-var options = jobs.Options{
-	EveryTime: true, CatchUp: 72 * time.Hour,
-	Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute,
-	Timeout: time.Hour, Restartable: true,
-	Jitter: 10 * time.Minute, // spreads the jobs that have the same schedule
-}
-
+// registerInvoices is the job for a single customer in docs/guides/billing.md.
 func registerInvoices(r *jobs.Runner, db *sql.DB) {
 	invoice := func(ctx context.Context, run *jobs.Run) error {
-		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
+		start, end := run.PeriodStart.Add(-settle), run.ScheduledAt.Add(-settle)
 		return bill(ctx, db, "acme", start, end)
 	}
 	r.Cron("billing/invoices/acme", "0 3 * * *", invoice, options)
@@ -141,7 +119,7 @@ func TestInvoices_BillEachOrderOnceThroughAChangeOfSchedule(t *testing.T) {
 		sleepUntil(46 * time.Hour)
 		s.start(1, func(ctx context.Context, r *jobs.Runner, _ jobs.Store, db *sql.DB) error {
 			r.Cron(acmeJob, "0 23 * * *", func(ctx context.Context, run *jobs.Run) error {
-				return bill(ctx, db, "acme", run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin))
+				return bill(ctx, db, "acme", run.PeriodStart.Add(-settle), run.ScheduledAt.Add(-settle))
 			}, options)
 			return r.Run(ctx)
 		})
@@ -185,15 +163,15 @@ func TestBill_BillsEachOrderOnceIfTwoRunsOverlap(t *testing.T) {
 	s.wantInvoices("acme Jan 2 00:00 24", "bolt Jan 2 00:00 24")
 }
 
-// The old release marks no orders. The test follows the guide's steps, with a night that passes during the pause.
+// The old release marks no orders. The test follows the steps of README.md, with a night that passes during the pause.
 func TestInvoices_BillEachOrderOnceAfterTheColumnIsAdded(t *testing.T) {
 	withShop(t, func(t *testing.T, s *shop) {
-		s.exec("ALTER TABLE orders DROP COLUMN billed_for")
+		s.exec("ALTER TABLE orders DROP COLUMN billed_for; DROP INDEX invoices_by_period")
 		s.addOrders("acme", 0, 51*time.Hour)
 		s.start(1, func(ctx context.Context, r *jobs.Runner, _ jobs.Store, db *sql.DB) error {
 			r.Cron(acmeJob, nightly, func(ctx context.Context, run *jobs.Run) error {
 				_, err := db.ExecContext(ctx, "INSERT INTO invoices SELECT 'acme', $2, sum(amount) FROM orders WHERE created >= $1 AND created < $2",
-					run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin))
+					run.PeriodStart.Add(-settle), run.ScheduledAt.Add(-settle))
 				return err
 			}, options)
 			return r.Run(ctx)
@@ -201,7 +179,9 @@ func TestInvoices_BillEachOrderOnceAfterTheColumnIsAdded(t *testing.T) {
 		sleepUntil(2 * day)
 
 		check(t, jobs.Pause(t.Context(), s.store, acmeJob, 0))
-		s.exec(printedSQL(t, "ALTER TABLE orders"))
+		for statement := range strings.SplitSeq(printedSQL(t, "README.md")[0], ";") {
+			s.exec(statement)
+		}
 		s.start(1, serveInvoices)
 		sleepUntil(53 * time.Hour)
 		s.replicas[0].cancel()

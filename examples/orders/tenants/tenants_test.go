@@ -1,128 +1,15 @@
-package invoices
+package main
 
 import (
 	"context"
 	"database/sql"
 	"errors"
-	"log/slog"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
-
-const prefix = "billing/invoices/"
-
-// readSchedules returns the cron expression of each job that should exist, by name.
-func readSchedules(ctx context.Context, db *sql.DB) (map[string]string, error) {
-	rows, err := db.QueryContext(ctx, `
-		SELECT name, schedule FROM tenants
-		WHERE active
-			OR name IN (SELECT tenant FROM orders WHERE billed_for IS NULL)`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	schedules := map[string]string{}
-	for rows.Next() {
-		var tenant, expression string
-		if err := rows.Scan(&tenant, &expression); err != nil {
-			return nil, err
-		}
-		schedules[prefix+tenant] = expression
-	}
-	return schedules, rows.Err()
-}
-
-// newUpdate returns the function that makes r follow the table of tenants.
-func newUpdate(r *jobs.Runner, store jobs.Store, db *sql.DB) func(context.Context) error {
-	invoice := func(ctx context.Context, run *jobs.Run) error {
-		tenant := strings.TrimPrefix(run.Name, prefix)
-		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
-		const query = "SELECT max(period_end) FROM invoices WHERE tenant = $1"
-		var last sql.NullTime // the zero time if the tenant has no invoice yet
-		if err := db.QueryRowContext(ctx, query, tenant).Scan(&last); err != nil {
-			return err
-		}
-		if last.Time.Before(start) {
-			start = last.Time
-		}
-		return bill(ctx, db, tenant, start, end)
-	}
-	var known map[string]string // the expression of each job that may exist, by name
-	update := func(ctx context.Context) error {
-		// Without a deadline, the calls to a node that has no majority would block.
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		defer cancel()
-
-		// The first call finds the tenants that have gone while no replica ran.
-		if known == nil {
-			stored, err := jobs.List(ctx, store, prefix)
-			if err != nil {
-				return err
-			}
-			known = map[string]string{}
-			for _, job := range stored {
-				known[job.Name] = ""
-			}
-		}
-
-		// Add the new tenants, and change the schedules that differ.
-		wanted, err := readSchedules(ctx, db)
-		if err != nil {
-			return err
-		}
-		var errs []error
-		for name, expression := range wanted {
-			if expression != "" && known[name] == expression { // SetCron rejects ""
-				continue
-			}
-			if err := r.SetCron(name, expression, invoice, options); err != nil {
-				errs = append(errs, err) // a bad expression must not stop the others
-				continue
-			}
-			known[name] = expression
-		}
-
-		// Remove the jobs of the tenants that are gone.
-		for name := range known {
-			if _, ok := wanted[name]; ok {
-				continue
-			}
-			known[name] = ""
-			if err := r.Remove(ctx, name); err != nil {
-				return errors.Join(append(errs, err)...) // the next call tries again
-			}
-			delete(known, name)
-		}
-		return errors.Join(errs...)
-	}
-	return update
-}
-
-func serveTenants(ctx context.Context, r *jobs.Runner, store jobs.Store, db *sql.DB) error {
-	update := newUpdate(r, store, db)
-	ctx, stop := context.WithCancel(ctx)
-	var updates sync.WaitGroup
-	updates.Go(func() {
-		for ctx.Err() == nil {
-			if err := update(ctx); err != nil && ctx.Err() == nil {
-				slog.Error("update the tenants' jobs", "error", err)
-			}
-			select {
-			case <-time.After(time.Minute):
-			case <-ctx.Done():
-			}
-		}
-	})
-	err := r.Run(ctx)
-	stop()
-	updates.Wait()
-	return err
-}
 
 func (s *shop) setTenant(name, schedule string, active bool) {
 	s.t.Helper()
@@ -214,7 +101,7 @@ func TestTenants_ABackfillReplacesAVoidedInvoice(t *testing.T) {
 		s.wantInvoices("acme Dec 31 22:55 1", "acme Jan 1 00:55 4", "acme Jan 1 01:55 1")
 
 		s.exec(`WITH voided AS (DELETE FROM invoices WHERE period_end = $1)
-			UPDATE orders SET billed_for = NULL WHERE billed_for = $1`, epoch.Add(time.Hour-margin))
+			UPDATE orders SET billed_for = NULL WHERE billed_for = $1`, epoch.Add(time.Hour-settle))
 		s.backfill(-150 * time.Minute) // the time of the oldest order
 		sleepUntil(175 * time.Minute)
 		s.wantBilledOnce(6)
@@ -254,7 +141,7 @@ func TestTenants_AnInvalidScheduleLosesNoOrder(t *testing.T) {
 		withShop(t, func(t *testing.T, s *shop) {
 			var update func(context.Context) error
 			s.start(1, func(ctx context.Context, r *jobs.Runner, store jobs.Store, db *sql.DB) error {
-				update = newUpdate(r, store, db)
+				update = (&tenantJobs{runner: r, store: store, db: db}).update
 				return r.Run(ctx)
 			})
 			s.addOrders("acme", 0, 3*time.Hour)
@@ -314,7 +201,8 @@ func (blockingStore) List(ctx context.Context, _ string) ([]lease.Record, error)
 func TestTenants_UpdateReturnsInAnOutage(t *testing.T) {
 	withShop(t, func(t *testing.T, s *shop) {
 		store := blockingStore{s.store}
-		if err := newUpdate(jobs.New(store, jobs.Config{}), store, s.db)(t.Context()); !errors.Is(err, lease.ErrUnavailable) {
+		tenants := &tenantJobs{runner: jobs.New(store, jobs.Config{}), store: store, db: s.db}
+		if err := tenants.update(t.Context()); !errors.Is(err, lease.ErrUnavailable) {
 			t.Errorf("got error %v, want ErrUnavailable", err)
 		}
 	})

@@ -1,6 +1,7 @@
-// Package invoices has the code of docs/guides/billing.md, and runs it on PostgreSQL. Most tests use virtual time, which
+package main
+
+// These tests run the program and the code of docs/guides/billing.md on PostgreSQL. Most use virtual time, which
 // stands still while a query is in flight.
-package invoices
 
 import (
 	"context"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -63,26 +65,31 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// printedSQL returns the guide's block of SQL that starts with the given words.
-func printedSQL(t *testing.T, start string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/guides/billing.md")
+	text, err := os.ReadFile(path)
 	check(t, err)
-	_, rest, found := strings.Cut(string(page), "```sql\n"+start)
-	if !found {
-		t.Fatalf("the guide has no SQL that starts with %q", start)
-	}
-	block, _, _ := strings.Cut(rest, "```")
-	return start + block
+	return string(text)
 }
 
-// openTestDatabase returns a database with the guide's tables, which are empty.
+// printedSQL returns the blocks of SQL of a page.
+func printedSQL(t *testing.T, path string) (blocks []string) {
+	t.Helper()
+	for _, m := range regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(readFile(t, path), -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no SQL", path)
+	}
+	return blocks
+}
+
+// openTestDatabase returns a database with the program's tables, which are empty.
 func openTestDatabase(t *testing.T) *sql.DB {
 	db, err := sql.Open(postgres.Driver, postgres.DSN)
 	check(t, err)
 	t.Cleanup(func() { check(t, db.Close()) })
-	_, err = db.Exec("DROP TABLE IF EXISTS orders, invoices, tenants;" +
-		printedSQL(t, "CREATE TABLE orders") + printedSQL(t, "CREATE TABLE tenants"))
+	_, err = db.Exec("DROP TABLE IF EXISTS orders, invoices, tenants;" + readFile(t, "schema.sql"))
 	check(t, err)
 	return db
 }
