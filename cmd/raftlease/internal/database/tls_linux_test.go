@@ -70,10 +70,10 @@ func TestTLS_WhichServersGetThePassword(t *testing.T) {
 			if got != c.gotPassword {
 				t.Errorf("%s, %s: the server got the password: %t, want %t (%v)", c.name, scheme, got, c.gotPassword, err)
 			}
-			if c.server == otherHost && !c.gotPassword && !strings.Contains(Advice(err), "for another host") {
-				t.Errorf("%s, %s: the advice for %q is %q", c.name, scheme, err, Advice(err))
+			if c.server == otherHost && !c.gotPassword && !strings.Contains(Advice(err, ""), "for another host") {
+				t.Errorf("%s, %s: the advice for %q is %q", c.name, scheme, err, Advice(err, ""))
 			}
-			if advice := Advice(err); strings.Contains(advice, "verify-ca") && !strings.Contains(advice, "Only if the server's CA is private") {
+			if advice := Advice(err, ""); strings.Contains(advice, "verify-ca") && !strings.Contains(advice, "Only if the server's CA is private") {
 				t.Errorf("%s, %s: the advice also recommends the file of a public CA: %q", c.name, scheme, advice)
 			}
 		}
