@@ -135,23 +135,34 @@ func (r *recording) store(at int, previous, current map[string]string) {
 // checkAlerts evaluates the shipped rules up to the time end, and checks that exactly the alerts in want have fired.
 func (r *recording) checkAlerts(t *testing.T, promtool string, end time.Duration, want []string) {
 	t.Helper()
+	fired := map[string]float64{}
+	for _, name := range want {
+		fired[fmt.Sprintf(`{alertname="Raftlease%s"}`, name)] = 1
+	}
+	query := `group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[` + seconds(end-r.ignoreUntil) + `]))`
+	r.checkQuery(t, promtool, end, query, fired)
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
+
+// checkQuery checks the result of a query at the time end. want has the value for each set of labels.
+func (r *recording) checkQuery(t *testing.T, promtool string, end time.Duration, query string, want map[string]float64) {
+	t.Helper()
 	type object = map[string]any
-	var input, fired []object
+	var input, samples []object
 	for _, name := range slices.Sorted(maps.Keys(r.series)) {
 		input = append(input, object{"series": name, "values": strings.Join(r.series[name], " ")})
 	}
 	if len(input) == 0 {
 		t.Fatal("no series was recorded")
 	}
-	for _, name := range want {
-		fired = append(fired, object{"labels": fmt.Sprintf(`{alertname="Raftlease%s"}`, name), "value": 1})
+	for labels, value := range want {
+		samples = append(samples, object{"labels": labels, "value": value})
 	}
-	seconds := func(d time.Duration) string { return fmt.Sprintf("%ds", d/time.Second) }
 	text, err := json.Marshal(object{ // JSON is YAML
 		"rule_files": r.ruleFiles, "evaluation_interval": seconds(evaluationInterval),
 		"tests": []object{{"interval": seconds(step), "input_series": input, "promql_expr_test": []object{{
-			"expr":      `group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[` + seconds(end-r.ignoreUntil) + `]))`,
-			"eval_time": seconds(end), "exp_samples": fired,
+			"expr": query, "eval_time": seconds(end), "exp_samples": samples,
 		}}}},
 	})
 	if err != nil {
