@@ -40,6 +40,8 @@ func (c dsnConnector) Driver() driver.Driver { return c.driver }
 func (c dsnConnector) Connect(context.Context) (driver.Conn, error) { return c.driver.Open(c.dsn) }
 
 // lateConnectLimit is how long a connect may go on after its timeout. It covers the two minutes in which TCP tries a silent host.
+// At one connect per timeout of 10 s, a server that resumes after a long freeze can briefly get about 20 late connections from
+// each replica. With the pool, that makes about 36, or 52 if calls also hang in the driver.
 const lateConnectLimit = 3 * time.Minute
 
 // timedConnector limits the wait for connects that have no deadline, even if the driver ignores its context. The connect itself
