@@ -245,7 +245,7 @@ func TestService_RecordsEveryAttemptToCharge(t *testing.T) {
 			_, charges := s.provider.count()
 			return charges == 1
 		})
-		s.wantNumber("SELECT sum(id) FROM orders WHERE tried AND NOT paid", 7)
+		s.wantNumber("SELECT coalesce(sum(id), 0) FROM orders WHERE tried AND NOT paid", 7)
 	})
 }
 
