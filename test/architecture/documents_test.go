@@ -203,12 +203,7 @@ func exists(path ...string) bool {
 // Each Go block in the manual is copied from a test or an example, so it compiles, and most blocks
 // run. The tests in cmd/raftlease/test/manual run the manual's shell commands.
 func TestDocuments_GoCodeComesFromTests(t *testing.T) {
-	var sources []string
-	for path, source := range readRepoFiles(t, ".go") {
-		if strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, repoRoot+"/examples/") {
-			sources = append(sources, leadingIndent.ReplaceAllString(source, ""))
-		}
-	}
+	tests := readTestCode(t)
 	found := 0
 	for path, text := range readRepoFiles(t, ".md") {
 		for i, m := range goBlock.FindAllStringSubmatch(text, -1) {
@@ -222,8 +217,7 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 			if path == servicePath {
 				continue // test/external/guide/billing builds the program from this page
 			}
-			code := "\n" + leadingIndent.ReplaceAllString(m[1], "")
-			if !slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) }) {
+			if !tests.contains(m[1]) {
 				t.Errorf("%s has Go code that is in no test, line for line:\n%s", path, m[1])
 			}
 		}
@@ -231,6 +225,25 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 	if found == 0 {
 		t.Error("no Go code found in any document")
 	}
+}
+
+// testCode holds the sources of all tests and examples, without their indentation.
+type testCode []string
+
+func readTestCode(t testing.TB) (sources testCode) {
+	t.Helper()
+	for path, source := range readRepoFiles(t, ".go") {
+		if strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, repoRoot+"/examples/") {
+			sources = append(sources, leadingIndent.ReplaceAllString(source, ""))
+		}
+	}
+	return sources
+}
+
+// contains reports whether one source has the lines of code, at any indentation.
+func (sources testCode) contains(code string) bool {
+	code = "\n" + leadingIndent.ReplaceAllString(code, "")
+	return slices.ContainsFunc(sources, func(s string) bool { return strings.Contains(s, code) })
 }
 
 // readRepoFiles returns the contents of all files in the repository whose names end in suffix, by path.

@@ -1,6 +1,7 @@
 package architecture
 
 import (
+	"go/doc/comment"
 	"maps"
 	"path"
 	"slices"
@@ -14,11 +15,7 @@ var unpublishedDirs = []string{"bench", "cmd", "examples", "spec", "test", "tool
 // The reader of a package page has neither the source nor the manual at hand. So a page shows every field, method and
 // constant value that a program can reach, and refers to other things only by links that work.
 func TestDocuments_PackagePagesStandAlone(t *testing.T) {
-	sources := map[string]string{}
-	for file, source := range readRepoFiles(t, ".go") {
-		sources[strings.TrimPrefix(file, repoRoot+"/")] = source
-	}
-	site := newSite(t, sources)
+	site := readSite(t)
 	public := site.publicDirs()
 	for _, dir := range []string{".", "jobs", "integration/pgx", "transport/rpc/raftleasev1"} {
 		if !slices.Contains(public, dir) {
@@ -30,6 +27,46 @@ func TestDocuments_PackagePagesStandAlone(t *testing.T) {
 			t.Error(problem)
 		}
 	}
+}
+
+// notGoCode has the start of each block in an overview that is not Go code, by the package's directory.
+var notGoCode = map[string]string{
+	"envconfig":              "RAFTLEASE_ID,",       // a table
+	"integration/prometheus": "raftlease_job_held{", // a query
+	"jobs":                   "WITH marked AS (",    // SQL
+}
+
+// Each block of Go code in a package's overview is copied from a test or an example, so it compiles. A block that no
+// other test needs goes into the file doc_test.go of its package.
+func TestDocuments_OverviewCodeComesFromTests(t *testing.T) {
+	site, tests := readSite(t), readTestCode(t)
+	found := 0
+	for _, dir := range site.publicDirs() {
+		page := site.page(dir)
+		for _, block := range page.Parser().Parse(page.Doc).Content {
+			code, isCode := block.(*comment.Code)
+			if !isCode || (notGoCode[dir] != "" && strings.HasPrefix(code.Text, notGoCode[dir])) {
+				continue
+			}
+			found++
+			if !tests.contains(code.Text) {
+				t.Errorf("%s: the overview has code that is in no test, line for line:\n%s", site.fset.Position(page.overview), code.Text)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no Go code found in any overview")
+	}
+}
+
+// readSite returns the package pages of this repository.
+func readSite(t testing.TB) *site {
+	t.Helper()
+	sources := map[string]string{}
+	for file, source := range readRepoFiles(t, ".go") {
+		sources[strings.TrimPrefix(file, repoRoot+"/")] = source
+	}
+	return newSite(t, sources)
 }
 
 // publicDirs returns the directories of the packages that users import.

@@ -1,0 +1,42 @@
+package jobs_test
+
+// This file compiles the code of the package overview that no other test has.
+
+import (
+	"context"
+	"time"
+
+	"github.com/raftlease/raftlease/jobs"
+)
+
+func _(store jobs.Store, pollOnce func(context.Context) error) {
+	r := jobs.New(store, jobs.Config{Margin: 2 * time.Second}) // the time to stop
+	r.Loop("billing/poller", func(ctx context.Context, _ *jobs.Run) error {
+		for ctx.Err() == nil { // ctx ends if this replica stops or loses the lease
+			if err := pollOnce(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func _(r *jobs.Runner, copyOrders func(ctx context.Context, start, end time.Time) error) {
+	const margin = 5 * time.Minute // for orders that commit late
+	archive := func(ctx context.Context, run *jobs.Run) error {
+		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
+		return copyOrders(ctx, start, end) // replaces a copy that has the same order ID
+	}
+	r.Cron("billing/archive", "0 3 * * *", archive, jobs.Options{
+		EveryTime: true,
+		CatchUp:   72 * time.Hour, // how late a run may still start
+
+		Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute,
+		Timeout: time.Hour, Restartable: true,
+	})
+}
+
+func _(store jobs.Store, sendReport func(context.Context, *jobs.Run) error) {
+	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
+	r.Cron("billing/report", "30 2 * * *", sendReport, jobs.Options{Restartable: true})
+}
