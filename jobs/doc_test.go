@@ -9,22 +9,10 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-func _(store jobs.Store, pollOnce func(context.Context) error) {
-	r := jobs.New(store, jobs.Config{Margin: 2 * time.Second}) // the time to stop
-	r.Loop("billing/poller", func(ctx context.Context, _ *jobs.Run) error {
-		for ctx.Err() == nil { // ctx ends if this replica stops or loses the lease
-			if err := pollOnce(ctx); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
 func _(r *jobs.Runner, copyOrders func(ctx context.Context, start, end time.Time) error) {
-	const margin = 5 * time.Minute // for orders that commit late
+	const settle = 5 * time.Minute // for orders that commit late
 	archive := func(ctx context.Context, run *jobs.Run) error {
-		start, end := run.PeriodStart.Add(-margin), run.ScheduledAt.Add(-margin)
+		start, end := run.PeriodStart.Add(-settle), run.ScheduledAt.Add(-settle)
 		return copyOrders(ctx, start, end) // replaces a copy that has the same order ID
 	}
 	r.Cron("billing/archive", "0 3 * * *", archive, jobs.Options{
