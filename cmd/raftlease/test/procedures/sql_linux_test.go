@@ -97,7 +97,7 @@ func (s sqlSite) releaseLongLock() {
 	token := strings.TrimSpace(s.service.Run(take))
 	steps := s.page.Section(s.t, "A dead holder has a long lock", 2)
 	s.operator.Run(steps[0], "dead", token)
-	release := steps[1].With("OWNER", "dead", "TOKEN", token)
+	release := steps[1].With("web-1/207/EXMUVQ56", "dead", "1799055204716316", token)
 	s.operator.Run(release, "Released")
 	s.service.Do("raftlease acquire orders/export --owner successor --ttl 1h %s", asService)
 	s.operator.Fail(release)
