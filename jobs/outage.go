@@ -29,5 +29,5 @@ func (o *outage) observe(err error) {
 // shouldReport reports whether the attempts have failed for outagePatience, and the latest cause is new. If so, it counts
 // that cause as reported.
 func (o *outage) shouldReport() bool {
-	return o.err != nil && time.Since(o.since) >= outagePatience && o.causes.ShouldReport(o.err)
+	return o.err != nil && time.Since(o.since) >= outagePatience && o.causes.ShouldLog(o.err)
 }

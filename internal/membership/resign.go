@@ -13,7 +13,7 @@ import (
 // lateSaveTimeout is the part of the time to resign that a further attempt to save the data may take.
 const lateSaveTimeout = retireTimeout / 3
 
-const goneAdvice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log`
+const goneAdvice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log, or call ` + goneMethod
 
 // Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
 // have stopped, and Retire must have returned, because the next cluster may form at once. saved is the result of Retire.

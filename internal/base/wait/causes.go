@@ -29,12 +29,20 @@ func (c *Causes) ShouldReport(err error) bool {
 	if time.Now().Before(c.nextAt) {
 		return false
 	}
-	hasDigit := func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) }
-	cause := strings.Join(slices.DeleteFunc(strings.Fields(err.Error()), hasDigit), " ")
+	cause := causeOf(err.Error())
 	if slices.Contains(c.reported, cause) {
 		return false
 	}
 	c.nextAt = time.Now().Add(firstCausePause << min(len(c.reported), maxCauseDoublings))
 	c.reported = append(c.reported, cause)
 	return true
+}
+
+// ShouldLog is ShouldReport for a loop that only logs. It also leaves out what another job has logged; see [FirstToLog].
+func (c *Causes) ShouldLog(err error) bool { return c.ShouldReport(err) && FirstToLog(err) }
+
+// causeOf returns text without the words that contain a digit.
+func causeOf(text string) string {
+	hasDigit := func(word string) bool { return strings.ContainsFunc(word, unicode.IsDigit) }
+	return strings.Join(slices.DeleteFunc(strings.Fields(text), hasDigit), " ")
 }

@@ -51,7 +51,7 @@ func (r *Replica) retryUntilDone(ctx context.Context, choose func(leaderState) s
 		}
 		length = waitToRetry(ctx, change, length)
 	}
-	return fmt.Errorf("%s: %w", r.unavailableReason(), context.Cause(ctx))
+	return fmt.Errorf("%w: %w", r.unavailableReason(), context.Cause(ctx))
 }
 
 // waitToRetry waits for length with jitter, or until change is closed or ctx ends. It returns the next pause.
@@ -77,19 +77,24 @@ func tryWhileLeader(ctx, leadership context.Context, id string, try func(context
 }
 
 // unavailableReason returns the likely reason why operations get no response.
-func (r *Replica) unavailableReason() string {
+func (r *Replica) unavailableReason() error {
 	r.mu.Lock()
 	leader := r.leader
 	r.mu.Unlock()
 	if leader.stalled {
-		return "this node's disk is stalled"
+		return errors.New("this node's disk is stalled")
+	}
+	if r.cfg.StartWait != nil {
+		if err := r.cfg.StartWait(); err != nil {
+			return err
+		}
 	}
 	switch leader.id {
 	case "":
-		return "no leader is known"
+		return errors.New("no leader is known")
 	case r.cfg.Self:
-		return "this node is the leader, but it has no confirmed majority or the call's deadline was too short"
+		return errors.New("this node is the leader, but it has no confirmed majority or the call's deadline was too short")
 	default:
-		return "the leader did not respond in time"
+		return errors.New("the leader did not respond in time")
 	}
 }
