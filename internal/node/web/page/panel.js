@@ -49,7 +49,7 @@ function oneLease(l) {
     (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
     `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +
     `<h3>Previous holders</h3><ol>${before || `<li class=m>No change of holder since ${clock(max(l.a, S.began))}.`}</ol>` +
-    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Run this on a member:</p><p><code>${esc(command)}</code></p>` : '')
+    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Call Node.Handover in Go, or run this on a member:</p><p><code>${esc(command)}</code></p>` : '')
 }
 
 // countdown writes what changes each second by itself, so that text in the panel can be
