@@ -199,6 +199,8 @@ func TestFounders_Holds(t *testing.T) {
 		"one more":                 {oldList: 0b0111, newList: 0b1111},
 		"from one to four":         {oldList: 0b0010, newList: 0b1111},
 		"from four to three":       {oldList: 0b1111, newList: 0b0111},
+		"from two to one":          {oldList: 0b11, newList: 0b10},
+		"one of two is replaced":   {oldList: 0b011, newList: 0b110},
 		"one of three is replaced": {oldList: 0b0111, newList: 0b1110},
 	}
 	if *searchWideBounds {
@@ -231,6 +233,7 @@ func TestFounders_NeedsEveryRule(t *testing.T) {
 		"lost disks are replaced all at once":                {foundersModel{oldList: 0b11111, newList: 0b00111, removeLostEarly: true}, 11},
 		"the list changes during the first start":            {foundersModel{oldList: 0b0111, newList: 0b1110, changeWhileForming: true}, 9},
 		"half of the list is taken out":                      {foundersModel{oldList: 0b1111, newList: 0b0011}, 8},
+		"the only founder is replaced":                       {foundersModel{oldList: 0b01, newList: 0b10}, 2},
 		"two of three are replaced":                          {foundersModel{oldList: 0b00111, newList: 0b11100}, 7},
 		"the old list comes back after one became three":     {foundersModel{oldList: 0b001, newList: 0b111, mayRevertList: true}, 6},
 		"the founders are probed once":                       {foundersModel{oldList: 0b0111, newList: 0b1110, probeOnce: true}, 11},
