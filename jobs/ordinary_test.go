@@ -217,7 +217,7 @@ func TestEveryTime_TurnedOffPassesNoOffsetOn(t *testing.T) {
 }
 
 func TestCheckpoint_AdvisesARerunOnlyIfThatWouldFit(t *testing.T) {
-	for first, want := range map[int]string{20 << 10: `finish them with \"raftlease jobs rerun\"`, 10 << 10: "a rerun would have no room"} {
+	for first, want := range map[int]string{20 << 10: `finish them with jobs.Rerun or \"raftlease jobs rerun\"`, 10 << 10: "a rerun would have no room"} {
 		withService(t, func(t *testing.T, s *service) {
 			s.startReportWith("* * * * *", func(ctx context.Context, run *jobs.Run) error {
 				if run.ScheduledAt.Minute() < 3 {
