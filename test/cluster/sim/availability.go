@@ -27,7 +27,7 @@ type availabilityCheck struct {
 }
 
 // allowReelection restarts the time limit if a node that loses large packets has won an election during the check, which
-// docs/design/failover.md lists as a condition of G9. It does so only once, so a node that keeps winning fails the check.
+// docs/reference/limits.md lists as an exception to G9. It does so only once, so a node that keeps winning fails the check.
 func (c *availabilityCheck) allowReelection(now obligation) {
 	if !c.restarted && now.sizeLimitedTerm > c.term {
 		c.began, c.restarted = time.Now(), true

@@ -6,8 +6,6 @@ import (
 	"github.com/raftlease/raftlease/test/kit/manual"
 )
 
-func init() { rehearsals["sql.md"] = rehearseSQL }
-
 const (
 	asService = "--store postgres://app@db/app --table leases.raftlease"
 	asStaging = "--store postgres://app@db/staging --table leases.raftlease"
