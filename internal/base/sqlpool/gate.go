@@ -173,37 +173,50 @@ func (g *driverGate) update(change func()) {
 		size = 0 // calls wait in the pool itself; behind a second queue, they would lose their share of it to the service
 	}
 	for len(g.queue) > 0 && g.abandoned < maxAbandoned {
-		// In an outage, an urgent call joins the calls that still wait in the pool. It must not in a pool that grows, which wakes none.
-		full := size > 0 && g.issued >= size
-		if full && (g.outage == nil || g.pool.ownPool != nil) {
-			return
-		}
-		var delay time.Duration
-		if g.outage != nil {
-			delay = g.untilNextProbe(size)
-		}
-		onlyUrgent := full || delay > 0 || (g.issued == size-1 && g.leavesLastConnection(size))
-		next := slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent && (onlyUrgent || g.outage != nil) })
-		if next < 0 && onlyUrgent {
-			if delay > 0 {
-				g.probeTimer = time.AfterFunc(delay, func() { g.update(func() {}) })
-			}
-			return
-		}
+		next, probeDelay := g.chooseNext(size)
 		if next < 0 {
-			next = rand.N(len(g.queue))
-		}
-		t := g.queue[next]
-		if g.outage != nil {
-			t.probes, g.outage.lastProbe = g.outage, time.Now()
-			if !t.urgent {
-				g.outage.probes++
+			if probeDelay > 0 {
+				g.probeTimer = time.AfterFunc(probeDelay, func() { g.update(func() {}) })
 			}
+			return
 		}
-		g.issued++
-		close(t.ready)
-		g.queue = slices.Delete(g.queue, next, next+1)
+		g.issue(next)
 	}
+}
+
+// chooseNext returns the index in the queue of the ticket to issue, or -1 if all must wait. probeDelay is then positive if
+// the choice must be repeated after that time, when the next probe is due. A poolSize of 0 means no limit. g.mu is held.
+func (g *driverGate) chooseNext(poolSize int) (next int, probeDelay time.Duration) {
+	// In an outage, an urgent call joins the calls that still wait in the pool. It must not in a pool that grows, which wakes none.
+	full := poolSize > 0 && g.issued >= poolSize
+	if full && (g.outage == nil || g.pool.ownPool != nil) {
+		return -1, 0
+	}
+	if g.outage != nil {
+		probeDelay = g.untilNextProbe(poolSize)
+	}
+	onlyUrgent := full || probeDelay > 0 || (g.issued == poolSize-1 && g.leavesLastConnection(poolSize))
+	if onlyUrgent || g.outage != nil {
+		next = slices.IndexFunc(g.queue, func(t *ticket) bool { return t.urgent })
+		if next >= 0 || onlyUrgent {
+			return next, probeDelay
+		}
+	}
+	return rand.N(len(g.queue)), 0
+}
+
+// issue issues the ticket at index i of the queue. In an outage, its session is a probe. g.mu is held.
+func (g *driverGate) issue(i int) {
+	t := g.queue[i]
+	if g.outage != nil {
+		t.probes, g.outage.lastProbe = g.outage, time.Now()
+		if !t.urgent {
+			g.outage.probes++
+		}
+	}
+	g.issued++
+	close(t.ready)
+	g.queue = slices.Delete(g.queue, i, i+1)
 }
 
 // othersNeedThePool reports whether a full pool would block urgent calls or the service's own queries.
