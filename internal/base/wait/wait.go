@@ -1,5 +1,5 @@
 // Package wait lets a goroutine sleep until its context ends or another goroutine wakes it, and lets a context
-// end without waiting for its timer. Causes and Notices select the errors that retry loops report while they wait.
+// end without waiting for its timer. Causes, Outage and Notices select the errors that retry loops report while they wait.
 package wait
 
 import (

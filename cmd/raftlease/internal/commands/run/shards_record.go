@@ -1,7 +1,6 @@
 package run
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,9 +47,7 @@ type shardRecord struct {
 	rivalSince time.Time        // since when it has had another; zero if it has not
 	refusedAt  time.Time        // when the store last refused a write
 	warned     bool
-
-	unreadSince time.Time   // since when reads have had transient errors; zero if the last had none
-	readCauses  wait.Causes // of those errors
+	reads      wait.Outage // the reads that have had transient errors since the last one that had none
 }
 
 func newShardRecord(store jobs.Store, name string, count int, ttl time.Duration, stderr io.Writer) *shardRecord {
@@ -126,15 +123,14 @@ func (s *shardRecord) pollUntil(ctx context.Context, done func(paused bool) bool
 	return false
 }
 
-// reportLastingOutage takes the result of a read, and prints its error if reads have failed for outageGrace. A host neither
+// reportLastingOutage takes the result of a read, and prints its error if reads have kept failing. A host neither
 // starts nor resumes its shards without a read, and while it is paused, nothing else calls the store.
 func (s *shardRecord) reportLastingOutage(err error) {
 	if !isTransient(err) {
-		s.unreadSince, s.readCauses = time.Time{}, wait.Causes{}
-		return
+		err = nil
 	}
-	s.unreadSince = cmp.Or(s.unreadSince, time.Now())
-	if time.Since(s.unreadSince) >= outageGrace && s.readCauses.ShouldReport(err) {
+	s.reads.Observe(err)
+	if s.reads.ShouldReport() {
 		fmt.Fprintf(s.stderr, "raftlease: cannot read whether %s is paused, retrying: %v\n", s.name, err)
 	}
 }
