@@ -120,7 +120,8 @@ func TestService_RebuildsAnInterruptedIndex(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *site) {
 		s.startReady()
 		s.exec("ALTER TABLE orders ADD reference text")
-		s.addMigration("00010_index.sql", readBlocks(t, "migrations.md", "sql")[2])
+		migration := readBlocks(t, "migrations.md", "sql")[2]
+		s.addMigration("00010_index.sql", migration)
 		release := s.lockInDatabase("INSERT INTO orders (amount) VALUES (1)") // the build waits for this writer
 		s.stop(0)
 		s.start(0)
@@ -137,6 +138,12 @@ func TestService_RebuildsAnInterruptedIndex(t *testing.T) {
 		s.wantNumber("SELECT count(*) FROM pg_index WHERE NOT indisvalid", 0)
 		s.exec("INSERT INTO orders (amount, reference) VALUES (1, 'a'), (1, 'a') ON CONFLICT DO NOTHING")
 		s.wantNumber("SELECT count(reference) FROM orders", 1)
+
+		// A replica that wakes from a freeze can send any one statement before it notices its lost lease.
+		for statement := range strings.SplitSeq(migration, ";") {
+			s.exec(statement)
+			s.wantNumber("SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('orders_reference') AND indisvalid", 1)
+		}
 	})
 }
 
