@@ -47,8 +47,9 @@ END`))
 	s.releaseLongLock()
 	s.endBlockingTransaction()
 	page.Skip(page.Section(s.t, "A replica uses another table", 1)[0], "TestManual_FindsAReplicaOnAnotherStore in integration/prometheus runs it")
-	for _, restore := range page.Section(s.t, "The table is missing", 2) {
-		s.restoreTable(setUp[0], restore)
+	missing := page.Section(s.t, "The table is missing", 3)
+	for _, restore := range missing[1:] {
+		s.restoreTable(setUp[0], missing[0], restore)
 		token = s.service.wantCursor("today", token, asService)
 	}
 	s.startWithoutBackup(setUp[0])
@@ -125,10 +126,14 @@ func (s sqlSite) loseTable() {
 	s.service.Fail(manual.Typed("raftlease sql create --timeout 5s %s", asService), "permission denied")
 }
 
-// restoreTable checks that the pause survives, and that the runs since the backup can be dismissed.
-func (s sqlSite) restoreTable(create, restore manual.Block) {
+// restoreTable checks that the pause survives, and that the runs since the backup can be dismissed. A replica has
+// already written to the new table.
+func (s sqlSite) restoreTable(create, empty, restore manual.Block) {
 	s.loseTable()
 	s.operator.Run(create)
+	s.startJobs(asService)
+	s.stopJobs()
+	s.operator.Run(empty, "DELETE")
 	s.operator.Run(restore)
 	s.operator.Run(manual.Typed("raftlease jobs dismiss mail/send --through now"), "Dismissed")
 	s.startJobs(asService)
