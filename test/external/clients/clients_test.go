@@ -3,9 +3,11 @@ package clients
 import (
 	"bufio"
 	"bytes"
-	"context"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -123,6 +125,15 @@ func (c *cluster) awaitSecret(secret string, accepted bool) {
 	}
 }
 
+// awaitHealthy waits until all three members are up.
+func (c *cluster) awaitHealthy() {
+	c.Helper()
+	eventually(c, "all members are up", func() bool {
+		out, _ := c.nodes.Command("cluster", "health", "--addr", strings.Join(c.nodes.AddrList(), ",")).Output()
+		return bytes.Contains(out, []byte("3 of 3 voters are up"))
+	})
+}
+
 // killLeader waits until there is a leader, and kills it.
 func (c *cluster) killLeader() {
 	c.Helper()
@@ -212,21 +223,34 @@ func testVectorsWithoutExpiry(t *testing.T, program []string) {
 	}
 }
 
-// testHolder runs the tests of a client's run function, which are in file and need no cluster.
-func testHolder(t *testing.T, interpreter, file string) {
+// testHolder runs the commands that test a client without a cluster.
+func testHolder(t *testing.T, commands ...[]string) {
 	t.Run("with faulty members and jobs", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-		defer cancel()
-		if out, err := exec.CommandContext(ctx, interpreter, file).CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
+		for _, command := range commands {
+			runProgram(t, ".", command...)
 		}
 	})
+}
+
+// writeCertificate returns the path of a PEM file with a self-signed certificate for 127.0.0.1 and its key.
+func writeCertificate(t *testing.T) string {
+	t.Helper()
+	server := httptest.NewTLSServer(nil)
+	server.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
+	path := filepath.Join(t.TempDir(), "server.pem")
+	if err = errors.Join(err, os.WriteFile(path, text, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 func TestPython(t *testing.T) {
 	t.Parallel()
 	python := requirePython(t, "ssl")
-	testHolder(t, python, "holder.py")
+	testHolder(t, []string{python, "holder.py"})
 	testVectors(t, python, "vectors.py")
 }
 
@@ -240,7 +264,7 @@ func TestTypeScript(t *testing.T) {
 		{"npm", "--prefix", typescriptDir, "install", "--prefer-offline", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
 		{"node", typescriptDir + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
 			"--target", "es2022", "--strict", "--skipLibCheck",
-			"--typeRoots", typescriptDir + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts"},
+			"--typeRoots", typescriptDir + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts", "transport.mts"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)
@@ -249,6 +273,8 @@ func TestTypeScript(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dist, "package.json"), []byte(`{"type": "module"}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	testHolder(t, "node", filepath.Join(dist, "test/external/clients/holder.mjs"))
-	testVectors(t, "node", filepath.Join(dist, "test/external/clients/vectors.mjs"))
+	programs := filepath.Join(dist, "test/external/clients")
+	testHolder(t, []string{"node", filepath.Join(programs, "holder.mjs")},
+		[]string{"node", filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
+	testVectors(t, "node", filepath.Join(programs, "vectors.mjs"))
 }

@@ -46,7 +46,15 @@ func TestPython_Installed(t *testing.T) {
 
 	runProgram(t, clone, system, "-m", "pip", "wheel", "--no-index", "--no-build-isolation", ".")
 	wheel := documentedPackage(t, clone, `raftlease-\S+\.whl`)
+	wantBuildIgnored(t, clone, "../../../clients/python")
 	python := install(t, wheel)
+	t.Run("names its license", func(t *testing.T) {
+		runProgram(t, tests, python, "-c", "from importlib.metadata import metadata; assert metadata('raftlease')['License'] == 'Apache-2.0'")
+	})
+	t.Run("builds without a warning", func(t *testing.T) { // the system's setuptools is too old to know the deprecations
+		runProgram(t, copyOutsideCheckout(t, "../../../clients/python"), requirePythonVersion(t, supportedPythons[0]), "-c",
+			"import warnings; from setuptools import build_meta; warnings.simplefilter('error'); build_meta.build_wheel('dist')")
+	})
 	t.Run("over an earlier release", func(t *testing.T) {
 		python := install(t, extractRelease(t, "16d2c6d", "clients/python"))
 		runProgram(t, tests, python, "-m", "pip", "install", "--no-index", wheel)
@@ -80,6 +88,7 @@ func TestPython_Installed(t *testing.T) {
 	})
 	t.Run("recipes under gunicorn", func(t *testing.T) { checkRecipesUnderGunicorn(t, c, python, tests) })
 	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, python, filepath.Join(tests, "waiter.py")) })
+	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
@@ -102,6 +111,7 @@ func TestTypeScript_Installed(t *testing.T) {
 	})
 
 	runProgram(t, clone, "npm", "pack")
+	wantBuildIgnored(t, clone, typescriptDir)
 	runProgram(t, project, "npm", "install", "--ignore-scripts", documentedPackage(t, clone, `raftlease-\S+\.tgz`))
 	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
 	t.Run("recipes", func(t *testing.T) {
@@ -114,5 +124,7 @@ func TestTypeScript_Installed(t *testing.T) {
 		runConcurrently(t, all)
 	})
 	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) })
+	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, "node", filepath.Join(project, "waiter.mjs")) })
+	t.Run("many leases", func(t *testing.T) { checkManyLeases(t, c.nodes.Program, "node", filepath.Join(project, "many.mjs")) })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })
 }

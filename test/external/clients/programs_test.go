@@ -14,7 +14,7 @@ import (
 
 // skipMissing skips the test because the program what is missing. In CI it fails the test, because CI must run every
 // test.
-func skipMissing(t *testing.T, what string) {
+func skipMissing(t testing.TB, what string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI is set, and this machine has no %s", what)
@@ -24,7 +24,7 @@ func skipMissing(t *testing.T, what string) {
 
 // requirePython returns the path of a Python interpreter that can import modules. It tries the system's interpreter
 // first, because another python3 in PATH may not see the system's packages.
-func requirePython(t *testing.T, modules string) string {
+func requirePython(t testing.TB, modules string) string {
 	t.Helper()
 	for _, python := range []string{"/usr/bin/python3", "python3"} {
 		err := exec.Command(python, "-c", "import sys, "+modules+"; sys.exit(sys.version_info < (3, 11))").Run()
@@ -62,7 +62,7 @@ func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
 	all.Wait()
 }
 
-func requireNode(t *testing.T) {
+func requireNode(t testing.TB) {
 	t.Helper()
 	node := exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run()
 	npm := exec.Command("npm", "--version").Run()
@@ -72,7 +72,7 @@ func requireNode(t *testing.T) {
 }
 
 // runProgram runs a program in dir, and ends the test if that fails.
-func runProgram(t *testing.T, dir string, program ...string) {
+func runProgram(t testing.TB, dir string, program ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -86,7 +86,7 @@ func runProgram(t *testing.T, dir string, program ...string) {
 }
 
 // copyOutsideCheckout returns a copy of dir outside the checkout, without the files that git ignores.
-func copyOutsideCheckout(t *testing.T, dir string) string {
+func copyOutsideCheckout(t testing.TB, dir string) string {
 	t.Helper()
 	files, err := exec.Command("git", "-C", dir, "ls-files", "--cached", "--others", "--exclude-standard").Output()
 	if err != nil {
@@ -106,6 +106,25 @@ func copyOutsideCheckout(t *testing.T, dir string) string {
 		}
 	}
 	return clone
+}
+
+// wantBuildIgnored checks that git ignores every file that a build has added to clone, which is a copy of dir.
+func wantBuildIgnored(t *testing.T, clone, dir string) {
+	t.Helper()
+	entries, err := os.ReadDir(clone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		path := dir + "/" + entry.Name()
+		if entry.IsDir() {
+			path += "/"
+		}
+		known, _ := exec.Command("git", "ls-files", "--cached", path).Output()
+		if len(known) == 0 && exec.Command("git", "check-ignore", "--quiet", path).Run() != nil {
+			t.Errorf("the build leaves the untracked file %s", path)
+		}
+	}
 }
 
 // extractRelease returns a copy of the directory dir of a released commit.
@@ -131,7 +150,7 @@ func documentedPackage(t *testing.T, dir, pattern string) string {
 	return path
 }
 
-func readFile(t *testing.T, path string) string {
+func readFile(t testing.TB, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -1,0 +1,69 @@
+"""Frees the grants that a client has given up but could not release.
+
+A new leader restarts the TTL of such a grant, so after an outage its name would stay unused for that long.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from ._fork import lock, new_thread
+from .errors import LeaseError
+
+_MAX_GRANTS = 10_000  # a grant that a client forgets only stays held until it expires
+
+Send = Callable[[dict[str, Any], threading.Event | None], object]
+
+
+class _Grant(NamedTuple):
+    release: dict[str, Any]  # the request
+    not_before: float
+
+
+class UnreleasedGrants:
+    """The latest such grant of each name. Safe for several threads."""
+
+    def __init__(self) -> None:
+        self._grants: dict[str, _Grant] = {}
+
+    def add(self, release: dict[str, Any], not_before: float = 0.0) -> None:
+        """Records a grant whose job has ended. Until not_before, by time.monotonic, a step that the job has abandoned may be in progress."""
+        with lock:
+            if len(self._grants) >= _MAX_GRANTS:
+                self._grants.clear()
+            self._grants[release["name"]] = _Grant(release, not_before)
+
+    def release_if_blocking(self, name: str, refusal: dict[str, Any], send: Send, stop: threading.Event) -> bool:
+        """Releases the grant that has caused the refusal of an acquire, if it is a recorded one, and reports whether it did.
+
+        If it is too early for that, the release follows in the background, so that the caller can join the wait queue.
+        """
+        with lock:
+            grant = self._grants.get(name)
+            if grant is None or refusal.get("code") != "held" or refusal.get("owner") != grant.release["owner"]:
+                return False
+            del self._grants[name]
+        early = grant.not_before - time.monotonic()
+        if early <= 0:
+            return self._release(grant, send, stop)
+        with contextlib.suppress(RuntimeError):  # an exiting process cannot start threads, and the grant then expires
+            new_thread(functools.partial(self._release_after, early, grant, send), f"lease {name}").start()
+        return False
+
+    def _release_after(self, delay: float, grant: _Grant, send: Send) -> None:
+        time.sleep(delay)
+        self._release(grant, send, None)
+
+    def _release(self, grant: _Grant, send: Send, stop: threading.Event | None) -> bool:
+        try:
+            send(grant.release, stop)
+        except LeaseError:
+            with lock:
+                self._grants.setdefault(grant.release["name"], grant)  # for the next refusal
+            return False
+        return True

@@ -1,0 +1,184 @@
+// The TypeScript client over TLS, on both of its paths: HTTP/1.1 for a few calls in flight, and HTTP/2 for many.
+// Usage: transport.mjs PEM, where the file has a key and a self-signed certificate for 127.0.0.1.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { constants, createSecureServer, type Http2ServerRequest, type Http2ServerResponse, type SecureServerOptions } from "node:http2";
+import * as https from "node:https";
+import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { describe, test, type TestContext } from "node:test";
+import { Client, NotDoneError, PerhapsDoneError } from "../../../clients/typescript/index.js";
+
+const pem = readFileSync(process.argv[2], "utf8");
+const tls = { ca: pem };
+const ttlMs = 3_600_000;
+const many = 40;
+const patience = { timeout: 60_000 };
+
+type Handler = (call: Http2ServerRequest, response: Http2ServerResponse) => void;
+
+const grant: Handler = (_, response) => void response.writeHead(200, { "Raftlease-Cluster": "c" }).end(JSON.stringify({ token: 1, ttl: ttlMs }));
+
+/** A member behind a TCP relay. It grants everything until handle is replaced. */
+class Member {
+  address = "";
+  handle = grant;
+  calls: Http2ServerRequest[] = [];
+  sockets: Socket[] = [];
+
+  static async start(t: TestContext, options: SecureServerOptions & { onlyHTTP1?: boolean } = {}): Promise<Member> {
+    const member = new Member();
+    const listen = async (server: Server): Promise<number> => {
+      await once(server.listen(0, "127.0.0.1").unref(), "listening");
+      return (server.address() as AddressInfo).port;
+    };
+    const own = { key: pem, cert: pem };
+    const server: Server = options.onlyHTTP1 ? https.createServer(own) : createSecureServer({ ...own, allowHTTP1: true, ...options });
+    const port = await listen(server.on("request", (call, response) => {
+      member.calls.push(call);
+      call.on("error", () => {}).resume().on("end", () => member.handle(call, response));
+    }));
+    const relay = createServer({ noDelay: true }, (outer) => {
+      const inner = connect({ port, host: "127.0.0.1", noDelay: true });
+      member.sockets.push(outer, inner);
+      outer.on("error", () => {}).pipe(inner.on("error", () => {})).pipe(outer);
+    });
+    member.address = `127.0.0.1:${await listen(relay)}`;
+    t.after(() => member.sockets.forEach((socket) => socket.destroy()));
+    return member;
+  }
+
+  get connections(): number {
+    return this.sockets.length / 2;
+  }
+
+  /** Makes the open connections carry nothing more, without closing them. */
+  silence(): void {
+    for (const socket of this.sockets) socket.unpipe().resume();
+  }
+}
+
+const acquire = (client: Client): Promise<unknown> => client.acquire("x", "me", ttlMs);
+const acquireAtOnce = (client: Client, calls: number): Promise<unknown> => Promise.all(Array.from({ length: calls }, () => acquire(client)));
+
+for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
+  /** Returns a client whose next call takes this path. A timeout of a slow machine can send it back, so it tries again. */
+  const startClient = async (member: Member, options: https.RequestOptions = {}): Promise<Client> => {
+    const client = new Client([member.address], { tls: { ...tls, ...options }, timeoutMs: 30_000 });
+    do await acquireAtOnce(client, calls).then(() => acquire(client));
+    while (member.calls.at(-1)!.httpVersion !== version);
+    return client;
+  };
+
+  describe(`HTTP/${version}`, () => {
+    test("a request has the password, the host and the cluster", patience, async (t) => {
+      const member = await Member.start(t);
+      await startClient(member, { auth: "user:word" });
+      const { headers } = member.calls.at(-1)!;
+      assert.deepEqual([headers.authorization, headers.host ?? headers[":authority"], headers["raftlease-cluster"]],
+        [`Basic ${btoa("user:word")}`, member.address, "c"]);
+      assert(Number(headers["connect-timeout-ms"]) > 0);
+    });
+
+    const cut: Handler = (call) => void (call.stream?.session ?? call.socket).destroy();
+    const faults: Record<string, Handler> = {
+      "a closed connection": cut,
+      "a reset stream": (call, response) => (call.stream ? call.stream.close(constants.NGHTTP2_INTERNAL_ERROR) : cut(call, response)),
+      "half a response": (call, response) => void response.writeHead(200, { "Raftlease-Cluster": "c" }).write('{"token":1', () => cut(call, response)),
+    };
+    for (const [name, fault] of Object.entries(faults)) {
+      test(`G6 the outcome is unknown after ${name}`, patience, async (t) => {
+        const member = await Member.start(t);
+        const client = await startClient(member);
+        member.handle = (call, response) => {
+          member.handle = (_, response) => void response.writeHead(403).end('{"error":{"code":"denied","faults":[]}}');
+          fault(call, response);
+        };
+        await assert.rejects(acquire(client), PerhapsDoneError);
+      });
+    }
+
+    test("G6 a server that is not trusted gets no request", patience, async (t) => {
+      const member = await Member.start(t);
+      for (const options of [{}, { ...tls, servername: "other" }]) {
+        const client = new Client([member.address], { tls: options, timeoutMs: 300 });
+        await Promise.all(Array.from({ length: calls }, () => assert.rejects(acquire(client), NotDoneError)));
+      }
+      assert.deepEqual(member.calls, []);
+    });
+
+    test("new credentials get a new connection", patience, async (t) => {
+      const member = await Member.start(t);
+      const client = await startClient(member);
+      const before = member.connections;
+      client.setTLS({ ...tls, cert: pem, key: pem });
+      await acquireAtOnce(client, calls);
+      assert(member.connections > before);
+    });
+  });
+}
+
+test("a few calls in flight stay on HTTP/1.1", patience, async (t) => {
+  const member = await Member.start(t);
+  await acquireAtOnce(new Client([member.address], { tls, timeoutMs: 30_000 }), 16);
+  assert(member.calls.every((call) => call.httpVersion === "1.1"));
+});
+
+test("many calls share a connection", patience, async (t) => {
+  const member = await Member.start(t);
+  await acquireAtOnce(new Client([member.address], { tls, timeoutMs: 30_000 }), 300);
+  assert(member.connections < 100, `${member.connections} connections`);
+});
+
+test("options that the shared connection cannot honor keep HTTP/1.1", patience, async (t) => {
+  const member = await Member.start(t);
+  for (const options of [{ checkServerIdentity: () => undefined }, { port: member.address.split(":")[1] }, { ALPNProtocols: ["http/1.1"] }]) {
+    await acquireAtOnce(new Client([member.address], { tls: { ...tls, ...options }, timeoutMs: 30_000 }), many);
+  }
+  assert(member.calls.every((call) => call.httpVersion === "1.1"));
+});
+
+test("a proxy with only HTTP/1.1 gets many calls, each with the current password", patience, async (t) => {
+  const member = await Member.start(t, { onlyHTTP1: true });
+  const client = new Client([member.address], { timeoutMs: 30_000 });
+  for (const auth of ["user:old", "user:new"]) {
+    client.setTLS({ ...tls, auth });
+    await acquireAtOnce(client, many);
+    assert.equal(member.calls.at(-1)!.headers.authorization, `Basic ${btoa(auth)}`);
+  }
+});
+
+test("no call queues behind a proxy's limit of streams", patience, async (t) => {
+  const member = await Member.start(t, { settings: { maxConcurrentStreams: 8 } });
+  const waiting = new Set<() => void>();
+  member.handle = (call, response) => {
+    const respond = (): void => grant(call, response);
+    waiting.add(respond);
+    response.on("close", () => waiting.delete(respond));
+    if (waiting.size < many) return;
+    member.handle = grant;
+    waiting.forEach((respond) => respond());
+  };
+  await acquireAtOnce(new Client([member.address], { tls, timeoutMs: 30_000 }), many);
+});
+
+test("unanswered pings end the wait on a connection that has died silently", patience, async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const member = await Member.start(t);
+  const client = new Client([member.address], { tls, timeoutMs: 30_000, logger: { warn() {}, error() {} } });
+  await acquireAtOnce(client, many);
+  const waitsOnHTTP2 = new Promise<void>((resolve) => {
+    member.handle = (call, response) => {
+      if (Number(call.headers["connect-timeout-ms"]) < ttlMs / 2) return void response.writeHead(409).end('{"error":{"code":"held"}}');
+      assert.equal(call.httpVersion, "2.0");
+      resolve();
+    };
+  });
+  const run = client.run("x", () => "ran", { ttlMs });
+  await waitsOnHTTP2;
+  member.silence();
+  member.sockets.slice(0, 2 * 16).forEach((socket) => socket.destroy()); // the idle ones with HTTP/1.1, which have no pings
+  member.handle = grant;
+  t.mock.timers.tick(12_000);
+  assert.equal(await run, "ran");
+});
