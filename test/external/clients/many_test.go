@@ -21,6 +21,7 @@ type manyHolder struct {
 	testing.TB
 	process     *process.Dialog
 	connections atomic.Int64 // that the relays have accepted
+	member      atomic.Value // the ID of the member to which it has connected last
 }
 
 // holderState is the report of a manyHolder.
@@ -34,13 +35,14 @@ func startManyHolder(c *cluster, program []string, leases int, ttl time.Duration
 	c.Helper()
 	h := &manyHolder{TB: c.TB}
 	var addrs []string
-	for _, member := range c.nodes.AddrList() {
+	for id, member := range c.nodes.Addrs {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			c.Fatal(err)
 		}
 		dial := func(ctx context.Context) (net.Conn, error) {
 			h.connections.Add(1)
+			h.member.Store(id)
 			return new(net.Dialer).DialContext(ctx, "tcp", member)
 		}
 		c.Cleanup(relay.Start(ln, dial, new(relay.Direction), new(relay.Direction)).Close)
@@ -88,9 +90,10 @@ func checkManyLeases(t *testing.T, command string, program ...string) {
 	}
 	survive("a blocked event loop")
 
-	c.nodes.Nodes["a"].Freeze() // the client calls its first address until that fails
+	frozen := c.nodes.Nodes[h.member.Load().(string)]
+	frozen.Freeze()
 	survive("the freeze of its member")
-	c.nodes.Nodes["a"].Thaw()
+	frozen.Thaw()
 	c.awaitHealthy()
 
 	c.killLeader()
