@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // Calls of RunAll share a queue only if they have the same names, so calls that share just one name can starve. These
@@ -173,10 +175,24 @@ func TestRunAllQueue_ErrorNamesAHeldLease(t *testing.T) {
 	})
 }
 
+// jitteredNode sends each AcquireAll up to 100 µs late. Two queues that learn of a release together would otherwise ask at the
+// same instant of virtual time, and Go's scheduler would choose the winner. With one processor, it favors the backlog.
+type jitteredNode struct {
+	*raftlease.Node
+	random seed.Generator
+}
+
+func (n *jitteredNode) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+	time.Sleep(n.random.Duration(100 * time.Microsecond))
+	return n.Node.AcquireAll(ctx, names, owner, ttl)
+}
+
 func TestOwnRelease_OthersBesideAFollowersBacklog(t *testing.T) {
 	withQueueRig(t, time.Millisecond, "follower other", func(r *queueRig, s lease.Store) {
-		r.backlog(r.stores["follower"], 4500, "a", "b")
-		r.wantServed(s, 120, 12, "a", "c") // about 2 give up
+		random := seed.Rand(r.T)
+		withJitter := func(s lease.Store) lease.Store { return &jitteredNode{s.(*raftlease.Node), random} }
+		r.backlog(withJitter(r.stores["follower"]), 4500, "a", "b")
+		r.wantServed(withJitter(s), 120, 12, "a", "c") // 0 or 1 give up, and about 60 if a release wakes its own queue
 	})
 }
 
