@@ -16,6 +16,7 @@ import (
 )
 
 func TestSQLite_Contract(t *testing.T) {
+	const patience = time.Minute
 	dsn := "file:" + filepath.Join(t.TempDir(), "leases.db") + "?_pragma=busy_timeout(2000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)"
 	open := func(t testing.TB) lease.Store {
 		db, err := sql.Open("sqlite", dsn)
@@ -24,7 +25,8 @@ func TestSQLite_Contract(t *testing.T) {
 		}
 		t.Cleanup(func() { db.Close() })
 		db.SetMaxIdleConns(64) // under the race detector, reopening connections takes the CPU that the holders need
-		s, err := sqlstore.Open(db, sqlstore.SQLite)
+		// The suite repeats a call that times out, but nothing repeats Migrate, which runs while the other cases use all CPU.
+		s, err := sqlstore.Config{Timeout: patience}.Open(db, sqlstore.SQLite)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +37,7 @@ func TestSQLite_Contract(t *testing.T) {
 	}
 	open(t) // creates the table before the cases run in parallel
 	leasetest.Suite{
-		Patience: time.Minute,
+		Patience: patience,
 		Open:     open,
 		Others:   func(t testing.TB, _ lease.Store) []lease.Store { return []lease.Store{open(t)} },
 		Reopen:   func(t testing.TB, _ lease.Store) lease.Store { return open(t) },
