@@ -29,6 +29,11 @@ export class UnreleasedGrants {
     this.#grants.set(release.name, { release, notBefore });
   }
 
+  /** Cancels the release of a grant that the program takes back with acquire or renew. */
+  forget(name: string, owner: string): void {
+    if (this.#grants.get(name)?.release.owner === owner) this.#grants.delete(name);
+  }
+
   /**
    * Releases the grant that has caused the refusal of an acquire, if it is a recorded one, and resolves to whether it did.
    * If it is too early for that, the release follows in the background, so that the caller can join the wait queue.
@@ -36,11 +41,12 @@ export class UnreleasedGrants {
   async releaseIfBlocking(name: string, refusal: Detail, signal?: AbortSignal): Promise<boolean> {
     const grant = this.#grants.get(name);
     if (!grant || refusal.code !== "held" || refusal.owner !== grant.release.owner) return false;
-    this.#grants.delete(name);
-    const release = (signal?: AbortSignal): Promise<boolean> => this.send(grant.release, signal).then(() => true, () => {
-      if (!this.#grants.has(name)) this.add(grant.release); // for the next refusal
-      return false;
-    });
+    const release = async (signal?: AbortSignal): Promise<boolean> => {
+      if (this.#grants.get(name) !== grant) return false;
+      const released = await this.send(grant.release, signal).then(() => true, () => false);
+      if (released) this.forget(name, grant.release.owner);
+      return released;
+    };
     const early = grant.notBefore - performance.now();
     if (early <= 0) return release(signal);
     void sleep(Math.ceil(early) + 1, undefined, { ref: false }).then(() => release());

@@ -38,6 +38,12 @@ class UnreleasedGrants:
                 self._grants.clear()
             self._grants[release["name"]] = _Grant(release, not_before)
 
+    def forget(self, name: str, owner: str) -> None:
+        """Cancels the release of a grant that the program takes back with acquire or renew."""
+        with lock:
+            if name in self._grants and self._grants[name].release["owner"] == owner:
+                del self._grants[name]
+
     def release_if_blocking(self, name: str, refusal: dict[str, Any], send: Send, stop: threading.Event) -> bool:
         """Releases the grant that has caused the refusal of an acquire, if it is a recorded one, and reports whether it did.
 
@@ -47,7 +53,6 @@ class UnreleasedGrants:
             grant = self._grants.get(name)
             if grant is None or refusal.get("code") != "held" or refusal.get("owner") != grant.release["owner"]:
                 return False
-            del self._grants[name]
         early = grant.not_before - time.monotonic()
         if early <= 0:
             return self._release(grant, send, stop)
@@ -60,10 +65,11 @@ class UnreleasedGrants:
         self._release(grant, send, None)
 
     def _release(self, grant: _Grant, send: Send, stop: threading.Event | None) -> bool:
+        if self._grants.get(grant.release["name"]) is not grant:
+            return False
         try:
             send(grant.release, stop)
         except LeaseError:
-            with lock:
-                self._grants.setdefault(grant.release["name"], grant)  # for the next refusal
             return False
+        self.forget(grant.release["name"], grant.release["owner"])
         return True

@@ -56,17 +56,22 @@ class Member {
   silence(): void {
     for (const socket of this.sockets) socket.unpipe().resume();
   }
+
+  /** Closes the client's end of the connection that has carried call. */
+  close(call: Http2ServerRequest): void {
+    this.sockets[this.sockets.findIndex((socket, i) => i % 2 === 1 && socket.localPort === call.socket.remotePort) - 1]?.destroy();
+  }
 }
 
 const acquire = (client: Client): Promise<unknown> => client.acquire("x", "me", ttlMs);
 const acquireAtOnce = (client: Client, calls: number): Promise<unknown> => Promise.all(Array.from({ length: calls }, () => acquire(client)));
 
 for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
-  /** Returns a client whose next call takes this path. A timeout of a slow machine can send it back, so it tries again. */
+  /** Returns a client that has a connection for this path. Its calls take that path if this many are in flight. */
   const startClient = async (member: Member, options: https.RequestOptions = {}): Promise<Client> => {
     const client = new Client([member.address], { tls: { ...tls, ...options }, timeoutMs: 30_000 });
-    do await acquireAtOnce(client, calls).then(() => acquire(client));
-    while (member.calls.at(-1)!.httpVersion !== version);
+    await acquire(client); // learns the cluster
+    await acquireAtOnce(client, calls);
     return client;
   };
 
@@ -74,7 +79,7 @@ for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
     test("a request has the password, the host and the cluster", patience, async (t) => {
       const member = await Member.start(t);
       await startClient(member, { auth: "user:word" });
-      const { headers } = member.calls.at(-1)!;
+      const { headers } = member.calls.filter((call) => call.httpVersion === version).at(-1)!;
       assert.deepEqual([headers.authorization, headers.host ?? headers[":authority"], headers["raftlease-cluster"]],
         [`Basic ${btoa("user:word")}`, member.address, "c"]);
       assert(Number(headers["connect-timeout-ms"]) > 0);
@@ -90,11 +95,14 @@ for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
       test(`G6 the outcome is unknown after ${name}`, patience, async (t) => {
         const member = await Member.start(t);
         const client = await startClient(member);
+        const deny: Handler = (_, response) => void response.writeHead(403).end('{"error":{"code":"denied","faults":[]}}');
         member.handle = (call, response) => {
-          member.handle = (_, response) => void response.writeHead(403).end('{"error":{"code":"denied","faults":[]}}');
+          if (call.httpVersion !== version) return deny(call, response);
+          member.handle = deny;
           fault(call, response);
         };
-        await assert.rejects(acquire(client), PerhapsDoneError);
+        const errors = await Promise.all(Array.from({ length: calls }, () => acquire(client).catch((error) => error)));
+        assert(errors.some((error) => error instanceof PerhapsDoneError), errors.join());
       });
     }
 
@@ -122,6 +130,15 @@ test("a few calls in flight stay on HTTP/1.1", patience, async (t) => {
   const member = await Member.start(t);
   await acquireAtOnce(new Client([member.address], { tls, timeoutMs: 30_000 }), 16);
   assert(member.calls.every((call) => call.httpVersion === "1.1"));
+});
+
+// A call needs more turns of the event loop with HTTP/2, which can cost a lease if each turn is blocked for seconds.
+test("a few calls return to HTTP/1.1 after a burst", patience, async (t) => {
+  const member = await Member.start(t);
+  const client = new Client([member.address], { tls, timeoutMs: 30_000 });
+  await acquireAtOnce(client, many);
+  await acquire(client);
+  assert.equal(member.calls.at(-1)!.httpVersion, "1.1");
 });
 
 test("many calls share a connection", patience, async (t) => {
@@ -167,18 +184,19 @@ test("unanswered pings end the wait on a connection that has died silently", pat
   const member = await Member.start(t);
   const client = new Client([member.address], { tls, timeoutMs: 30_000, logger: { warn() {}, error() {} } });
   await acquireAtOnce(client, many);
-  const waitsOnHTTP2 = new Promise<void>((resolve) => {
+  const allWait = new Promise<void>((resolve) => {
+    let waiting = 0;
     member.handle = (call, response) => {
       if (Number(call.headers["connect-timeout-ms"]) < ttlMs / 2) return void response.writeHead(409).end('{"error":{"code":"held"}}');
-      assert.equal(call.httpVersion, "2.0");
-      resolve();
+      if (++waiting === many) resolve();
     };
   });
-  const run = client.run("x", () => "ran", { ttlMs });
-  await waitsOnHTTP2;
+  const runs = Array.from({ length: many }, (_, i) => client.run(`x${i}`, () => "ran", { ttlMs }));
+  await allWait;
+  assert(member.calls.slice(-many).some((call) => call.httpVersion === "2.0"));
   member.silence();
-  member.sockets.slice(0, 2 * 16).forEach((socket) => socket.destroy()); // the idle ones with HTTP/1.1, which have no pings
+  for (const call of member.calls) if (call.httpVersion === "1.1") member.close(call); // these connections have no pings
   member.handle = grant;
   t.mock.timers.tick(12_000);
-  assert.equal(await run, "ran");
+  assert.deepEqual(new Set(await Promise.all(runs)), new Set(["ran"]));
 });
