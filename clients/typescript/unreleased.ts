@@ -20,17 +20,26 @@ const maxGrants = 10_000;
 /** The latest such grant of each name. */
 export class UnreleasedGrants {
   readonly #grants = new Map<string, { release: Release; notBefore: number }>();
+  /** The owners of the running jobs, except for those that the program has used by hand. */
+  readonly #tracked = new Set<string>();
 
   constructor(private readonly send: (release: Release, signal?: AbortSignal) => Promise<unknown>) {}
 
-  /** Records a grant whose job has ended. Until notBefore, by performance.now, a step that the job has abandoned may be in progress. */
+  /** Notes that the job of owner starts. */
+  track(owner: string): void {
+    this.#tracked.add(owner);
+  }
+
+  /** Records a tracked grant whose job has ended. Until notBefore, by performance.now, a step that the job has abandoned may be in progress. */
   add(release: Release, notBefore = 0): void {
+    if (!this.#tracked.delete(release.owner)) return;
     if (this.#grants.size >= maxGrants) this.#grants.clear();
     this.#grants.set(release.name, { release, notBefore });
   }
 
-  /** Cancels the release of a grant that the program takes back with acquire or renew. */
+  /** Prevents the release of a grant that is released already, or that the program takes back with acquire or renew. */
   forget(name: string, owner: string): void {
+    this.#tracked.delete(owner);
     if (this.#grants.get(name)?.release.owner === owner) this.#grants.delete(name);
   }
 

@@ -30,17 +30,27 @@ class UnreleasedGrants:
 
     def __init__(self) -> None:
         self._grants: dict[str, _Grant] = {}
+        self._tracked: set[str] = set()  # the owners of the running jobs, except for those that the program has used by hand
+
+    def track(self, owner: str) -> None:
+        """Notes that the job of owner starts."""
+        with lock:
+            self._tracked.add(owner)
 
     def add(self, release: dict[str, Any], not_before: float = 0.0) -> None:
-        """Records a grant whose job has ended. Until not_before, by time.monotonic, a step that the job has abandoned may be in progress."""
+        """Records a tracked grant whose job has ended. Until not_before, by time.monotonic, a step that the job has abandoned may be in progress."""
         with lock:
+            if release["owner"] not in self._tracked:
+                return
+            self._tracked.remove(release["owner"])
             if len(self._grants) >= _MAX_GRANTS:
                 self._grants.clear()
             self._grants[release["name"]] = _Grant(release, not_before)
 
     def forget(self, name: str, owner: str) -> None:
-        """Cancels the release of a grant that the program takes back with acquire or renew."""
+        """Prevents the release of a grant that is released already, or that the program takes back with acquire or renew."""
         with lock:
+            self._tracked.discard(owner)
             if name in self._grants and self._grants[name].release["owner"] == owner:
                 del self._grants[name]
 
