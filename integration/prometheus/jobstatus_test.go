@@ -86,6 +86,7 @@ func TestJobStatus_OutlivesTheRunner(t *testing.T) {
 		if _, ok := got["raftlease_job_last_success_timestamp_seconds broken"]; ok {
 			t.Error("a job that never succeeded has a last success")
 		}
+		names["raftlease_leader"] = true // a node's metric, by which one rule leaves out the services that have a node
 		for _, name := range regexp.MustCompile(`raftlease_\w+`).FindAllString(string(rules), -1) {
 			if !names[name] {
 				t.Errorf("jobs.yaml uses %s, which does not exist", name)
