@@ -139,11 +139,12 @@ func TestTenants_JobsFollowTheTable(t *testing.T) {
 func TestTenants_AnInvalidScheduleLosesNoOrder(t *testing.T) {
 	for _, invalid := range []string{"61 * * * *", ""} {
 		withShop(t, func(t *testing.T, s *shop) {
-			var update func(context.Context) error
+			started := make(chan *tenantJobs, 1)
 			s.start(1, func(ctx context.Context, r *jobs.Runner, store jobs.Store, db *sql.DB) error {
-				update = (&tenantJobs{runner: r, store: store, db: db}).update
+				started <- &tenantJobs{runner: r, store: store, db: db}
 				return r.Run(ctx)
 			})
+			update := (<-started).update
 			s.addOrders("acme", 0, 3*time.Hour)
 			s.addOrders("bolt", 0, 3*time.Hour)
 			const valid = "40 * * * *"
