@@ -49,6 +49,11 @@ func TestService_MigratesOnceBeforeItServes(t *testing.T) {
 				if signal == syscall.SIGTERM {
 					s.replicas[migrator].WantExit(0)
 				}
+				if signal == syscall.SIGSTOP { // on a busy machine, other threads could finish the migration before they stop
+					if _, err := syscall.Wait4(s.replicas[migrator].PID(), nil, syscall.WUNTRACED, nil); err != nil {
+						t.Fatal(err)
+					}
+				}
 				release()
 				s.awaitOK((migrator+1)%3, "/ready")
 				s.awaitOK((migrator+2)%3, "/ready")
