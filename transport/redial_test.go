@@ -59,7 +59,7 @@ func (slowHandshake) Connect(ctx context.Context, conn net.Conn) (*secure.Conn, 
 
 // G9: a dial does not wait for an address that its member has left. It leaves no other connection open, and makes at most
 // one attempt per redialInterval.
-func TestMemberNetwork_Dial(t *testing.T) {
+func TestRedialer_Dial(t *testing.T) {
 	const ms, timeout = time.Millisecond, 9900 * time.Millisecond
 	fast, silent, refused := dialScript{takes: ms}, dialScript{takes: time.Hour}, dialScript{takes: ms, refused: true}
 	slow, late := dialScript{takes: 1400 * ms}, dialScript{takes: time.Hour, ignoresCancel: true}
@@ -87,18 +87,16 @@ func TestMemberNetwork_Dial(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				scripted, began := &scriptedNetwork{scripts: c.scripts}, time.Now()
-				var network Network = scripted
+				d := dialer{network: scripted}
 				if c.tls {
-					network = tlsNetwork{scripted, slowHandshake{}}
+					d.credentials = slowHandshake{}
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				defer cancel()
-				conn, err := forMember(network, "b", func(string) (string, bool) {
+				conn, err := d.connectMember(t.Context(), memberDial{addr: "old:7400", stepTimeout: timeout, address: func(string) (string, bool) {
 					if c.flapEvery > 0 && time.Since(began)/c.flapEvery%2 == 1 {
 						return "new:7400", true
 					}
 					return "old:7400", true
-				}).Dial(ctx, "old:7400")
+				}})
 				if took := time.Since(began); (err == nil) != c.connects || took != c.takes {
 					t.Errorf("got %v after %v, want a connection (%t) after %v", err, took, c.connects, c.takes)
 				}
