@@ -114,21 +114,27 @@ func (s *testbed) awaitRejection(n *childProcess) {
 	s.eventually(n.ID+" has exited", n.Exited)
 }
 
-// loseAllDisks kills all nodes and restarts them with empty disks. It declares the old disks gone in the registry,
-// as "raftlease cluster gone" does, until a new cluster has formed.
+// loseAllDisks kills all nodes and restarts them with empty disks.
 func (s *testbed) loseAllDisks() {
 	s.t.Helper()
 	for _, n := range []*childProcess{s.n1, s.n2, s.n3} {
 		n.Kill()
 		must(s.t, os.RemoveAll(s.dirOf(n.ID)))
 	}
+	s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
+}
+
+// loseRecordedDisks calls loseAllDisks. It then declares the old disks gone in the registry, as "raftlease cluster gone"
+// does, until a new cluster has formed.
+func (s *testbed) loseRecordedDisks() {
+	s.t.Helper()
 	db, err := sql.Open("pgx", s.registryDSN)
 	must(s.t, err)
 	defer db.Close()
 	registry := sqlstore.Cluster(db, sqlstore.Postgres, clusterName).Registry()
 	lost, err := registry.Load(testContext(s.t))
 	must(s.t, err)
-	s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
+	s.loseAllDisks()
 	s.eventually("another cluster has formed", func() bool {
 		for _, v := range slices.Concat(lost.Voters...) {
 			_ = registry.(cluster.Declarer).DeclareGone(testContext(s.t), v.Place) // the registry refuses this during the first seconds

@@ -98,12 +98,11 @@ func (x storeScript) measure(t testing.TB) (cells []string) {
 
 // scripts returns the scenario's script for each store.
 func (x scenario) scripts() []storeScript {
-	all := []storeScript{{"PostgreSQL", openPostgres, x.sql}}
-	on := storeScript{"Raft", openRaft, x.raft}
-	if x.needsRegistry {
-		on.open = openRaftWithRegistry
+	all := []storeScript{{"PostgreSQL", openPostgres, x.sql}, {"Raft", openRaft, x.raft}}
+	if x.raftWithRecord != nil {
+		all = append(all, storeScript{"Raft with a cluster record", openRaftWithRegistry, *x.raftWithRecord})
 	}
-	return append(all, on)
+	return all
 }
 
 // scriptsWithoutServer returns the scenario's scripts for SQLite and Raft, or none if it has no script for SQLite.
