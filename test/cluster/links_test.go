@@ -26,6 +26,7 @@ type links struct {
 	addrs      map[string]string
 	directions map[netPath]*relay.Direction
 	routes     map[string]map[string]string // for each node, the relay's address for each peer address
+	resolvConf string                       // the nodes' resolver configuration; empty unless they are listed by name
 }
 
 type netPath struct{ from, to string }
@@ -93,10 +94,15 @@ func (l *links) dial(ctx context.Context, from, addr string) (net.Conn, error) {
 
 // start starts a process on the host of a node.
 func (l *links) start(id string, cmd *exec.Cmd) error {
-	if l != nil && l.hosts != nil {
-		return l.hosts.Start(id, cmd)
+	if l == nil || l.hosts == nil {
+		return cmd.Start()
 	}
-	return cmd.Start()
+	if l.resolvConf != "" {
+		if err := replaceResolvConf(cmd, l.resolvConf); err != nil {
+			return err
+		}
+	}
+	return l.hosts.Start(id, cmd)
 }
 
 // setCut cuts the given paths if cut is true, and restores them otherwise.

@@ -65,7 +65,9 @@ func runNode(p nodeSpec) error {
 		return err
 	}
 	machine := host.Machine(p.Dir)
-	machine.Network = routedNetwork{machine.Network, p.Routes}
+	if p.Routes != nil {
+		machine.Network = routedNetwork{machine.Network, p.Routes}
+	}
 	cfg := raftlease.Config{ID: p.ID, Dir: p.Dir, Listen: p.Listen, Cluster: raftlease.Founders(slices.Collect(maps.Values(p.Peers))...), Insecure: p.Insecure}
 	if p.Bolt {
 		cfg.LogStore = boltstore.New()

@@ -89,6 +89,9 @@ func (c *processCluster) launch(id string) *nodeProcess {
 	}
 	if c.links != nil {
 		spec.Routes, spec.Insecure = c.links.routes[id], c.links.hosts != nil
+		if c.links.resolvConf != "" {
+			listByName(&spec)
+		}
 	}
 	p := &nodeProcess{id: id}
 	p.Process = process.Options{

@@ -171,6 +171,11 @@ func (n *Net) Cut(from, to string, cut bool) error {
 	return n.hosts[to].run("", "nft", verb, "element", "inet", "cut", "from", "{ "+n.addrs[from]+" }")
 }
 
+// Reset aborts all TCP connections of a host, and sends resets to their peers.
+func (n *Net) Reset(host string) error {
+	return n.hosts[host].run("", "ss", "--kill", "--tcp", "state", "established")
+}
+
 // Lose makes a host drop this percentage of the packets that it receives, at random, from now on.
 func (n *Net) Lose(host string, percent int) error {
 	return n.hosts[host].run(fmt.Sprintf(lossRules, percent), "nft", "-f", "-")

@@ -29,6 +29,9 @@ func (*Net) Start(string, *exec.Cmd) error { return errNotLinux }
 // Cut returns an error.
 func (*Net) Cut(string, string, bool) error { return errNotLinux }
 
+// Reset returns an error.
+func (*Net) Reset(string) error { return errNotLinux }
+
 // Lose returns an error.
 func (*Net) Lose(string, int) error { return errNotLinux }
 

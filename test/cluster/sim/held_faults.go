@@ -28,6 +28,7 @@ var holdableFaults = map[string]bool{
 	"crash": true, "close": true, "cut off": true, "cut link": true, "split": true, "partial partition": true, "slow links": true,
 	"loss": true, "narrow links": true, "large packets lost": true, "distance": true, "latency": true, "scheduling delay": true,
 	"slow disk": true, "slow flush": true, "hung disk": true, "bad disk": true,
+	"silent DNS": true, "failing DNS": true, "withdrawn name": true, "dead address": true,
 }
 
 // holdFaults holds the faults that are in effect, except for those that keep every majority from being connected. It

@@ -42,7 +42,7 @@ func (w *world) newProcess(m *machine, name string) *process {
 	p := &process{name: name, host: m.host, clock: m.clock, era: w.tokens.currentEra(), dateError: m.dateError}
 	w.processes = append(w.processes, p)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.net = &processNetwork{Network: w.network.Host(m.host), host: m.host, hosts: &w.hosts, crashed: &p.crashed}
+	p.net = &processNetwork{Network: w.network.Host(m.host), host: m.host, hosts: &w.hosts, dns: w.dns, crashed: &p.crashed}
 	return p
 }
 
