@@ -60,7 +60,7 @@ func TestStatus_ShowsTheLimits(t *testing.T) {
 		for _, of := range []string{
 			"connections", "connections from one address", "urgent calls", "other calls", "watches", "waiting acquires",
 			"waiting acquires for one name", "bytes of a Put", "bytes of any other request", "names", "bytes of data", "bytes for the log",
-			"connections before their handshake", "calls of List", "calls of Get", "renewals in batches",
+			"connections before their handshake", "calls of List", "calls of Get", "renewals in batches", "snapshot downloads",
 		} {
 			if limits[of] == 0 {
 				t.Errorf("no limit of %s in %v", of, limits)
