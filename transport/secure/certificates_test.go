@@ -89,6 +89,19 @@ func TestCertificates_Roles(t *testing.T) {
 	}
 }
 
+// A user's code may take any name in a Peer for that of a client.
+func TestCertificates_OperatorHasNoName(t *testing.T) {
+	a := newAuthority(t)
+	operator := a.config(serverName)
+	certificate := &x509.Certificate{DNSNames: []string{"operator." + serverName}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
+	certificate.Subject.CommonName = "billing"
+	operator.Certificates[0] = a.issue(certificate)
+	m := handshake(t, newCertificates(t, operator), newCertificates(t, a.config(serverName)))
+	if got := m.node.Peer(); got != (Peer{Role: Operator}) {
+		t.Errorf("got %+v, want an operator without a name", got)
+	}
+}
+
 func TestCertificates_RejectsUntrusted(t *testing.T) {
 	a := newAuthority(t)
 	expired := a.config(serverName)
