@@ -29,6 +29,7 @@ func rehearseCredentials(s *site, page *manual.Page) {
 
 	switchToCertificates(s, page, hosts)
 	first.wantCursor("today", 0)
+	shutOutCertificate(s, page, hosts)
 
 	rules := page.Section(s.t, "Access rules", 2)
 	first.Do("umask 077") // some systems give root this default
@@ -81,4 +82,40 @@ func switchToCertificates(s *site, page *manual.Page, hosts []*host) {
 	runOn(hosts, steps[2].Inside(`flags="%s"; sed -i "s|--secret-file [^ ]*|$flags|" `+unitPath))
 	runOn(hosts, steps[3])
 	first.Repeat(steps[4], healthy)
+}
+
+// shutOutCertificate changes the CA while one holder must keep its lease, and another one is to be shut out.
+func shutOutCertificate(s *site, page *manual.Page, hosts []*host) {
+	first, steps := hosts[0], page.Section(s.t, "Shutting out a certificate", 2)
+	stopHolder := first.startHolder("billing/report", "--tls-cert billing.pem --tls-key billing.key")
+	first.Do("issue leaked DNS:client.leases.example; request new-ca -addext basicConstraints=critical,CA:true; cat ca.pem new-ca.pem >both.pem")
+	const leaked = "--tls-cert leaked.pem --tls-key leaked.key --tls-ca both.pem"
+	first.Do(`raftlease run leaked %s --ttl 10s -- sh -c 'touch /tmp/leaked; exec sleep 1000' 2>/tmp/leaked.log & intruder=$!`, leaked)
+	first.Repeat(manual.Typed("ls /tmp/leaked"))
+
+	first.copyTo("new-ca.pem", hosts[1:]...)
+	runOn(hosts, steps[0])
+	first.Do("cat new-ca.pem >>ca.pem")
+	first.Do(`issue() { request "$1" -CA new-ca.pem -CAkey new-ca.key -addext "subjectAltName=$2"; }
+issue operator DNS:operator.leases.example
+issue billing DNS:billing.client.leases.example`)
+	for _, h := range []*host{hosts[2], hosts[1], first} {
+		first.Do("issue node DNS:leases.example,URI:raftlease://leases.example/node/%s", h.name)
+		if h != first {
+			first.copyTo("node.*", h)
+		}
+		h.Do("install -m 640 -g raftlease -t /etc/raftlease node.pem node.key")
+	}
+	runOn(hosts, steps[1])
+	first.Do("cp new-ca.pem ca.pem")
+	first.Run(manual.Typed("raftlease get leaked"), "leaked")
+	for _, h := range hosts {
+		first.Repeat(health, healthy)
+		h.Run(s.section("membership.md", "Restarting nodes", 2)[1])
+	}
+	first.Repeat(health, healthy)
+	first.Fail(manual.Typed("raftlease ls %s", leaked), "certificate")
+	first.Repeat(manual.Typed("raftlease acquire leaked --owner test")) // its holder cannot renew
+	first.Do("kill $intruder || :; wait $intruder || :")
+	stopHolder()
 }
