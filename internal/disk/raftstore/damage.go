@@ -26,8 +26,9 @@ func damagef(format string, args ...any) error {
 // withDamageAdvice marks err as damage and adds the operator's next step. Emptying the directory is safe only while
 // other nodes have the state: a cluster that starts over would grant leases that are still held.
 func withDamageAdvice(err error) error {
-	return Mark(ErrDisk, Mark(ErrDamaged, fmt.Errorf("%w; if other nodes have the cluster's state, start this node with an empty directory to rejoin them; "+
-		"otherwise restore a backup, or wait for the longest TTL in use before you start over without the data", err)))
+	return Mark(ErrDisk, Mark(ErrDamaged, fmt.Errorf("%w; if other nodes have the cluster's state, %s to rejoin them; "+
+		"otherwise restore a backup by following %s, or wait for the longest TTL in use before you start over without the data",
+		err, StartEmptyAdvice, RestoreProcedure)))
 }
 
 // checkTableNotLost returns an error if dir has no table file but has other files of a node. The table is created

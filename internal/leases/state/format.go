@@ -121,7 +121,7 @@ func (d *decoder) expectFormat(want byte) {
 	if d.err != nil || b[0] == want {
 		return
 	}
-	why := "a development version before the first release wrote it: start with an empty data directory"
+	why := "a development version before the first release wrote it: move the files away, and start with an empty data directory"
 	if b[0] > want {
 		why = "a newer version of raftlease wrote it: run that version"
 	}
