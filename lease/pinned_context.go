@@ -19,7 +19,7 @@ func (c *pinnedContext) Done() <-chan struct{} { return c.done }
 
 // Err is not nil exactly if Done is closed. It always asks the wrapped context, which may check a lease's deadline.
 func (c *pinnedContext) Err() error {
-	_ = c.Context.Err()
+	_ = c.Context.Err() // called only for that check
 	select {
 	case <-c.done:
 	default:

@@ -110,7 +110,7 @@ func (p *Place) withLock(f func()) {
 // Find implements [cluster.Registry]. It returns the hosts of all places that have not ended, with the
 // port of self.Address.
 func (p *Place) Find(ctx context.Context, self cluster.Replica) ([]string, error) {
-	_, port, _ := net.SplitHostPort(strings.Clone(self.Address))
+	_, port, _ := net.SplitHostPort(strings.Clone(self.Address)) // a node passes a valid address
 	return roundTrip(ctx, p, "find replicas", func() (addresses []string, err error) {
 		for _, other := range p.memory.places {
 			if !other.volumeLost {

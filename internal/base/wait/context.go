@@ -25,7 +25,7 @@ func (c *checkedContext) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
-	_ = c.check()
+	_ = c.check() // a failed check cancels the context
 	return c.Context.Err()
 }
 

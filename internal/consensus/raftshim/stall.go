@@ -22,7 +22,7 @@ func (t *raftTransport) diskStalled() bool { return t.cfg.Store.Condition().Stal
 func (t *raftTransport) rejectWhileStalled(rpc raft.RPC) {
 	t.goroutines.Go(func() {
 		if rpc.Reader != nil {
-			_, _ = io.Copy(io.Discard, rpc.Reader)
+			_, _ = io.Copy(io.Discard, rpc.Reader) // a broken connection has no next message
 		}
 		rpc.Respond(nil, errDiskStalled)
 	})

@@ -25,7 +25,7 @@ type Members struct {
 // StoredMembers returns the latest configuration in a store on which raft is not running. If the store has none, it
 // returns the founders.
 func StoredMembers(disk *raftstore.Store, founders []string) Members {
-	first, _ := disk.Logs.FirstIndex()
+	first, _ := disk.Logs.FirstIndex() // both read memory, and never fail
 	last, _ := disk.Logs.LastIndex()
 	for i := last; i > 0 && i >= first; i-- {
 		var e raft.Log

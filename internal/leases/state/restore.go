@@ -54,7 +54,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	if sum := d.read("checksum", sha256.Size); d.err == nil && s.Hash() != [sha256.Size]byte(sum) {
 		d.fail(at, "checksum mismatch: the snapshot is corrupt")
 	}
-	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic {
+	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic { // finish reads on, and reports an error
 		s.Notes = d.readNotes()
 	}
 	if err := d.finish(); err != nil {

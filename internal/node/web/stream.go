@@ -33,7 +33,7 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request) {
 	after, err := strconv.ParseUint(number, 10, 64)
 	canResume := err == nil && process == h.processID
 	controller := http.NewResponseController(w)
-	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }()
+	defer func() { _ = controller.SetWriteDeadline(time.Time{}) }() // ignored for the reasons below
 	for {
 		began := time.Now()
 		// Ignore the error: either w does not support deadlines, or it is closed and the write will fail.

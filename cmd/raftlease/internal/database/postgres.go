@@ -84,7 +84,7 @@ func listenPostgres(dsn string) sqlstore.Listener {
 		disconnect := func() {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 			defer cancel()
-			_ = conn.Close(ending)
+			_ = conn.Close(ending) // it closes the socket even after an error
 		}
 		defer disconnect()
 		switch pooler, err := isBehindPooler(ctx, conn); {

@@ -29,7 +29,7 @@ func notifySystemd(ctx context.Context, n *raftlease.Node) {
 		}
 	}
 	notify(daemon.SdNotifyReady)
-	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 {
+	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 { // fails only for values that systemd never sets
 		tick.Reset(limit / 3)
 	} else {
 		tick.Stop()
