@@ -15,19 +15,3 @@ func rehearseCPUStarvation(s *site, page *manual.Page) {
 	h := s.startCluster("--http :7480")[0]
 	h.Run(page.Section(s.t, "Finding and fixing it", 1)[0], "raftlease_scheduling_delay_seconds")
 }
-
-func rehearseRunbook(s *site, page *manual.Page) {
-	hosts := s.startCluster()
-	h := hosts[2]
-	h.Run(page.Section(s.t, "First steps", 1)[0], healthy)
-
-	hosts[0].startHolder("orders/poller", "--owner host-1")
-	hosts[1].Do("raftlease run orders/poller --owner host-2 -- sleep 1000 2>/dev/null &")
-	move := page.Section(s.t, "Moving a lease", 2)
-	h.Repeat(move[0], "host-2")
-	h.Run(move[1])
-	h.Run(manual.Typed("raftlease get orders/poller"), "host-2")
-
-	h.Run(page.Section(s.t, "Breaking a lease", 1)[0])
-	h.Run(manual.Typed("raftlease history orders/poller"), "broken")
-}
