@@ -11,6 +11,15 @@ const (
 	asStaging = "--store postgres://app@db/staging --table leases.raftlease"
 )
 
+// createRoles gives a database host the three roles that the page assumes.
+var createRoles = manual.Typed(`createuser -h db -U app --superuser root
+psql postgres://root@db/postgres -v ON_ERROR_STOP=1 <<END
+ALTER ROLE app RENAME TO postgres;
+CREATE USER admin; CREATE USER app; CREATE USER oncall;
+ALTER DATABASE app OWNER TO admin;
+CREATE DATABASE staging OWNER admin;
+END`)
+
 // sqlSite is a service on PostgreSQL whose roles have only the grants of the page.
 type sqlSite struct {
 	*site
@@ -19,13 +28,7 @@ type sqlSite struct {
 }
 
 func rehearseSQL(base *site, page *manual.Page) {
-	base.startDatabase().Run(manual.Typed(`createuser -h db -U app --superuser root
-psql postgres://root@db/postgres -v ON_ERROR_STOP=1 <<END
-ALTER ROLE app RENAME TO postgres;
-CREATE USER admin; CREATE USER app; CREATE USER oncall;
-ALTER DATABASE app OWNER TO admin;
-CREATE DATABASE staging OWNER admin;
-END`))
+	base.startDatabase().Run(createRoles)
 	s := sqlSite{site: base, page: page, operator: base.bootWithFiles("host-1"), service: base.bootWithFiles("host-2")}
 	runOn([]*host{s.operator, s.service}, manual.Typed("install raftlease /usr/local/bin/; PATH=$(echo /usr/lib/postgresql/*/bin | tr ' ' :):$PATH"))
 
