@@ -10,10 +10,7 @@ import (
 	"testing"
 )
 
-const (
-	repoRoot    = "../.."
-	servicePath = repoRoot + "/docs/guides/service.md"
-)
+const repoRoot = "../.."
 
 var (
 	citedTest       = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z_]\w*`)
@@ -25,6 +22,7 @@ var (
 	citedPage       = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
 	markdownLink    = regexp.MustCompile(`\]\(([^)]+)\)`)
 	heading         = regexp.MustCompile(`(?m)^#+ (.*)`)
+	explicitAnchor  = regexp.MustCompile(`<a id="([^"]+)"></a>`)
 	notInAnchor     = regexp.MustCompile(`[^\pL\pN _-]`)
 	codeBlock       = regexp.MustCompile("(?ms)^```.*?^```$")
 	goBlock         = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
@@ -187,10 +185,13 @@ func TestDocuments_LinkToFilesAndHeadingsThatExist(t *testing.T) {
 	}
 }
 
-// anchors returns the anchors that GitHub gives to the headings of a page.
+// anchors returns the anchors that GitHub gives to the headings of a page, and those that the page sets itself.
 func anchors(page string) (all []string) {
 	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
 		all = append(all, strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	for _, m := range explicitAnchor.FindAllStringSubmatch(page, -1) {
+		all = append(all, m[1])
 	}
 	return all
 }
@@ -213,9 +214,6 @@ func TestDocuments_GoCodeComesFromTests(t *testing.T) {
 			}
 			if path == gettingStartedPath && strings.HasPrefix(m[1], "package main\n") {
 				continue // TestGettingStarted_ReplicasTakeOver runs it
-			}
-			if path == servicePath {
-				continue // test/external/guide/billing builds the program from this page
 			}
 			if !tests.contains(m[1]) {
 				t.Errorf("%s has Go code that is in no test, line for line:\n%s", path, m[1])

@@ -90,7 +90,7 @@ func TestService_OfANewReleaseExitsIfItsMigrationFails(t *testing.T) {
 	})
 }
 
-// releasedMigration is the only migration of the page's first version. Its readers' databases have applied it.
+// releasedMigration is the only migration of the example's first version. Its readers' databases have applied it.
 const releasedMigration = `-- +goose Up
 SET LOCAL idle_in_transaction_session_timeout = '30s';
 CREATE UNIQUE INDEX goose_version_once ON goose_db_version (version_id);
@@ -105,14 +105,14 @@ CREATE TABLE orders (
 CREATE TABLE invoices (period_end timestamptz NOT NULL, total bigint NOT NULL);
 `
 
-// goose ignores a change to a migration that it has applied, so the page must make every change in a new one.
+// goose ignores a change to a migration that it has applied, so the example must make every change in a new one.
 func TestService_UpdatesTheDatabaseOfAnEarlierCopy(t *testing.T) {
 	onBothStores(t, func(t *testing.T, s *site) {
 		check(t, os.Remove(filepath.Join(s.dir, "migrations", "00002_tried.sql")))
 		s.addMigration("00001_orders.sql", releasedMigration)
 		s.startReady()
 		s.exec("INSERT INTO orders (id, amount) VALUES (7, 100)")
-		s.addPrintedMigrations()
+		s.addExampleMigrations()
 		s.stop(0)
 		s.start(0)
 		s.awaitOK(0, "/ready")

@@ -1,0 +1,26 @@
+//go:build !sql
+
+package main
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/envconfig"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// openStore opens a Raft node with the address, cluster and secret from the environment. The
+// handler answers the startup and liveness probes.
+func openStore(context.Context) (lease.CommonStore, http.Handler, error) {
+	config, err := envconfig.Load(raftlease.Config{Dir: "data"})
+	if err != nil {
+		return nil, nil, err
+	}
+	node, err := raftlease.Open(config)
+	if err != nil {
+		return nil, nil, err
+	}
+	return node, http.StripPrefix("/leases", node.Handler()), nil
+}
