@@ -113,7 +113,7 @@ func failIfCalled(t testing.TB) func(context.Context, lease.Grant) error {
 }
 
 // Job.MaxWait limits only the wait for the lease, not the time for which the job runs.
-// This is case 15 of docs/design/decisions.md.
+// This is case 15 of test/cases.md.
 func TestRun_MaxWaitDoesNotBoundTheHold(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl, MaxWait: time.Second}, func(ctx context.Context, g lease.Grant) error {
@@ -160,7 +160,7 @@ func TestRun_MaxWaitExpires(t *testing.T) {
 }
 
 // A canceled waiter is not granted the lease, and returns the cause of the cancellation.
-// This is case 19 of docs/design/decisions.md.
+// This is case 19 of test/cases.md.
 func TestRun_WaiterGivesUp(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
@@ -185,7 +185,7 @@ func TestRun_WaiterGivesUp(t *testing.T) {
 }
 
 // Canceling an acquire while its outcome is unknown leaves no lease behind.
-// This is case 16 of docs/design/decisions.md.
+// This is case 16 of test/cases.md.
 func TestRun_CancelledDuringAnAcquire(t *testing.T) {
 	for _, poll := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {

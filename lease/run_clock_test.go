@@ -23,7 +23,7 @@ func delayResponse(d time.Duration) interceptor {
 
 // G4, rules 6 and 11: the response to a renewal arrives after the deadline that it should have extended.
 // The job ends at that deadline, and the response does not revive it.
-// This is case 3 of docs/design/decisions.md.
+// This is case 3 of test/cases.md.
 func TestRun_RenewalResponseIsLate(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		var rec eventRecorder
@@ -71,7 +71,7 @@ func TestRun_FrozenDuringARenewal(t *testing.T) {
 }
 
 // The response to an acquire takes longer than the TTL. The job does not start under that grant.
-// This is case 3 of docs/design/decisions.md.
+// This is case 3 of test/cases.md.
 func TestRun_AcquireResponseIsLate(t *testing.T) {
 	for _, wait := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
@@ -112,7 +112,7 @@ func TestRun_AcquireResponseIsLateWithNoWait(t *testing.T) {
 
 // G4, rule 8: the job notices suspends and steps of the wall clock. As in a real suspend, no timer advances during the
 // jump, because it takes no virtual time.
-// This is case 22 of docs/design/decisions.md.
+// This is case 22 of test/cases.md.
 func TestRun_ClocksThatJump(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -187,7 +187,7 @@ func TestRun_ReturnsAfterAFreeze(t *testing.T) {
 
 // Process A freezes, process B acquires the lease and dies, and A resumes. A's old job is canceled with a LostError,
 // and A's new grant has a higher token than both earlier grants.
-// This is case 21 of docs/design/decisions.md.
+// This is case 21 of test/cases.md.
 func TestRunLoop_FreezesAndWakes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, a *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)

@@ -72,7 +72,7 @@ func (unreadableStore) Get(ctx context.Context, _ string) (lease.Record, error) 
 
 // The store responds after the caller has stopped waiting. The grant is released although Run has
 // returned.
-// This is case 16 of docs/design/decisions.md.
+// This is case 16 of test/cases.md.
 func TestRun_ReleasesALateGrantAfterMaxWait(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		outageEnd := time.Now().Add(3 * time.Second)

@@ -35,7 +35,7 @@ func randomLatency(rng *rand.Rand, mu *sync.Mutex, maxDelay time.Duration) inter
 
 // Run is canceled 1,000 times at random moments. It never leaves a lease held or a goroutine running, and never calls
 // the store after it has returned.
-// These are cases 16, 19 and 20 of docs/design/decisions.md.
+// These are cases 16, 19 and 20 of test/cases.md.
 func TestRun_CancelledAtRandomMoments(t *testing.T) {
 	rng, mu := rand.New(rand.NewPCG(seed.Get(t), 0)), new(sync.Mutex)
 	began, cancelled := 0, 0

@@ -82,7 +82,7 @@ func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
 
 // G4: the holder detects the loss on its own clock, exactly at the deadline. The context, Check and Run
 // all report the reason.
-// This is case 13 of docs/design/decisions.md.
+// This is case 13 of test/cases.md.
 func TestRun_StoreIsCutOff(t *testing.T) {
 	for _, margin := range []time.Duration{0, 3 * time.Second} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
@@ -138,7 +138,7 @@ func TestRun_StoreIsCutOff(t *testing.T) {
 }
 
 // The job keeps its lease when one renewal fails.
-// This is case 14 of docs/design/decisions.md.
+// This is case 14 of test/cases.md.
 func TestRun_OneRenewalFails(t *testing.T) {
 	for _, fault := range []struct {
 		name      string
@@ -189,7 +189,7 @@ func TestRun_OneRenewalFails(t *testing.T) {
 }
 
 // The job keeps its lease while the store briefly has no leader.
-// This is case 4 of docs/design/decisions.md.
+// This is case 4 of test/cases.md.
 func TestRun_RenewalsRetryThroughAnElection(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
@@ -324,7 +324,7 @@ func TestRun_StoreWasClosed(t *testing.T) {
 }
 
 // During a shutdown, a slow job keeps the lease until it returns.
-// This is case 17 of docs/design/decisions.md.
+// This is case 17 of test/cases.md.
 func TestRun_SlowJobOnShutdown(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(bg)
@@ -361,7 +361,7 @@ func TestRun_SlowJobOnShutdown(t *testing.T) {
 }
 
 // The lease is released promptly if ctx is canceled during a renewal.
-// This is case 16 of docs/design/decisions.md.
+// This is case 16 of test/cases.md.
 func TestRun_CancelledDuringARenewal(t *testing.T) {
 	for _, done := range []bool{false, true} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
@@ -443,7 +443,7 @@ func TestRun_ReleaseFails(t *testing.T) {
 }
 
 // Renewals stop when the job returns or panics.
-// This is case 20 of docs/design/decisions.md.
+// This is case 20 of test/cases.md.
 func TestRun_RenewingStops(t *testing.T) {
 	for _, c := range []struct {
 		name string
