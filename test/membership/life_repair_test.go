@@ -18,6 +18,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/node/backup"
+	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/test/kit/seed"
 )
@@ -263,7 +264,8 @@ func (o *operator) checkRepaired(want uint64) {
 		o.T.Fatalf("%d clusters serve, with the violations %q", len(leaders), slices.Sorted(maps.Keys(o.violations)))
 	}
 	leader, ctx := leaders[0], nodetest.Context(o.T)
-	if r, err := leader.Get(ctx, "kept"); err != nil || roundsIn(r.Data) != want {
+	r, err := leader.Get(ctx, "kept") // it is not found if the chosen cluster had done no work
+	if (err != nil && !errors.Is(err, lease.ErrNotFound)) || roundsIn(r.Data) != want {
 		o.T.Errorf("the cluster serves the rounds %b (%v), want %b", roundsIn(r.Data), err, want)
 	}
 	g := nodetest.Acquire(o.T, leader, "check", "owner")
