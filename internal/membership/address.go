@@ -70,7 +70,7 @@ func isProxyAddress(source, peer string) bool {
 
 // withPort joins host and the port on which this node listens.
 func (c *Config) withPort(host string) string {
-	_, port, _ := net.SplitHostPort(c.Listen)
+	_, port, _ := net.SplitHostPort(c.Listen) // the node listens on it, so it is valid
 	return net.JoinHostPort(host, port)
 }
 
@@ -98,6 +98,6 @@ func isWildcard(addr string) bool {
 }
 
 func isLoopback(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr)
+	host, _, _ := net.SplitHostPort(addr) // an invalid address is not on loopback
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

@@ -95,7 +95,7 @@ func (d Directory) migrate(convert func(Legacy) (Migrated, error)) error {
 	}
 	defer os.Remove(next)
 	if runtime.GOOS == "windows" { // Windows cannot replace an open file
-		_ = old.db.Close()
+		_ = old.db.Close() // if it stays open, the rename fails
 	}
 	if err := os.Rename(next, old.path); err != nil {
 		return err

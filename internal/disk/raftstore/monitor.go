@@ -30,7 +30,7 @@ func (s *Store) startMonitors(o Options) {
 	})
 	s.runPeriodically(nil, func() {
 		if err := s.watchdog.runWithTimeout("check the data directory", s.vol.Check); err != nil {
-			_ = s.watchdog.fail(err)
+			_ = s.watchdog.fail(err) // the watchdog keeps and reports the error
 		}
 		s.renewClaim()
 		s.snaps.checkNewestExists()

@@ -85,7 +85,7 @@ func (l *raftLog) prefetchForSnapshot(s snapshot) error {
 	if l.containsLastEntryOf(s) {
 		return nil
 	}
-	last, _ := l.LastIndex()
+	last, _ := l.LastIndex() // it reads memory, and never fails
 	return l.prefetchForDeletion(0, last)
 }
 

@@ -45,7 +45,7 @@ var volumeEntries = []string{"lost+found", "System Volume Information", "$RECYCL
 // ForeignEntries returns the names in d that suggest another use of the directory: all but a node's files, hidden
 // entries and those of a new volume.
 func (d Directory) ForeignEntries() (names []string) {
-	entries, _ := os.ReadDir(string(d))
+	entries, _ := os.ReadDir(string(d)) // the result is only for a warning
 	for _, e := range entries {
 		name := e.Name()
 		own := slices.Contains(nodeFiles, name) || name == damagedDir || tempName.MatchString(name) || discardedName.MatchString(name)

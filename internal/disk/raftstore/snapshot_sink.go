@@ -48,7 +48,7 @@ func (s *snapshotSink) flush() error {
 	err := s.store.watchdog.runWithTimeout("write snapshot", func() error {
 		err := s.store.vol.Append(s.ID(), s.chunk)
 		if err != nil { // the disk may be full: free the space before the log's next write
-			_ = s.store.vol.Remove(s.ID())
+			_ = s.store.vol.Remove(s.ID()) // the error of the write is the one to report
 		}
 		return err
 	})

@@ -109,7 +109,7 @@ func (s *snapshotStore) verify(snap snapshot) error {
 // checkNewestExists marks the newest snapshot as damaged if its file was deleted, because the node could not restart
 // without it.
 func (s *snapshotStore) checkNewestExists() {
-	_ = s.watchdog.runWithTimeout("check the newest snapshot", func() error {
+	_ = s.watchdog.runWithTimeout("check the newest snapshot", func() error { // the next check tries again
 		newest := s.newest()
 		files, err := s.vol.Files()
 		if errors.Is(err, fs.ErrNotExist) || (err == nil && !slices.Contains(files, newest.ID)) {
