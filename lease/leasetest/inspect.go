@@ -1,6 +1,7 @@
 package leasetest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 var inspectCases = []testCase{
 	{"get returns the live grant", needInspector, getReturnsLiveGrant},
 	{"get of a free name is not found", needInspector, getFreeLeaseIsNotFound},
+	{"list returns the live grant", needInspector, listReturnsLiveGrant},
 	{"list returns a prefix in byte order", needInspector, listReturnsPrefixInOrder},
 	{"list compares the prefix byte by byte", needInspector, listTreatsPrefixLiterally},
 	{"list returns more than a page of 100", needInspector, listReturnsAllPages},
@@ -67,22 +69,79 @@ func getFreeLeaseIsNotFound(e *env) {
 	}
 }
 
-// list returns the names of the leases that start with prefix.
-func (e *env) list(i lease.Inspector, prefix string) []string {
+// listRecords returns the records of the leases that start with prefix.
+func (e *env) listRecords(i lease.Inspector, prefix string) []lease.Record {
 	e.Helper()
-	var names []string
-	err := e.callWithRetry("list", func(ctx context.Context) error {
-		records, err := i.List(ctx, prefix)
-		names = nil
-		for _, r := range records {
-			names = append(names, r.Name)
-		}
+	var records []lease.Record
+	err := e.callWithRetry("list", func(ctx context.Context) (err error) {
+		records, err = i.List(ctx, prefix)
 		return err
 	})
 	if err != nil {
 		e.Fatalf("list %q: %v", prefix, err)
 	}
+	return records
+}
+
+// list returns the names of the leases that start with prefix.
+func (e *env) list(i lease.Inspector, prefix string) []string {
+	e.Helper()
+	var names []string
+	for _, r := range e.listRecords(i, prefix) {
+		names = append(names, r.Name)
+	}
 	return names
+}
+
+// recordOf returns the record of the live grant g, without data.
+func recordOf(g timedGrant) lease.Record {
+	return lease.Record{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: g.TTL}
+}
+
+// describeDifference returns the first difference between two lists of records, or "" if there is none. It ignores
+// Remaining and Index, which a store need not know, and the TTL of a free lease.
+func describeDifference(got, want []lease.Record) string {
+	if len(got) != len(want) {
+		return fmt.Sprintf("%d records, want %d, one for each name", len(got), len(want))
+	}
+	for i, w := range want {
+		switch r := got[i]; {
+		case r.Name != w.Name:
+			return fmt.Sprintf("Name %q, want %q", r.Name, w.Name)
+		case r.Owner != w.Owner || r.Token != w.Token:
+			return fmt.Sprintf("%q with Owner %q and Token %d, want %q and %d", r.Name, r.Owner, r.Token, w.Owner, w.Token)
+		case w.Held() && r.TTL != w.TTL:
+			return fmt.Sprintf("%q with TTL %v, want %v", r.Name, r.TTL, w.TTL)
+		case !bytes.Equal(r.Data, w.Data) || r.DataToken != w.DataToken:
+			return fmt.Sprintf("%q with Data %s and DataToken %d, want %s and %d",
+				r.Name, quoteShort(string(r.Data)), r.DataToken, quoteShort(string(w.Data)), w.DataToken)
+		}
+	}
+	return ""
+}
+
+// waitForRecords waits until List on store handle i returns want for the prefix of the case, and returns that list. As in
+// waitForList, a list may lag.
+func (e *env) waitForRecords(i int, want ...lease.Record) (got []lease.Record) {
+	e.Helper()
+	began := time.Now()
+	e.pollFor(3*e.suite.Patience, "list", func() bool {
+		overdue := time.Since(began) >= e.suite.Patience
+		got = e.listRecords(e.inspector(i), e.prefix)
+		difference := describeDifference(got, want)
+		if difference != "" && overdue {
+			e.Fatalf("List returns %s; it must return the same records as Get", difference)
+		}
+		return difference == ""
+	})
+	return got
+}
+
+func listReturnsLiveGrant(e *env) {
+	g := e.acquire(e.store(0), e.leaseName("live"), "a", 3*e.longTTL)
+	e.waitForRecords(1, recordOf(g))
+	e.release(e.store(0), g.Grant)
+	e.waitForRecords(0, recordOf(e.acquire(e.store(1), g.Name, "b", 3*e.longTTL)))
 }
 
 // waitForList waits until List on store handle i returns exactly the names in want. That may take a moment if the store

@@ -42,6 +42,7 @@ func (e *env) tryAcquireAll(s lease.Store, names []string, owner string, ttl tim
 	}
 	all := make([]timedGrant, len(names))
 	for i, g := range got {
+		// The function returns no error, so only the checks of the grant can fail.
 		all[i], _ = e.callAndCheckGrant(what, names[i], owner, ttl, func(context.Context) (lease.Grant, error) { return g, nil })
 		all[i].sentAt, all[i].receivedAt = sent, received
 		e.checkDeadline(what, all[i])

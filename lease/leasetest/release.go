@@ -91,7 +91,7 @@ func repeatAfterCancel(e *env) {
 	for i := range 3 {
 		ctx, cancel := context.WithCancelCause(context.Background())
 		cancel(errCanceledByTest)
-		_, _ = e.store(i).Acquire(ctx, name, "a", e.longTTL)
+		_, _ = e.store(i).Acquire(ctx, name, "a", e.longTTL) // a canceled call may have any result
 		g := e.acquire(e.store(i), name, "a", e.longTTL)
 		_, _ = e.store(i).Renew(ctx, g.Grant, e.longTTL)
 		e.renew(e.store(i), g.Grant, e.longTTL)

@@ -1,6 +1,7 @@
 package leasetest
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"slices"
@@ -69,6 +70,59 @@ func TestSuite_RejectsABrokenStore(t *testing.T) {
 				t.Fatalf("the case %q passes (skipped: %v):\n%s", m.detectedBy, r.skipped, r.summary())
 			}
 			t.Log(r.summary())
+		})
+	}
+}
+
+// The author of a store reads the first message of a case, so that one must name the cause.
+func TestSuite_NamesTheCause(t *testing.T) {
+	literal := func(g lease.Grant, err error) (lease.Grant, error) {
+		return lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token, TTL: g.TTL}, err
+	}
+	const isLiteral = "a Grant literal, which has no deadline: build it with lease.NewAnchor"
+	for name, tt := range map[string]struct {
+		hooks func(s *memstore.Store) hooks
+		want  string
+	}{
+		"List omits the data": {alterListed(func(r *lease.Record) { r.Data = nil }), `with Data "" and DataToken`},
+		"Acquire returns a literal": {func(s *memstore.Store) hooks {
+			return hooks{acquire: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+				return literal(s.Acquire(ctx, name, owner, ttl))
+			}}
+		}, isLiteral},
+		"Renew returns a literal": {func(s *memstore.Store) hooks {
+			return hooks{renew: func(ctx context.Context, g lease.Grant, ttl time.Duration) (lease.Grant, error) {
+				return literal(s.Renew(ctx, g, ttl))
+			}}
+		}, isLiteral},
+		"AcquireWait returns a literal": {func(s *memstore.Store) hooks {
+			return hooks{wait: func(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
+				return literal(s.AcquireWait(ctx, name, owner, ttl))
+			}}
+		}, isLiteral},
+		"AcquireAll returns literals": {func(s *memstore.Store) hooks {
+			return hooks{acquireAll: func(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
+				grants, err := s.AcquireAll(ctx, names, owner, ttl)
+				for i, g := range grants {
+					grants[i], _ = literal(g, nil)
+				}
+				return grants, err
+			}}
+		}, isLiteral},
+	} {
+		t.Run(name, func(t *testing.T) {
+			failed := 0
+			for _, c := range allCases() {
+				if r := runCase(t, suiteWithHooks(tt.hooks), c); r.failed {
+					failed++
+					if !strings.Contains(r.summary(), tt.want) {
+						t.Errorf("%q fails without saying %q:\n%s", c.name, tt.want, r.summary())
+					}
+				}
+			}
+			if failed == 0 {
+				t.Error("all cases pass")
+			}
 		})
 	}
 }
