@@ -24,7 +24,7 @@ type shardWatch struct {
 }
 
 type subscriber struct {
-	deliver func(lease.Event) error
+	deliver func(lease.Event) error // that of lease.Spread, which always returns nil
 	failed  chan error
 }
 

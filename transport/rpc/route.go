@@ -74,7 +74,7 @@ func shouldTreatAsJSON(h http.Header) bool {
 	case "application/proto", "application/json", "application/json; charset=utf-8":
 		return false
 	}
-	switch kind, _, _ := mime.ParseMediaType(given); {
+	switch kind, _, _ := mime.ParseMediaType(given); { // an invalid type matches no case
 	case kind == "application/json":
 		return true
 	case given == "", kind == "application/x-www-form-urlencoded", kind == "text/plain":

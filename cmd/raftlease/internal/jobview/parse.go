@@ -224,7 +224,7 @@ func (t typedTime) resolve(now time.Time) (time.Time, error) {
 	year, month, date := now.In(t.zone).Date()
 	noon := time.Date(year, month, date, 12, 0, 0, 0, time.UTC)
 	day, today := t.day, noon.Format(time.DateOnly)
-	switch at, _ := parse(today); {
+	switch at, _ := parse(today); { // the parse of the chosen day reports an invalid time
 	case day == "yesterday", day == "" && at.After(now):
 		day = noon.AddDate(0, 0, -1).Format(time.DateOnly)
 	case day == "today", day == "":
@@ -243,7 +243,7 @@ func (t typedTime) checkClockChange(at time.Time) error {
 		const layout = "2006-01-02 15:04:05 -0700"
 		return fmt.Errorf("%q or %q, because a change of the clocks repeats that time", at.Format(layout), other.Format(layout))
 	}
-	if clock, _ := time.Parse(time.TimeOnly, t.clock); clock.Format(time.TimeOnly) != at.Format(time.TimeOnly) {
+	if clock, _ := time.Parse(time.TimeOnly, t.clock); clock.Format(time.TimeOnly) != at.Format(time.TimeOnly) { // at was parsed from it
 		return errors.New("a time that exists, but a change of the clocks skips that one")
 	}
 	return nil
@@ -314,7 +314,7 @@ func findZone(name, day string, now time.Time, known ...*time.Location) *time.Lo
 		return time.FixedZone(name, int(offset.Seconds()))
 	}
 	if strings.Contains(name, "/") {
-		zone, _ := time.LoadLocation(name)
+		zone, _ := time.LoadLocation(name) // nil if it is unknown
 		return zone
 	}
 	around, err := time.Parse("2006-1-2", day)
