@@ -1,0 +1,31 @@
+package raftlease
+
+import (
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/raftlease/raftlease/internal/node/host"
+	"github.com/raftlease/raftlease/transport"
+)
+
+// A simulation must run the same code as production, and tests in other packages and modules must be able to start it.
+// So Open is only one case of OpenOn, which is exported.
+
+// OpenOn is [Open] with a replaceable network, disk and clocks. It exists for this module's simulation, and its second
+// argument has an internal type. Other programs call Open.
+func OpenOn(cfg Config, on host.Host) (*Node, error) {
+	if on.Network != transport.TCP() { // a simulated network has no untrusted peers
+		cfg.Insecure = true
+	} else if on.Lookup == nil {
+		on.Lookup = net.DefaultResolver.LookupHost
+	}
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("open node: %w", err)
+	}
+	n, err := open(cfg, on)
+	if errors.Is(err, ErrRemoved) { // the failed attempt has reset the data directory, so the node can join as a new member
+		n, err = open(cfg, on)
+	}
+	return n, err
+}
