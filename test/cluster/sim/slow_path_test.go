@@ -8,7 +8,7 @@ import (
 
 // A new connection takes three round trips, so a limit for all of them would keep distant members apart for good.
 func TestPods_ReconnectOverASlowPath(t *testing.T) {
-	for _, delay := range []time.Duration{340 * time.Millisecond, 550 * time.Millisecond, maxLatency} {
+	for _, delay := range []time.Duration{340 * time.Millisecond, 550 * time.Millisecond, 990 * time.Millisecond} {
 		t.Run(delay.String(), func(t *testing.T) {
 			onPods(t, newIP, func(s *podSite) {
 				_, others := s.roles()
@@ -26,7 +26,7 @@ func TestPods_ReconnectOverASlowPath(t *testing.T) {
 
 func TestPods_StartOverASlowPath(t *testing.T) {
 	onStoppedPods(t, newIP, func(s *podSite) {
-		s.distance.Store(int64(450 * time.Millisecond))
+		s.distance.Store(int64(490 * time.Millisecond))
 		s.startAll()
 		if took := s.grant(s.pods[0]); took >= time.Minute {
 			s.t.Error("no grant in a minute")
