@@ -71,15 +71,6 @@ func (s *site) empty(hosts ...*host) {
 	runOn(hosts, s.section("deployment.md", "Emptying a data directory", 1)[0])
 }
 
-// restore follows "Restoring a backup" with a file on the first host.
-func (s *site) restore(steps []manual.Block, file string, hosts []*host) {
-	s.t.Helper()
-	s.empty(hosts...)
-	hosts[0].Run(steps[0].With("orders.backup", file), "is ready for a new cluster")
-	runOn(hosts, steps[1])
-	hosts[0].Repeat(steps[2], healthy)
-}
-
 func (h *host) awaitLog(text string) {
 	h.t.Helper()
 	h.Repeat(manual.Typed("grep '%s' /var/log/raftlease.log", text))

@@ -48,7 +48,7 @@ func newSite(t *testing.T, program string) *site {
 	return s
 }
 
-// boot starts a host that has only its network and the stand-in for systemctl. Its shell is process 1, so the kernel
+// boot starts a host that has only its network and the stand-ins for systemd. Its shell is process 1, so the kernel
 // ends all of the host's processes with it.
 func (s *site) boot(name string) *host {
 	s.t.Helper()
@@ -73,6 +73,7 @@ func (s *site) boot(name string) *host {
 	}
 	h.Do("printf %%s '%s' >>/etc/hosts", names.String())
 	h.receive("testdata/systemctl", "/usr/local/bin/systemctl")
+	h.receive("testdata/journalctl", "/usr/local/bin/journalctl")
 	s.t.Cleanup(func() {
 		if log, err := os.ReadFile(h.root + "/var/log/raftlease.log"); s.t.Failed() && err == nil {
 			s.t.Logf("the log of %s:\n%s", name, log)
