@@ -274,7 +274,16 @@ func TestTypeScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	programs := filepath.Join(dist, "test/external/clients")
-	testHolder(t, []string{"node", filepath.Join(programs, "holder.mjs")},
-		[]string{"node", filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
-	testVectors(t, "node", filepath.Join(programs, "vectors.mjs"))
+	testOn := func(t *testing.T, node string) {
+		testHolder(t, []string{node, filepath.Join(programs, "holder.mjs")},
+			[]string{node, filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
+		testVectors(t, node, filepath.Join(programs, "vectors.mjs"))
+	}
+	testOn(t, "node")
+	for _, version := range newerNodes {
+		t.Run("Node.js "+version, func(t *testing.T) {
+			t.Parallel()
+			testOn(t, requireNodeVersion(t, version))
+		})
+	}
 }

@@ -3,6 +3,7 @@ package clients
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -113,6 +114,28 @@ func TestTypeScript_Installed(t *testing.T) {
 	runProgram(t, clone, "npm", "pack")
 	wantBuildIgnored(t, clone, typescriptDir)
 	runProgram(t, project, "npm", "install", "--ignore-scripts", documentedPackage(t, clone, `raftlease-\S+\.tgz`))
+	checkInstalledInNode(t, c, project)
+	t.Run("Node.js "+newerNodes[0], func(t *testing.T) {
+		node, err := exec.LookPath(requireNodeVersion(t, newerNodes[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", filepath.Dir(node)+string(filepath.ListSeparator)+os.Getenv("PATH"))
+		checkInstalledInNode(t, startClusterWithEnv(t), project) // some tests have fixed lease names
+	})
+	t.Run("a busy event loop", func(t *testing.T) {
+		t.Setenv("DENO_NO_UPDATE_CHECK", "1")
+		t.Setenv("DO_NOT_TRACK", "1") // Bun sends no crash report
+		runConcurrently(t, map[string]func(t *testing.T){
+			"Node.js": func(t *testing.T) { checkBusyEventLoop(t, c, project, "node") },
+			"Bun":     func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "bun")) },
+			"Deno":    func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "deno"), "run", "--allow-all") },
+		})
+	})
+}
+
+// checkInstalledInNode tests the client that is installed in project, with the Node.js in PATH.
+func checkInstalledInNode(t *testing.T, c *cluster, project string) {
 	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
 	t.Run("recipes", func(t *testing.T) {
 		all := map[string]func(t *testing.T){
@@ -123,7 +146,10 @@ func TestTypeScript_Installed(t *testing.T) {
 		}
 		runConcurrently(t, all)
 	})
-	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) })
+	runConcurrently(t, map[string]func(t *testing.T){
+		"waiting":      func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) },
+		"behind nginx": func(t *testing.T) { runConcurrently(t, nginxChecks(c, filepath.Join(project, "behind-proxy.mjs"))) },
+	})
 	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, "node", filepath.Join(project, "waiter.mjs")) })
 	t.Run("many leases", func(t *testing.T) { checkManyLeases(t, c.nodes.Program, "node", filepath.Join(project, "many.mjs")) })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })

@@ -71,6 +71,34 @@ func requireNode(t testing.TB) {
 	}
 }
 
+// newerNodes lists the versions of Node.js that are tested beside the one in PATH: the newest long-term release that
+// conda-forge has, and the line after it. .ci/setup installs them.
+var newerNodes = []string{"24", "26"}
+
+// requireNodeVersion returns the path of a Node.js with that major version.
+func requireNodeVersion(t *testing.T, version string) string {
+	t.Helper()
+	for _, node := range []string{filepath.Join("/opt/raftlease", "node"+version, "bin", "node"), "node"} {
+		if out, _ := exec.Command(node, "--version").Output(); strings.HasPrefix(string(out), "v"+version+".") {
+			return node
+		}
+	}
+	skipMissing(t, "Node.js "+version+"; .ci/setup installs it")
+	return ""
+}
+
+// requireProgram returns the path of a program that .ci/setup installs.
+func requireProgram(t *testing.T, name string) string {
+	t.Helper()
+	for _, program := range []string{filepath.Join("/opt/raftlease", name, "bin", name), name} {
+		if path, err := exec.LookPath(program); err == nil {
+			return path
+		}
+	}
+	skipMissing(t, name+"; .ci/setup installs it")
+	return ""
+}
+
 // runProgram runs a program in dir, and ends the test if that fails.
 func runProgram(t testing.TB, dir string, program ...string) {
 	t.Helper()

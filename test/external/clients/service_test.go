@@ -228,8 +228,11 @@ var (
 	skippedSlot = regexp.MustCompile(`skipped a run: slot (\S+) was still waiting`)
 )
 
-func (p *worker) work() (steps []work) {
-	for _, match := range workLine.FindAllStringSubmatch(p.Log(), -1) {
+func (p *worker) work() []work { return parseWork(p.Log()) }
+
+// parseWork returns the steps that have begun in a log.
+func parseWork(log string) (steps []work) {
+	for _, match := range workLine.FindAllStringSubmatch(log, -1) {
 		number, _ := strconv.ParseInt(match[2], 10, 64)
 		steps = append(steps, work{number, match[1] == "slow"})
 	}

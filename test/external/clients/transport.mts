@@ -1,9 +1,9 @@
 // The TypeScript client over TLS, on both of its paths: HTTP/1.1 for a few calls in flight, and HTTP/2 for many.
 // Usage: transport.mjs PEM, where the file has a key and a self-signed certificate for 127.0.0.1.
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { once, setMaxListeners } from "node:events";
 import { readFileSync } from "node:fs";
-import { constants, createSecureServer, type Http2ServerRequest, type Http2ServerResponse, type SecureServerOptions } from "node:http2";
+import { constants, createSecureServer, type Http2ServerRequest, type Http2ServerResponse, type Http2Session, type SecureServerOptions } from "node:http2";
 import * as https from "node:https";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { describe, test, type TestContext } from "node:test";
@@ -44,7 +44,10 @@ class Member {
       outer.on("error", () => {}).pipe(inner.on("error", () => {})).pipe(outer);
     });
     member.address = `127.0.0.1:${await listen(relay)}`;
-    t.after(() => member.sockets.forEach((socket) => socket.destroy()));
+    t.after(() => {
+      relay.close(); // a late call would otherwise open a connection that keeps the process alive
+      member.sockets.forEach((socket) => socket.destroy());
+    });
     return member;
   }
 
@@ -85,7 +88,10 @@ for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
       assert(Number(headers["connect-timeout-ms"]) > 0);
     });
 
-    const cut: Handler = (call) => void (call.stream?.session ?? call.socket).destroy();
+    const cut: Handler = (call) => {
+      const connection = call.stream?.session ?? call.socket;
+      setImmediate(() => connection.destroy()); // Node.js can crash if a server's session is destroyed while it reads a request
+    };
     const faults: Record<string, Handler> = {
       "a closed connection": cut,
       "a reset stream": (call, response) => (call.stream ? call.stream.close(constants.NGHTTP2_INTERNAL_ERROR) : cut(call, response)),
@@ -179,10 +185,31 @@ test("no call queues behind a proxy's limit of streams", patience, async (t) => 
   await acquireAtOnce(new Client([member.address], { tls, timeoutMs: 30_000 }), many);
 });
 
-test("unanswered pings end the wait on a connection that has died silently", patience, async (t) => {
-  t.mock.timers.enable({ apis: ["setInterval"] });
-  const member = await Member.start(t);
-  const client = new Client([member.address], { tls, timeoutMs: 30_000, logger: { warn() {}, error() {} } });
+/**
+ * Replaces setInterval, and returns a function that lets whole periods pass. With t.mock.timers, a connection of an earlier
+ * test would cancel an unrelated timer when it clears its own.
+ */
+function mockIntervals(t: TestContext): (ms: number) => void {
+  const intervals = new Set<{ callback(): void; periodMs: number }>();
+  t.mock.method(globalThis, "setInterval", (callback: () => void, periodMs: number) => {
+    const interval = { callback, periodMs, unref: (): object => interval };
+    intervals.add(interval);
+    return interval;
+  });
+  t.mock.method(globalThis, "clearInterval", intervals.delete.bind(intervals));
+  return (ms) => {
+    for (const interval of [...intervals]) {
+      for (let passed = interval.periodMs; passed <= ms && intervals.has(interval); passed += interval.periodMs) interval.callback();
+    }
+  };
+}
+
+/** Starts many runs, and returns when they all wait at member. */
+async function startStandbys(t: TestContext, member: Member): Promise<{ results: Promise<string[]>; warnings: string[] }> {
+  const warnings: string[] = [], exit = new AbortController();
+  setMaxListeners(0, exit.signal);
+  t.after(() => exit.abort());
+  const client = new Client([member.address], { tls, timeoutMs: 30_000, logger: { warn: (line) => void warnings.push(line), error() {} } });
   await acquireAtOnce(client, many);
   const allWait = new Promise<void>((resolve) => {
     let waiting = 0;
@@ -191,12 +218,43 @@ test("unanswered pings end the wait on a connection that has died silently", pat
       if (++waiting === many) resolve();
     };
   });
-  const runs = Array.from({ length: many }, (_, i) => client.run(`x${i}`, () => "ran", { ttlMs }));
+  const results = Promise.all(Array.from({ length: many }, (_, i) => client.run(`x${i}`, () => "ran", { ttlMs, signal: exit.signal }).catch(String)));
   await allWait;
   assert(member.calls.slice(-many).some((call) => call.httpVersion === "2.0"));
-  member.silence();
-  for (const call of member.calls) if (call.httpVersion === "1.1") member.close(call); // these connections have no pings
-  member.handle = grant;
-  t.mock.timers.tick(12_000);
-  assert.deepEqual(new Set(await Promise.all(runs)), new Set(["ran"]));
-});
+  return { results, warnings };
+}
+
+/** Sends GOAWAY on the connection of the waiting calls, and returns its session when the client has read that. */
+async function sendGoaway(member: Member, lastStreamID?: number): Promise<Http2Session> {
+  const session = member.calls.slice(-many).find((call) => call.httpVersion === "2.0")!.stream.session!;
+  session.goaway(constants.NGHTTP2_NO_ERROR, lastStreamID);
+  await once(session, "goaway"); // the client's own
+  return session;
+}
+
+for (const [when, goaway] of [["", false], [" after a GOAWAY", true]] as const) {
+  test(`unanswered pings end the wait on a connection that has died silently${when}`, patience, async (t) => {
+    const member = await Member.start(t), tick = mockIntervals(t);
+    const { results } = await startStandbys(t, member);
+    if (goaway) await sendGoaway(member);
+    member.silence();
+    for (const call of member.calls) if (call.httpVersion === "1.1") member.close(call); // these connections have no pings
+    member.handle = grant;
+    tick(12_000);
+    assert.deepEqual(new Set(await results), new Set(["ran"]));
+  });
+}
+
+// nginx names the last stream that it has read. A server may also name the highest possible one.
+for (const [name, lastStreamID] of [["the last stream", undefined], ["the highest ID", 2 ** 31 - 1]] as const) {
+  test(`waiting calls outlast a GOAWAY with ${name}`, patience, async (t) => {
+    const member = await Member.start(t), tick = mockIntervals(t);
+    const { warnings } = await startStandbys(t, member);
+    const session = await sendGoaway(member, lastStreamID), calls = member.calls.length;
+    for (let i = 0; i < 30; i++) { // more than the 10 SETTINGS frames that Node.js lets be unacknowledged
+      tick(2_000);
+      await once(session, "remoteSettings", { signal: t.signal });
+    }
+    assert.deepEqual([warnings, member.calls.length, session.destroyed], [[], calls, false]);
+  });
+}
