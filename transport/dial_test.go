@@ -6,6 +6,11 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/network/dnscache"
 )
 
 func unknownAddress(string) (string, bool) { return "", false }
@@ -46,3 +51,48 @@ func TestDialer_UsesLastKnownAddressesOnlyForMembers(t *testing.T) {
 		t.Error("Dial has used a last known address, but its callers check no server ID")
 	}
 }
+
+// A name lists a distant member first, and then an outdated address at which a nearby process accepts connections. That
+// process wins the first race, but not the following ones.
+func TestDialer_PassesOverAnAddressWithAnotherProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const distant, outdated = "10.0.0.1", "10.0.0.2"
+		d := dialer{network: TCP(), names: dnscache.New(func(ctx context.Context, addr string) (net.Conn, error) {
+			refusal := RefusedCluster
+			if addr == distant+":7400" {
+				refusal = accepted
+				if !wait.Sleep(ctx, 950*time.Millisecond) {
+					return nil, ctx.Err()
+				}
+			}
+			near, far := net.Pipe()
+			go func() {
+				defer far.Close()
+				if _, err := far.Read(make([]byte, 1024)); err == nil {
+					_, _ = far.Write(appendReply(nil, refusal, ""))
+				}
+			}()
+			return connTo{near, stringAddr(addr)}, nil
+		})}
+		defer d.close()
+		d.names.Resolve = func(context.Context, string) ([]string, error) { return []string{distant, outdated}, nil }
+		for i := range 3 {
+			conn, err := d.dialMember(t.Context(), memberDial{
+				protocol: raftMagic, hello: hello{"c1", "a", "b"}, addr: "b:7400", address: unknownAddress, stepTimeout: linkDialTimeout,
+			})
+			if err == nil {
+				conn.Close()
+			} else if i > 0 {
+				t.Errorf("dial %d: %v", i+1, err)
+			}
+		}
+	})
+}
+
+// connTo is a connection with the given remote address.
+type connTo struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c connTo) RemoteAddr() net.Addr { return c.remote }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
-	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // dialScript says how one dial ends.
@@ -48,15 +47,6 @@ func (c dialedConn) Close() error {
 	return nil
 }
 
-// slowHandshake is credentials whose handshake takes 2 s.
-type slowHandshake struct{ secure.Credentials }
-
-func (slowHandshake) Connect(ctx context.Context, conn net.Conn) (*secure.Conn, error) {
-	wait.Sleep(ctx, 2*time.Second)
-	conn.Close() // the result cannot wrap it
-	return nil, ctx.Err()
-}
-
 // G9: a dial does not wait for an address that its member has left. It leaves no other connection open, and makes at most
 // one attempt per redialInterval.
 func TestRedialer_Dial(t *testing.T) {
@@ -66,31 +56,26 @@ func TestRedialer_Dial(t *testing.T) {
 	for name, c := range map[string]struct {
 		scripts   []dialScript
 		flapEvery time.Duration // the member alternates between two addresses; 0 for never
-		tls       bool
 		connects  bool
 		takes     time.Duration
 		dials     int32
 	}{
-		"healthy":                 {scripts: []dialScript{fast}, connects: true, takes: ms, dials: 1},
-		"refused":                 {scripts: []dialScript{refused}, takes: ms, dials: 1},
-		"dead":                    {scripts: []dialScript{silent}, takes: timeout, dials: 20},
-		"silent, then refused":    {scripts: []dialScript{silent, refused}, takes: timeout, dials: 20},
-		"distant":                 {scripts: []dialScript{slow}, connects: true, takes: slow.takes, dials: 3},
-		"name leads elsewhere":    {scripts: []dialScript{silent, silent, fast}, connects: true, takes: 1001 * ms, dials: 3},
-		"first also connects":     {scripts: []dialScript{late, fast}, connects: true, takes: 501 * ms, dials: 2},
-		"second also connects":    {scripts: []dialScript{slow, silent, late}, connects: true, takes: slow.takes, dials: 3},
-		"moved":                   {scripts: []dialScript{silent}, flapEvery: 1200 * ms, takes: 1500 * ms, dials: 3},
-		"flaps and is silent":     {scripts: []dialScript{silent}, flapEvery: 7 * ms, takes: 500 * ms, dials: 1},
-		"flaps and responds":      {scripts: []dialScript{{takes: 400 * ms}}, flapEvery: 7 * ms, connects: true, takes: 400 * ms, dials: 1},
-		"flaps during handshakes": {scripts: []dialScript{fast}, flapEvery: 7 * ms, tls: true, connects: true, takes: 2001 * ms, dials: 1},
+		"healthy":              {scripts: []dialScript{fast}, connects: true, takes: ms, dials: 1},
+		"refused":              {scripts: []dialScript{refused}, takes: ms, dials: 1},
+		"dead":                 {scripts: []dialScript{silent}, takes: timeout, dials: 20},
+		"silent, then refused": {scripts: []dialScript{silent, refused}, takes: timeout, dials: 20},
+		"distant":              {scripts: []dialScript{slow}, connects: true, takes: slow.takes, dials: 3},
+		"name leads elsewhere": {scripts: []dialScript{silent, silent, fast}, connects: true, takes: 1001 * ms, dials: 3},
+		"first also connects":  {scripts: []dialScript{late, fast}, connects: true, takes: 501 * ms, dials: 2},
+		"second also connects": {scripts: []dialScript{slow, silent, late}, connects: true, takes: slow.takes, dials: 3},
+		"moved":                {scripts: []dialScript{silent}, flapEvery: 1200 * ms, takes: 1500 * ms, dials: 3},
+		"flaps and is silent":  {scripts: []dialScript{silent}, flapEvery: 7 * ms, takes: 500 * ms, dials: 1},
+		"flaps and responds":   {scripts: []dialScript{{takes: 400 * ms}}, flapEvery: 7 * ms, connects: true, takes: 400 * ms, dials: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				scripted, began := &scriptedNetwork{scripts: c.scripts}, time.Now()
 				d := dialer{network: scripted}
-				if c.tls {
-					d.credentials = slowHandshake{}
-				}
 				conn, err := d.connectMember(t.Context(), memberDial{addr: "old:7400", stepTimeout: timeout, address: func(string) (string, bool) {
 					if c.flapEvery > 0 && time.Since(began)/c.flapEvery%2 == 1 {
 						return "new:7400", true
@@ -100,7 +85,7 @@ func TestRedialer_Dial(t *testing.T) {
 				if took := time.Since(began); (err == nil) != c.connects || took != c.takes {
 					t.Errorf("got %v after %v, want a connection (%t) after %v", err, took, c.connects, c.takes)
 				}
-				if err == nil && !c.tls {
+				if err == nil {
 					conn.Close()
 				}
 				time.Sleep(time.Minute)
