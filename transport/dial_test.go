@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/network/dnscache"
@@ -96,3 +99,29 @@ type connTo struct {
 }
 
 func (c connTo) RemoteAddr() net.Addr { return c.remote }
+
+// failingNetwork is a network on which every dial fails with err.
+type failingNetwork struct {
+	Network
+	err error
+}
+
+func (n failingNetwork) Dial(context.Context, string) (net.Conn, error) { return nil, n.err }
+
+func TestMux_WarnsOnceOfAFailingNameServer(t *testing.T) {
+	for err, want := range map[error]int{
+		&net.OpError{Err: &net.DNSError{IsTimeout: true}}:   1,
+		&net.OpError{Err: &net.DNSError{IsTemporary: true}}: 1,
+		&net.OpError{Err: &net.DNSError{IsNotFound: true}}:  0,
+		net.ErrClosed: 0,
+	} {
+		var log strings.Builder
+		m := listen(t, Config{Network: failingNetwork{TCP(), err}, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
+		for _, addr := range []string{"b:7400", "c:7400"} {
+			_, _ = m.Dial(t.Context(), addr)
+		}
+		if got := strings.Count(log.String(), "DNS lookup has failed"); got != want {
+			t.Errorf("%#v: %d warnings, want %d", errors.Unwrap(err), got, want)
+		}
+	}
+}
