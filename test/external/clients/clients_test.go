@@ -274,16 +274,19 @@ func TestTypeScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	programs := filepath.Join(dist, "test/external/clients")
-	testOn := func(t *testing.T, node string) {
+	testHolderOn := func(t *testing.T, node string) {
 		testHolder(t, []string{node, filepath.Join(programs, "holder.mjs")},
 			[]string{node, filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
+	}
+	testAllOn := func(t *testing.T, node string) {
+		testHolderOn(t, node)
 		testVectors(t, node, filepath.Join(programs, "vectors.mjs"))
 	}
-	testOn(t, "node")
-	for _, version := range newerNodes {
+	testAllOn(t, "node")
+	for version, test := range map[string]func(*testing.T, string){longTermNode: testAllOn, nextNode: testHolderOn} {
 		t.Run("Node.js "+version, func(t *testing.T) {
 			t.Parallel()
-			testOn(t, requireNodeVersion(t, version))
+			test(t, requireNodeVersion(t, version))
 		})
 	}
 }

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -114,42 +115,39 @@ func TestTypeScript_Installed(t *testing.T) {
 	runProgram(t, clone, "npm", "pack")
 	wantBuildIgnored(t, clone, typescriptDir)
 	runProgram(t, project, "npm", "install", "--ignore-scripts", documentedPackage(t, clone, `raftlease-\S+\.tgz`))
-	checkInstalledInNode(t, c, project)
-	t.Run("Node.js "+newerNodes[0], func(t *testing.T) {
-		node, err := exec.LookPath(requireNodeVersion(t, newerNodes[0]))
+	t.Setenv("DENO_NO_UPDATE_CHECK", "1")
+	t.Setenv("DO_NOT_TRACK", "1") // Bun sends no crash report
+	checkInstalledInNode(t, c, project, map[string]func(t *testing.T){
+		"busy in Bun":  func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "bun")) },
+		"busy in Deno": func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "deno"), "run", "--allow-all") },
+	})
+	t.Run("Node.js "+longTermNode, func(t *testing.T) {
+		node, err := exec.LookPath(requireNodeVersion(t, longTermNode))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Setenv("PATH", filepath.Dir(node)+string(filepath.ListSeparator)+os.Getenv("PATH"))
-		checkInstalledInNode(t, startClusterWithEnv(t), project) // some tests have fixed lease names
-	})
-	t.Run("a busy event loop", func(t *testing.T) {
-		t.Setenv("DENO_NO_UPDATE_CHECK", "1")
-		t.Setenv("DO_NOT_TRACK", "1") // Bun sends no crash report
-		runConcurrently(t, map[string]func(t *testing.T){
-			"Node.js": func(t *testing.T) { checkBusyEventLoop(t, c, project, "node") },
-			"Bun":     func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "bun")) },
-			"Deno":    func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "deno"), "run", "--allow-all") },
-		})
+		checkInstalledInNode(t, startClusterWithEnv(t), project, nil) // some tests have fixed lease names
 	})
 }
 
-// checkInstalledInNode tests the client that is installed in project, with the Node.js in PATH.
-func checkInstalledInNode(t *testing.T, c *cluster, project string) {
+// checkInstalledInNode tests the client that is installed in project, with the Node.js in PATH. The tests in more run
+// beside those that mostly wait.
+func checkInstalledInNode(t *testing.T, c *cluster, project string, more map[string]func(t *testing.T)) {
 	t.Run("runtimes and tools", func(t *testing.T) { runProgram(t, project, "npm", "test") })
-	t.Run("recipes", func(t *testing.T) {
+	t.Run("recipes and proxies", func(t *testing.T) {
 		all := map[string]func(t *testing.T){
 			"provider loop": func(t *testing.T) { checkProviderLoop(t, c, "node", filepath.Join(project, "provider-loop.mjs")) },
+			"busy":          func(t *testing.T) { checkBusyEventLoop(t, c, project, "node") },
+			"behind nginx":  func(t *testing.T) { checkBehindNginx(t, c, filepath.Join(project, "behind-proxy.mjs")) },
 		}
+		maps.Copy(all, more)
 		for name, r := range nodeRecipes(t, project) {
 			all[name] = func(t *testing.T) { r.check(t, c) }
 		}
 		runConcurrently(t, all)
 	})
-	runConcurrently(t, map[string]func(t *testing.T){
-		"waiting":      func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) },
-		"behind nginx": func(t *testing.T) { runConcurrently(t, nginxChecks(c, filepath.Join(project, "behind-proxy.mjs"))) },
-	})
+	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, "node", filepath.Join(project, "waiter.mjs")) })
 	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, "node", filepath.Join(project, "waiter.mjs")) })
 	t.Run("many leases", func(t *testing.T) { checkManyLeases(t, c.nodes.Program, "node", filepath.Join(project, "many.mjs")) })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, "node", filepath.Join(project, "once.js")) })

@@ -48,14 +48,14 @@ type nginx struct {
 	toClients relay.Direction
 }
 
-// nginxChecks returns the tests of the TypeScript client behind nginx. program is the path of behind-proxy.mjs.
-func nginxChecks(c *cluster, program string) map[string]func(t *testing.T) {
-	return map[string]func(t *testing.T){
+// checkBehindNginx tests the TypeScript client behind nginx. program is the path of behind-proxy.mjs.
+func checkBehindNginx(t *testing.T, c *cluster, program string) {
+	runConcurrently(t, map[string]func(t *testing.T){
 		"a reload":             func(t *testing.T) { startNginx(t, c).checkReload(program) },
 		"death after a reload": func(t *testing.T) { startNginx(t, c).checkDeathAfterReload(program) },
 		// nginx keeps a silent connection open, and a client that replaced it would be too slow for the handshake.
 		"a blocked event loop": func(t *testing.T) { startNginx(t, c).startClient(program, "block").WantExit(0) },
-	}
+	})
 }
 
 // checkReload checks that waiting calls keep their requests at the old worker, which sends GOAWAY.

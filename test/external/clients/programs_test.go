@@ -71,9 +71,11 @@ func requireNode(t testing.TB) {
 	}
 }
 
-// newerNodes lists the versions of Node.js that are tested beside the one in PATH: the newest long-term release that
-// conda-forge has, and the line after it. .ci/setup installs them.
-var newerNodes = []string{"24", "26"}
+// These versions of Node.js are tested beside the one in PATH. .ci/setup installs them.
+const (
+	longTermNode = "24" // the newest of which conda-forge has a long-term release; it gets every test
+	nextNode     = "26" // gets the tests that need no cluster
+)
 
 // requireNodeVersion returns the path of a Node.js with that major version.
 func requireNodeVersion(t *testing.T, version string) string {
