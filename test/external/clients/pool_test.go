@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // busyPool is a holder that runs the Python README's recipe for a process pool, and a process that waits for its lease.
@@ -37,17 +39,16 @@ func checkPoolRecipe(t *testing.T, c *cluster, r recipe) {
 			p.failTask("exit")
 			p.wantNoMoreTasks()
 			p.holder.awaitLog("BrokenProcessPool")
-			if strings.Contains(p.holder.Log(), "step finished") {
-				p.Error("the other worker has outlived the release")
-			}
+			p.wantWorkersGone()
 		},
 		"an outage": func(p *busyPool) {
 			p.holder.proxy.down.Store(true)
 			p.wantNoMoreTasks()
 		},
 		"a crash": func(p *busyPool) {
-			p.holder.Kill() // its workers live on
+			p.holder.Kill() // not its workers
 			p.wantNoMoreTasks()
+			p.wantWorkersGone()
 		},
 		"a freeze": func(p *busyPool) {
 			p.holder.Freeze()
@@ -56,6 +57,23 @@ func checkPoolRecipe(t *testing.T, c *cluster, r recipe) {
 	} {
 		t.Run(name, func(t *testing.T) { check(startBusyPool(newService(t, c, r))) })
 	}
+	t.Run("no orders", func(t *testing.T) { checkIdlePool(newService(t, c, r)) })
+}
+
+// checkIdlePool checks that a job without orders asks for them once per second, and works when there are some again.
+func checkIdlePool(s *service) {
+	idle, began := filepath.Join(s.dir, "slow.idle"), time.Now()
+	s.cluster.writeFile(idle, "")
+	p := s.start(s.newProxy())
+	p.awaitLog("no orders")
+	p.proxy.awaitRenewals(1)
+	if polls := strings.Count(p.Log(), "no orders"); time.Duration(polls-1)*time.Second > time.Since(began) {
+		s.Errorf("the job has asked for orders %d times in %v", polls, time.Since(began))
+	}
+	if err := os.Remove(idle); err != nil {
+		s.Fatal(err)
+	}
+	s.awaitWork(p, 0)
 }
 
 func startBusyPool(s *service) *busyPool {
@@ -93,6 +111,13 @@ func (p *busyPool) wantNoMoreTasks() {
 	before := p.holder.Log()
 	p.setSlow(false)
 	p.wantNoTaskBesideWaiter(before)
+}
+
+// wantWorkersGone checks that the holder's slow tasks were cut short. A live worker would have finished its own by now.
+func (p *busyPool) wantWorkersGone() {
+	if strings.Contains(p.holder.Log(), "step finished") {
+		p.Error("a worker has outlived its job")
+	}
 }
 
 // wantNoTaskBesideWaiter checks that the waiter works, and that the holder's grant starts no task beyond those in its earlier log.
