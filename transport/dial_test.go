@@ -56,7 +56,7 @@ func TestDialer_UsesLastKnownAddressesOnlyForMembers(t *testing.T) {
 }
 
 // A name lists a distant member first, and then an outdated address at which a nearby process accepts connections. That
-// process wins the first race, but not the following ones.
+// process must not win the race.
 func TestDialer_PassesOverAnAddressWithAnotherProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const distant, outdated = "10.0.0.1", "10.0.0.2"
@@ -79,16 +79,13 @@ func TestDialer_PassesOverAnAddressWithAnotherProcess(t *testing.T) {
 		})}
 		defer d.close()
 		d.names.Resolve = func(context.Context, string) ([]string, error) { return []string{distant, outdated}, nil }
-		for i := range 3 {
-			conn, err := d.dialMember(t.Context(), memberDial{
-				protocol: raftMagic, hello: hello{"c1", "a", "b"}, addr: "b:7400", address: unknownAddress, stepTimeout: linkDialTimeout,
-			})
-			if err == nil {
-				conn.Close()
-			} else if i > 0 {
-				t.Errorf("dial %d: %v", i+1, err)
-			}
+		conn, err := d.dialMember(t.Context(), memberDial{
+			protocol: raftMagic, hello: hello{"c1", "a", "b"}, addr: "b:7400", address: unknownAddress, stepTimeout: linkDialTimeout,
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
+		conn.Close()
 	})
 }
 
