@@ -24,7 +24,9 @@ func (s Result) findSecondCluster(best client.Status) (w cluster.Warning, found 
 	w.Kind = warningSecondCluster
 	for _, addr := range slices.Sorted(maps.Keys(s.StatusByAddr)) {
 		st := s.StatusByAddr[addr]
-		if st.Leader == "" || st.Cluster == "" || slices.Contains(clusterIDs, st.Cluster) {
+		grants := st.Leader != "" && st.Cluster != ""
+		// A single node that listens on all interfaces advertises no address, and has also responded at the operator's.
+		if !grants || addr == "" || slices.Contains(clusterIDs, st.Cluster) {
 			continue
 		}
 		clusterIDs = append(clusterIDs, st.Cluster)

@@ -36,7 +36,7 @@ func TestSurvey_NamesEveryClusterWhereItResponds(t *testing.T) {
 	in := func(clusterID string) client.Status {
 		return client.Status{ID: "web", Address: "127.0.0.1:7400", Cluster: clusterID, Leader: "web"}
 	}
-	got := Result{StatusByAddr: map[string]client.Status{"a:1": in("x"), "alias:1": in("x"), "b:1": in("y"), "c:1": in("z")}}.BestStatus().Warnings
+	got := Result{StatusByAddr: map[string]client.Status{"": in("x"), "a:1": in("x"), "alias:1": in("x"), "b:1": in("y"), "c:1": in("z")}}.BestStatus().Warnings
 	const want = "(web at a:1 is in cluster x, web at b:1 is in cluster y, web at c:1 is in cluster z)"
 	if len(got) != 1 || !strings.HasPrefix(got[0].Text, "3 separate clusters") || !strings.Contains(got[0].Text, want) {
 		t.Errorf("got the warnings %v, want one with %s", got, want)
