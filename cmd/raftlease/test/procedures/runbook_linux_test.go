@@ -36,7 +36,7 @@ for name in mail/old billing/used; do raftlease run $name -- raftlease put $name
 
 	h.Run(manual.Typed("raftlease cluster status --limits"), "12 of 12 names")
 	h.Do("ln -s /usr/bin/mawk /usr/local/bin/awk") // the host lacks /etc/alternatives
-	const culprits = "1 names, 12 bytes: mail\n4 names, 0 bytes: import-\n6 names, 0 bytes: shop"
+	const culprits = "1 names, 12 bytes: mail*\n4 names, 0 bytes: import-*\n6 names, 0 bytes: shop*"
 	h.Run(page.Section(h.t, heading, 1)[0], culprits)
 	h.Run(manual.Typed("raftlease ls shop/"), "shop-1")
 
