@@ -191,21 +191,32 @@ func TestStore_RaftStartsFromTheOlderSnapshotAndTheLog(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1"}}}
 	var r atomic.Pointer[raft.Raft]
+	// The writer waits for each snapshot. On a busy machine it could otherwise add more entries than the store leaves room for.
+	taken := make(chan struct{}, 100)
 	s := mustOpen(t, disk, Options{TakeSnapshot: func(trailing uint64) {
 		rc := r.Load().ReloadableConfig()
 		rc.TrailingLogs = trailing
 		if err := errors.Join(r.Load().ReloadConfig(rc), r.Load().Snapshot().Error()); err != nil {
 			t.Error(err)
 		}
+		taken <- struct{}{}
 	}})
 	fsm := &countingFSM{}
 	r.Store(newRaft(t, s, fsm, trans, conf))
 	<-r.Load().LeaderCh()
 	largest := int64(0)
-	for s.snaps.newest().Index < 800 {
+	for previous := uint64(0); previous < 800; {
 		must(t, r.Load().Apply(make([]byte, 60_000), time.Minute).Error())
 		_, size := s.log.sizeAfter(0)
 		largest = max(largest, size)
+		if _, added := s.log.sizeAfter(previous); added >= snapshotLogSize {
+			select {
+			case <-taken:
+			case <-time.After(time.Minute):
+				t.Fatalf("no snapshot after %d bytes of entries", added)
+			}
+			previous = s.snaps.newest().Index
+		}
 	}
 	must(t, r.Load().Shutdown().Error(), s.Close())
 	if largest > 6*snapshotLogSize {
