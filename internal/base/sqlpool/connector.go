@@ -86,7 +86,7 @@ func (c timedConnector) offer(ctx context.Context, failed chan<- error) {
 	case <-ctx.Done():
 	case <-time.After(time.Second):
 	}
-	_ = conn.Close() // nobody has used it
+	_ = conn.Close() // it was never used
 }
 
 // Close closes the driver's connector, as sql.DB.Close would.
