@@ -76,25 +76,3 @@ func enumPrefix(f protoreflect.FieldDescriptor) string {
 // maxJSONDepth exceeds the nesting depth of every message. The decoder recurses at each level, so thousands of
 // levels would take megabytes of stack.
 const maxJSONDepth = 16
-
-// withinDepthLimit reports whether text has at most maxJSONDepth levels of objects and arrays.
-func withinDepthLimit(text []byte) bool {
-	level, quoted := 0, false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case quoted && c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '{' || c == '[':
-			level++
-			if level > maxJSONDepth {
-				return false
-			}
-		case c == '}' || c == ']':
-			level--
-		}
-	}
-	return true
-}

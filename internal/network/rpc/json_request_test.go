@@ -21,7 +21,7 @@ func TestJSONCodec_Unmarshal(t *testing.T) {
 		},
 		&pb.AcquireRequest{Ttl: ttl, Wait: true}: {
 			`{"ttl":1.5e3,"wait":true}`, `{"ttl":"1500","wait":"true"}`, `{"ttl":"1500 ms","wait":true,"Wait":false,"waits":1}`,
-			"\ufeff{\"ttl\":1500,\r\n\"wait\":true}\r\n", `{"ttl":1500,"wait":true}}`,
+			"\ufeff{\"ttl\":1500,\r\n\"wait\":true}\r\n",
 		},
 		&pb.WatchRequest{ClusterId: "c"}:      {`{"clusterId":"c"}`, `{"cluster_id":"c"}`, `{"ClusterID":"c"}`},
 		&pb.PutRequest{Data: []byte("row 7")}: {`{"data":"cm93IDc="}`, `{"Data":"cm93IDc"}`, `{"data":"cm93IDc=","comment":"x"}`},
@@ -42,11 +42,12 @@ func TestJSONCodec_UnmarshalRejects(t *testing.T) {
 			``: "want a JSON object", `[]`: "want a JSON object", `name=x`: "want a JSON object", `{"name":-1}`: "name",
 			`{"ttl":9223372036854775807}`: "ttl is", `{"ttl":true}`: "such as 30000", `{"ttl":"NaN"}`: "ttl is", `{"ttl":"1,5s"}`: "decimal point",
 			`{"wiat":true}`: `did you mean "wait"`, "{\"name\":\"caf\xe9\"}": "UTF-8",
-			`{"owner":"w\ud83d"}`: "half of a surrogate pair",
+			`{"owner":"w\ud83d"}`: "whole characters", `{"owner":"\ude00"}`: "whole characters", "\xff\xfe{\x00}\x00": "UTF-8",
+			`{"ttl":1500}}`: "want a JSON object", `{"x":` + strings.Repeat("[", 5000): "depth",
 		},
 		&pb.PutRequest{}: {
 			`{"date":"eA=="}`: `"data" is missing`, `{"value":"eA=="}`: `"data" is missing`, `{"data":"row 7"}`: "want base64",
-			`{"name":"x"},"data":"eA=="}`: "want one object",
+			`{"name":"x"},"data":"eA=="}`: "want a JSON object",
 		},
 		&pb.BreakRequest{}: {`{"name":"x","tokn":7}`: `did you mean "token"`},
 	} {
