@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/input"
 )
 
 // serviceAccountDir is the directory in which Kubernetes mounts a pod's credentials.
@@ -83,7 +84,7 @@ func (a *apiClient) namespace() (string, error) {
 }
 
 func (a *apiClient) readCredential(name string) ([]byte, error) {
-	b, err := os.ReadFile(filepath.Join(a.credentialsDir, name))
+	b, err := input.ReadFile(filepath.Join(a.credentialsDir, name), input.MaxCredentialsSize)
 	if err != nil {
 		return nil, fmt.Errorf("read the credentials of the pod's service account: %w; in the pod's spec, set serviceAccountName "+
 			"and do not set automountServiceAccountToken to false", err)

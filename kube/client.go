@@ -17,11 +17,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/input"
 	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 const (
 	maxAttempts = 3 // for a request that the server throttles
+
+	// maxResponseSize leaves room for a list of 1,000 pods with 32 KiB each. A pod with sidecars has about half of that.
+	maxResponseSize = 32 << 20
 
 	// Retry-After delays a request for at most these times. Lists cause most of the load, and only a new replica depends
 	// on them. Requests for one object hand over the vote of a terminating pod. An overloaded server asks for up to 32 s,
@@ -122,7 +126,7 @@ func (a *apiClient) send(ctx context.Context, method, path string, in any) ([]by
 		return nil, withContextCause(ctx, err)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
+	body, err := input.ReadAll(resp.Body, maxResponseSize)
 	if err != nil {
 		return nil, withContextCause(ctx, fmt.Errorf("read the response: %w", err))
 	}

@@ -45,6 +45,23 @@ func TestClient_DropsASilentConnection(t *testing.T) {
 	}
 }
 
+func TestClient_LimitsWhatItReads(t *testing.T) {
+	s := apitest.New(t)
+	r := newRegistry(t, s, "")
+	s.InjectFaults(func(*http.Request) apitest.Fault {
+		return apitest.Fault{Status: http.StatusOK, Body: strings.Repeat(" ", maxResponseSize+1)}
+	})
+	if _, err := r.Load(backgroundCtx); err == nil || !strings.Contains(err.Error(), "limit of 32 MiB") {
+		t.Errorf("a large response: got %v, want an error with the limit", err)
+	}
+	if err := os.Truncate(filepath.Join(r.api.credentialsDir, "token"), 4<<30); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Load(backgroundCtx); err == nil || !strings.Contains(err.Error(), "token is larger than the limit of 4 MiB") {
+		t.Errorf("a large token: got %v, want an error with the limit", err)
+	}
+}
+
 func TestClient_FollowsAChangedCA(t *testing.T) {
 	s := apitest.New(t)
 	r := newRegistry(t, s, "")
