@@ -31,7 +31,11 @@ var imageArgs = map[string][]string{
 	"example.com/orders:1":            {"-ttl=6s", "-interval=250ms"},
 	"example.com/orders:keep-serving": {"-ttl=6s", "-interval=250ms", "-keep-serving"},
 	"example.com/orders:broken":       {"-dir="},
+	releasedImage:                     {"-ttl=6s", "-interval=250ms"},
 }
+
+// releasedImage runs examples/orders of the latest release.
+const releasedImage = "example.com/released:1"
 
 // These images run other programs than examples/orders. The second is built only for -lab.jobs.
 const commandImage, moveImage = "example.com/raftlease:1", "example.com/move:1"

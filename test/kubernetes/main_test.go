@@ -88,7 +88,7 @@ func runIsolated() (code int, err error) {
 	if *jobsEnabled {
 		build = append(build, "../external/rehearsal/move")
 	}
-	if err := runProgram("", "go", build...); err != nil {
+	if err := errors.Join(runProgram("", "go", build...), buildRelease(dir, programs)); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
 	// The scenarios mostly wait, so run more of them at once than there are CPUs. A -test.parallel flag from the user

@@ -64,8 +64,8 @@ func rolloutWithSidecar(s *site) {
 	s.assertSameCluster(s.install(), s.rollout())
 }
 
-// A released lease with a TTL of an hour must not delay the next cluster, which starts with the lease data. The oracle checks
-// that tokens increase from each generation to the next, and after the cluster record is lost.
+// A released lease with a TTL of an hour must not delay the next cluster, which starts with the lease data, also after
+// "kubectl delete -k". The oracle checks that tokens increase from each generation to the next, and after the cluster record is lost.
 func scaleToZeroAndReinstall(s *site) {
 	s.install()
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
@@ -76,10 +76,10 @@ func scaleToZeroAndReinstall(s *site) {
 	s.must(c.Release(ctx, grant))
 	s.must(c.Close())
 	checkStateKept := s.markState()
-	for range 2 {
-		s.scale(0)
+	for _, stop := range []func(){func() { s.scale(0) }, s.uninstall} {
+		stop()
 		began := time.Now()
-		s.resize(3)
+		s.apply()
 		s.awaitPoller()
 		s.t.Logf("the first grant came %v after the scale-up", time.Since(began).Round(100*time.Millisecond))
 		s.settle()
