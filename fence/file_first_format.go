@@ -6,9 +6,10 @@ import (
 	"fmt"
 )
 
-// decodeLines reads the file format of the first release, one JSON object per line. It returns nil
-// for text in another format. A last line without a newline was never acknowledged, and is dropped.
-func decodeLines(text []byte) (map[string]uint64, error) {
+// decodeFirstFormat opens the marks files that the first release (91b0821) has written, which have one JSON object per
+// line. OpenFile rewrites such a file in the current format. The result is nil for text in another format. A last line
+// without a newline was never acknowledged, and is dropped.
+func decodeFirstFormat(text []byte) (map[string]uint64, error) {
 	if !bytes.HasPrefix(text, []byte(`{"name":"`)) { // the current format never starts like this, because its values are numbers
 		return nil, nil
 	}

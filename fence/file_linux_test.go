@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -24,12 +25,32 @@ func TestFile_LockedByAFrozenProcess(t *testing.T) {
 	var blocked sync.WaitGroup
 	blocked.Go(func() { assertRaise(t, f, "job", 1, 1) })
 	for range 2 { // each call waits for the file lock, or behind the call that has no deadline
-		ctx, cancel := context.WithTimeout(bg, 10*time.Millisecond)
-		if _, err := f.Raise(ctx, "job", 2); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want context.DeadlineExceeded", err)
+		ctx, cancel := context.WithTimeoutCause(bg, 10*time.Millisecond, ErrStale)
+		if _, err := f.Raise(ctx, "job", 2); !errors.Is(err, ErrStale) {
+			t.Errorf("got %v, want the cause of the context", err)
 		}
 		cancel()
 	}
 	frozen.Close()
 	blocked.Wait()
+}
+
+func TestFile_RefusesWhatIsNoSmallFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		create func(path string) error
+		want   string
+	}{
+		"4 GiB":     {func(path string) error { return os.Truncate(writeMarks(t, path, "{}"), 4<<30) }, "limit of 64 MiB"},
+		"device":    {func(path string) error { return os.Symlink("/dev/zero", path) }, "want a regular file"},
+		"pipe":      {func(path string) error { return syscall.Mkfifo(path, 0o600) }, "want a regular file"},
+		"directory": {func(path string) error { return os.Mkdir(path, 0o700) }, "want a regular file"},
+	} {
+		path := filepath.Join(t.TempDir(), "marks")
+		if err := c.create(path); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := OpenFile(path); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q in it", name, err, c.want)
+		}
+	}
 }
