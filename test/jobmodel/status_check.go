@@ -13,7 +13,7 @@ import (
 // needsAttention reports whether a job's status raises an alert. It lists the harmless states, so that a new state
 // counts as an alert.
 func needsAttention(s jobs.Status) bool {
-	harmless := []string{jobrecord.StateIdle, jobrecord.StateRunning, jobrecord.StateDone}
+	harmless := []string{jobs.StateIdle, jobs.StateRunning, jobs.StateDone}
 	return !slices.Contains(harmless, s.State) || len(s.Problems) > 0 || (!s.Next.IsZero() && time.Since(s.Next) > time.Minute)
 }
 
@@ -53,7 +53,7 @@ func (w *world) checkSettled() {
 	got := map[string]definition{}
 	for _, s := range listJobs(w.t, w.store, "") {
 		got[s.Name] = definitionOf(s)
-		if (needsAttention(s) && !w.wrongClocks) || (s.Name == "migrate" && s.State != jobrecord.StateDone) || s.ShardsHeld != s.Shards {
+		if (needsAttention(s) && !w.wrongClocks) || (s.Name == "migrate" && s.State != jobs.StateDone) || s.ShardsHeld != s.Shards {
 			w.t.Errorf("at %v, %s is %s: %+v", time.Now(), s.Name, s.State, s)
 		}
 	}

@@ -1,7 +1,6 @@
 package jobview
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -12,28 +11,19 @@ import (
 	"github.com/raftlease/raftlease/jobs"
 )
 
-// WriteSummary writes a table of at most limit jobs, those with a problem and the paused or blocked ones first. It returns the
+// WriteSummary writes a table of at most limit jobs, those with a problem and the paused ones first. It returns the
 // number of lines that it wrote.
 func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lines int) {
 	if len(all) == 0 {
 		return 0
 	}
-	rank := func(job jobs.Status) int {
-		switch {
-		case len(job.Problems) > 0:
-			return 0
-		case job.State == jobrecord.StatePaused, job.Blocking:
-			return 1
-		}
-		return 2
-	}
-	sorted := slices.SortedStableFunc(slices.Values(all), func(a, b jobs.Status) int { return cmp.Compare(rank(a), rank(b)) })
+	sorted := slices.SortedStableFunc(slices.Values(all), jobrecord.CompareUrgency)
 	shown := sorted[:min(len(sorted), limit)]
 	text.WriteRow(w, "JOB", "STATE", "NEXT RUN", "LAST ERROR")
 	for _, job := range shown {
 		state := describeState(job)
 		if job.Conflict != "" {
-			state += ", " + jobrecord.ProblemConflict
+			state += ", " + jobs.ProblemConflict
 		}
 		text.WriteRow(w, text.EscapeLine(job.Name), state, describeNextRun(job, now), describeLastError(job, true, now))
 	}
