@@ -51,12 +51,10 @@ type dataWrite struct {
 
 type dataServer struct {
 	phase                    dataPhase
-	earlier                  bool // the process is of a release that does not know the copy
 	data                     dataAge
 	founded, served, retired bool // on disk
 	gone                     bool // according to the registry
 	reported                 bool // its identity has the time of a loss
-	excused                  bool // an earlier release has taken part in its founding, and cannot report a loss
 	write                    dataWrite
 }
 
@@ -64,7 +62,7 @@ type dataWorld struct {
 	record  dataRecord
 	servers [3]dataServer
 	secret  uint8
-	// promised is true from a save until a voter takes over the data, or something happens that is allowed to lose it.
+	// promised is true from a save until a voter takes over the data, or an operator restores a backup.
 	promised bool
 }
 
@@ -86,7 +84,7 @@ func (savedDataModel) normalize(w dataWorld) (dataWorld, numbering) {
 func (m savedDataModel) next(w dataWorld, add func(dataWorld, string, ...any)) {
 	if w.secret == 0 {
 		to := w
-		to.secret, to.promised = 1, false
+		to.secret = 1
 		add(to, "the secret is replaced")
 	}
 	for p := range serverNumber(len(w.servers)) {
@@ -99,7 +97,7 @@ func (m savedDataModel) next(w dataWorld, add func(dataWorld, string, ...any)) {
 			continue
 		}
 		to := w
-		to.servers[p].phase, to.servers[p].write.then, to.servers[p].earlier = phaseDown, phaseDown, false
+		to.servers[p].phase, to.servers[p].write.then = phaseDown, phaseDown
 		if p == 2 && !m.wide {
 			to.servers[p].gone, to.servers[p].retired = true, false
 		}
@@ -120,7 +118,7 @@ func (w dataWorld) afterWrite(p serverNumber) dataWorld {
 		w.servers[p].phase = write.then
 	}
 	if before.owner == p && before.saved == noData && w.record.saved != noData {
-		w.promised = w.record.secret == w.secret
+		w.promised = true
 	}
 	return w
 }
@@ -139,22 +137,18 @@ func (m savedDataModel) nextWhileDown(w dataWorld, p serverNumber, add func(data
 	if s.gone && (!s.retired || w.record.owner == p) {
 		return
 	}
-	for _, earlier := range []bool{false, true} {
-		to := w
-		started := &to.servers[p]
-		started.earlier = earlier
-		switch {
-		case !s.founded:
-			started.phase = phaseClaim
-		case s.retired && m.without != "undo":
-			started.phase = phaseUndo
-		case s.served:
-			started.phase = phaseServe
-		default:
-			started.phase = phaseLead
-		}
-		add(to, "%v starts; with an earlier release: %t", p, earlier)
+	to := w
+	switch started := &to.servers[p]; {
+	case !s.founded:
+		started.phase = phaseClaim
+	case s.retired && m.without != "undo":
+		started.phase = phaseUndo
+	case s.served:
+		started.phase = phaseServe
+	default:
+		started.phase = phaseLead
 	}
+	add(to, "%v starts", p)
 	if s == (dataServer{}) {
 		to := w
 		to.servers[p].data = backupData
@@ -164,11 +158,8 @@ func (m savedDataModel) nextWhileDown(w dataWorld, p serverNumber, add func(data
 
 func (m savedDataModel) nextWhileRunning(w dataWorld, p serverNumber, add func(dataWorld, string, ...any)) {
 	s, record := &w.servers[p], w.record
-	if s.earlier {
-		record.saved, record.reported = noData, false
-	}
 	send := func(to dataRecord, then dataPhase, event string) {
-		if to.saved == noData && (s.phase != phaseClaim || s.earlier || s.data == backupData) {
+		if to.saved == noData && (s.phase != phaseClaim || s.data == backupData) {
 			w.promised = false
 		}
 		s.write = dataWrite{true, to, then}
@@ -179,22 +170,23 @@ func (m savedDataModel) nextWhileRunning(w dataWorld, p serverNumber, add func(d
 		add(w, event, p)
 	}
 	owns, readable := record.owner == p, record.saved != noData && record.secret == w.secret
+	lacksSecret := record.saved != noData && !readable && s.data != backupData
 	switch phase := s.phase; {
+	case (phase == phaseClaim || phase == phaseInstall) && lacksSecret && m.without != "wait for the secret":
 	case phase == phaseClaim && owns:
 		step(phaseInstall, "%v finds its own claim")
 	case phase == phaseClaim && w.servers[record.owner].gone:
-		s.excused = s.excused || s.earlier
 		send(m.claim(*s, p, record, readable), phaseInstall, "%v claims the record")
 	case phase == phaseInstall && owns:
-		s.founded, s.excused = true, s.excused || s.earlier
+		s.founded = true
 		if readable { // the claim of a restored directory has no copy
 			s.data = record.saved
 		}
-		s.reported = record.reported || (record.saved != noData && !readable && m.without != "report unreadable")
+		s.reported = record.reported
 		step(phaseLead, "%v fills its directory")
 	case phase == phaseUndo && !owns && m.without == "check on return":
 		step(phaseServe, "%v ignores the record")
-	case phase == phaseUndo && owns && record.saved == noData && !s.earlier && m.without == "always write":
+	case phase == phaseUndo && owns && record.saved == noData && m.without == "always write":
 		step(phaseUnretire, "%v finds no copy")
 	case phase == phaseUndo && owns:
 		record.saved = noData
@@ -218,7 +210,7 @@ func (m savedDataModel) nextWhileRunning(w dataWorld, p serverNumber, add func(d
 	case phase == phaseNote:
 		s.retired = m.without != "note first"
 		step(phaseSave, "%v notes its retirement")
-	case phase == phaseSave && owns && !s.earlier && !s.write.sent && (s.data == exactData || s.data == staleData):
+	case phase == phaseSave && owns && !s.write.sent && (s.data == exactData || s.data == staleData):
 		record.saved, record.secret = s.data, w.secret
 		send(record, phaseDown, "%v saves its data")
 	}
@@ -228,7 +220,7 @@ func (m savedDataModel) nextWhileRunning(w dataWorld, p serverNumber, add func(d
 func (m savedDataModel) claim(s dataServer, p serverNumber, previous dataRecord, readable bool) dataRecord {
 	own := dataRecord{owner: p}
 	switch {
-	case s.earlier, s.data == backupData:
+	case s.data == backupData:
 	case readable && m.without == "keep in the claim":
 	case readable:
 		own.saved, own.secret, own.reported = previous.saved, previous.secret, previous.reported
@@ -280,7 +272,7 @@ func (w dataWorld) check() string {
 		case s.phase != phaseServe:
 		case s.data == staleData || w.record.owner != serverNumber(p):
 			return staleCluster
-		case s.data == noData && !s.reported && !s.excused:
+		case s.data == noData && !s.reported:
 			return silentLoss
 		}
 	}
@@ -307,8 +299,8 @@ func TestSavedData_NeedsEveryRule(t *testing.T) {
 		"remove before serving": staleCopy,
 		"check on return":       staleCluster,
 		"keep in the claim":     copyIsDropped,
+		"wait for the secret":   copyIsDropped,
 		"report missing":        silentLoss,
-		"report unreadable":     silentLoss,
 	} {
 		t.Run(rule, func(t *testing.T) {
 			f := search(savedDataModel{without: rule}, maxStates, dataWorld.check)
