@@ -222,13 +222,17 @@ func (o *operator) giveList(host string) string {
 	return list
 }
 
-// startAll is step 4. With founders, it also tries the wrong order, which must do no harm.
+// startAll is step 4. With founders, it also tries the wrong order, which must do no harm. With a record, the others may
+// start before the old volumes are declared lost.
 func (o *operator) startAll(host string) {
 	others := o.pick(without(o.reachable(), host), 4, 4)
 	if !o.recorded && o.rand.IntN(4) == 0 {
 		o.try("start %s;wait %d", o.pick(others, 1, 4), o.rand.IntN(20))
 	}
 	o.try("start %s", host)
+	if o.recorded && o.rand.IntN(4) > 0 {
+		o.try("start %s", o.pick(others, 1, 4))
+	}
 	if o.recorded {
 		o.awaitJoined(host)
 	}

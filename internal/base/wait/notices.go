@@ -24,9 +24,12 @@ type notice struct {
 
 func (e *notice) Error() string { return e.text }
 
-// FirstToLog reports whether the caller should log err. It returns false only if err wraps an error of a [Notices] for
-// whose cause it has already returned true.
+// FirstToLog reports whether the caller should log err. It returns false if err wraps an error of a [Notices] for whose
+// cause it has already returned true, and during a cluster's first start, which its nodes log.
 func FirstToLog(err error) bool {
+	if IsFirstStart(err) {
+		return false
+	}
 	e, is := errors.AsType[*notice](err)
 	if !is {
 		return true

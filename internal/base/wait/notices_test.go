@@ -17,6 +17,9 @@ func TestFirstToLog_OncePerSourceAndCause(t *testing.T) {
 		{fmt.Errorf("job b: %w", node.New("waiting for 20s")), false},
 		{node.New("the clock is behind"), true},
 		{other.New("waiting for 30s"), true},
+		{node.New(GrantDelay + " 9s, " + FirstStart), false},
+		{errors.New("member a: " + GrantDelay + " 9s, " + FirstStart), false},
+		{node.New(GrantDelay + " 9s, after a restore"), true},
 		{plain, true},
 		{plain, true},
 	} {

@@ -2,6 +2,7 @@ package platform
 
 import (
 	"bytes"
+	"context"
 	"testing"
 	"time"
 
@@ -118,4 +119,122 @@ func TestRaise_ClockComesFromTheCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// G2: a cluster from a table has tokens ahead of the table's clock. The manual's margin still puts its successor above it.
+func TestRaise_StaysBehindTheClockOfATable(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		s := newSite(p, "alone", withFirstToken(1<<51), func(one *pod) { p.restore(one, tableBackup(t, 0)) })
+		backup, saved := p.backup(), s.grant()
+		s.restart(30 * oneDay)
+		time.Sleep(20 * time.Second)
+		before := s.grants(10)
+		p.destroy(s.all...)
+		p.startPod(withClusterOfOne, withFirstToken(saved+1_000_000_000), func(one *pod) { p.restore(one, backup) })
+		if after := s.grant(); after <= before {
+			t.Errorf("token %d after %d, which is %d lower", after, before, before-after)
+		}
+	})
+}
+
+// G2: one voter of three has a clock that is years ahead. It takes no token ahead of the true clock, so a successor
+// still starts above the cluster.
+func TestRaise_IgnoresOneWrongClock(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		s := newSite(p, "founders")
+		for range 3 {
+			for _, one := range s.all { // each machine in turn, so that the wrong one is likely to lead
+				clockOff(9 * 365 * oneDay)(one)
+				s.restart(time.Minute)
+				s.grant()
+				clockOff(0)(one)
+			}
+		}
+		before := s.grant()
+		s.down()
+		time.Sleep(10 * time.Minute)
+		if after := newSite(p, "alone").grant(); after <= before {
+			t.Errorf("token %d after %d", after, before)
+		}
+	})
+}
+
+// G2: a cluster is replaced after a day, and its disk starts again a month later. It stays below its successor.
+func TestRaise_ReplacedClusterStaysBelow(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		old := newSite(p, "alone")
+		old.down()
+		time.Sleep(oneDay)
+		successor := newSite(p, "alone")
+		current := successor.grant()
+		successor.down()
+		time.Sleep(30 * oneDay)
+		old.up(old.all...)
+		if stale := old.grant(); stale >= current {
+			t.Errorf("the replaced cluster has token %d, and its successor %d", stale, current)
+		}
+	})
+}
+
+// With a record, a replaced cluster that cannot read it stays below its successor, however late it returns.
+func TestRaise_NeedsTheRecord(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		old := newSite(p, "record")
+		before := old.grant()
+		old.down()
+		time.Sleep(365 * oneDay)
+		for _, one := range old.all {
+			one.denyRegistry()
+		}
+		old.up(old.all...)
+		if after := old.grant(); after != before+1 {
+			t.Errorf("token %d after %d", after, before)
+		}
+	})
+}
+
+// Failovers and rolling restarts move no token.
+func TestRaise_NotAfterRollingRestarts(t *testing.T) {
+	for _, kind := range []string{"founders", "record"} {
+		t.Run(kind, func(t *testing.T) {
+			onPlatform(t, func(t *testing.T, p *platform) {
+				s := newSite(p, kind)
+				last := s.grant()
+				for _, one := range append(s.all, s.all...) {
+					s.dropFromRunning(one)
+					one.Close()
+					s.up(one)
+					p.await(one.Started)
+					time.Sleep(6 * time.Second)
+					if last++; s.grant() != last {
+						t.Fatal("the counter has jumped")
+					}
+				}
+			})
+		})
+	}
+}
+
+// A registry that hangs delays the first grant after a restart of all voters by about a second.
+func TestRaise_RegistryHangs(t *testing.T) {
+	onPlatform(t, func(t *testing.T, p *platform) {
+		s := newSite(p, "record")
+		s.down()
+		time.Sleep(time.Hour)
+		for _, one := range s.all {
+			one.cfg.Cluster = cluster.Recorded(hangingRegistry{podRegistry{one}})
+		}
+		began := time.Now()
+		s.up(s.all...)
+		if s.grant() == 0 || time.Since(began) > 5*time.Second {
+			t.Errorf("no grant within %v", time.Since(began))
+		}
+	})
+}
+
+type hangingRegistry struct{ podRegistry }
+
+func (hangingRegistry) Load(ctx context.Context) (cluster.Record, error) {
+	<-ctx.Done()
+	return cluster.Record{}, ctx.Err()
 }

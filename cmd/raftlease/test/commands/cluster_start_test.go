@@ -1,0 +1,90 @@
+package commands_test
+
+import (
+	"database/sql"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/test/kit/process"
+)
+
+func startNodeIn(t *testing.T, cluster, id, dir, addr string) *process.Process {
+	return process.Start(t, clitest.NewCmd(t, "node", "--id", id, "--dir", dir, "--listen", addr, "--cluster", cluster))
+}
+
+// awaitHealth waits until the health of the node at addr has this exit code and text.
+func awaitHealth(t *testing.T, addr string, code int, text string) {
+	t.Helper()
+	clitest.WaitUntil(t, text, func() bool {
+		got := clitest.Run(t, nil, "cluster", "health", "--addr", addr)
+		return got.CheckExit(code) == nil && strings.Contains(got.Out, text)
+	})
+}
+
+// A command that gives up during a first start names that wait, and does not blame the majority. On loopback, only a
+// cluster table causes the wait.
+func TestFirstStart_CommandsNameTheWait(t *testing.T) {
+	clitest.SkipIfShort(t, "starts a node")
+	t.Parallel()
+	const reason = "because this is the cluster's first start"
+	dir, addr := t.TempDir(), loopback.Addr(t)
+	startNodeIn(t, "sqlite:"+filepath.Join(dir, "app.db")+"#orders", "a", filepath.Join(dir, "a"), addr)
+	awaitHealth(t, addr, cli.ExitUnavailable, reason)
+	var commands sync.WaitGroup
+	for _, args := range [][]string{
+		{"cluster", "health"}, {"cluster", "status"}, {"ls"}, {"jobs"},
+		{"acquire", "job", "--owner", "a", "--ttl", "5s"}, {"snapshot", "save", filepath.Join(dir, "backup")},
+	} {
+		commands.Go(func() {
+			got := clitest.Run(t, nil, append([]string{"--addr", addr, "--timeout", "2s"}, args...)...)
+			text := got.Out + got.Err
+			blames := strings.Contains(text, cli.NeedsMajority) || strings.Contains(text, "no leader")
+			if !strings.Contains(text, "nothing is granted for another") || !strings.Contains(text, reason) || blames {
+				t.Errorf("%q printed:\n%s", args, text)
+			}
+		})
+	}
+	commands.Wait()
+}
+
+// G1: a node that starts just after the cluster table was dropped or emptied joins the running cluster.
+func TestNode_JoinsAfterTheClusterTableIsLost(t *testing.T) {
+	clitest.SkipIfShort(t, "waits for the cluster record")
+	t.Parallel()
+	for _, statement := range []string{"DROP TABLE", "DELETE FROM"} {
+		t.Run(statement, func(t *testing.T) {
+			t.Parallel()
+			dir, first, second := t.TempDir(), loopback.Addr(t), loopback.Addr(t)
+			file := filepath.Join(dir, "app.db")
+			startNodeIn(t, "sqlite:"+file+"#orders", "a", filepath.Join(dir, "a"), first)
+			clitest.Run(t, nil, "--addr", first, "--timeout", "1m", "acquire", "job", "--owner", "first", "--ttl", "10m").Want(t, cli.ExitOK)
+			db, err := sql.Open("sqlite", file+"?_pragma=busy_timeout(5000)")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer db.Close()
+			if _, err := db.Exec(statement + " raftlease_cluster"); err != nil {
+				t.Fatal(err)
+			}
+			startNodeIn(t, "sqlite:"+file+"#orders", "b", filepath.Join(dir, "b"), second)
+			clitest.Run(t, nil, "--addr", second, "--timeout", "1m", "acquire", "job", "--owner", "second", "--ttl", "10s").Want(t, cli.ExitHeld)
+		})
+	}
+}
+
+// One voter is healthy alone, but not while its list has further founders.
+func TestClusterHealth_FailsForOneVoterOfSeveralFounders(t *testing.T) {
+	clitest.SkipIfShort(t, "starts a node")
+	t.Parallel()
+	dir, addr := t.TempDir(), loopback.Addr(t)
+	node := startNodeIn(t, "alone", "a", dir, addr)
+	awaitHealth(t, addr, cli.ExitOK, "1 of 1")
+	node.Kill()
+	startNodeIn(t, "founders:"+strings.Join([]string{addr, loopback.Addr(t), loopback.Addr(t)}, ","), "a", dir, addr)
+	awaitHealth(t, addr, cli.ExitFailed, "a is the only voter, but its list has 3 founders")
+}

@@ -1,0 +1,161 @@
+package membership
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/lease"
+)
+
+// A new cluster waits before its first grant, because holders may still rely on the grants of a lost one (G3). A record or
+// an operator gives that time for a known predecessor. A first start looks like the loss of all disks and the record, so a
+// cluster without a known predecessor waits too; see Config.firstGrantDelay.
+
+// The causes of that wait.
+const (
+	firstStartCause    = wait.FirstStart + ", and it may replace a lost cluster whose leases are still held"
+	missingRecordCause = wait.FirstStart + ", unless a running cluster rewrites its missing record"
+	predecessorCause   = "until the leases of the previous cluster have expired"
+)
+
+// grantDelayCause says why the cluster of id waits before its first grant.
+func grantDelayCause(id raftstore.Identity) string {
+	if isFirstCluster(id) {
+		return firstStartCause
+	}
+	return predecessorCause
+}
+
+// firstGrantDelay returns the wait of a cluster without a known predecessor. A node on loopback starts at once, as a
+// first program and a test expect: it has no holders on other machines.
+func (c *Config) firstGrantDelay() time.Duration {
+	if isLoopback(c.Listen) {
+		return 0
+	}
+	return lease.DefaultTTL
+}
+
+// isUnstarted reports whether the cluster of id is empty, has not served yet, and has no record that could name another.
+func (c *Config) isUnstarted(id raftstore.Identity) bool {
+	return id.GrantDelay > 0 && isFirstCluster(id) && !c.hasRegistry()
+}
+
+// otherDataCaller is a server that has sent a probe, and has the data of another cluster.
+type otherDataCaller struct {
+	Server
+	at time.Time
+}
+
+// checkNoOtherData returns an error while a node that has the data of another cluster probes this unstarted one. Either
+// that cluster still grants, or the founders have lost their disks, and that node has the last copy.
+func (k *recordKeeper) checkNoOtherData() error {
+	s := k.otherDataCaller.Load()
+	if s == nil || time.Since(s.at) >= 3*probeInterval || !k.cfg.isUnstarted(k.ids.identity()) {
+		return nil
+	}
+	return fmt.Errorf("it is empty, but node %q at %s has the data of another cluster, and looks for that cluster here: "+
+		"if that node belongs to another service, give this cluster another secret or address; "+
+		"otherwise, to keep that data, follow %s, or to do without it, stop that node",
+		s.Node, s.Address, raftstore.RestoreProcedure)
+}
+
+// storeGrantDelay notes on disk that the cluster has served, which a restarted node could not tell before it has applied its
+// log. Until then, a first cluster notes how much of its wait is left. A service that exits when it is not ready in time
+// would otherwise begin the wait again at every start.
+func (m *Membership) storeGrantDelay(r *replica.Replica) error {
+	id := m.ids.identity()
+	left := id.GrantDelay
+	switch {
+	case left == 0, r.HasEpoch():
+		left = 0
+	case m.recordKeeper.checkNoOtherData() != nil: // after a restart, that node needs time to probe this one again
+		left = max(left, lease.DefaultTTL)
+	case isFirstCluster(id):
+		left = min(left, r.RemainingGrantDelay().Truncate(time.Second)+time.Second)
+	}
+	if left == id.GrantDelay {
+		return nil
+	}
+	return m.ids.update(func(id *raftstore.Identity) bool {
+		id.GrantDelay = left
+		return true
+	})
+}
+
+// RemainingGrantDelay returns how much longer this server would wait as the leader of a new cluster. A cluster that has
+// gained a member has finished waiting, even if this server has stopped before it could note that on disk.
+func (m *Membership) RemainingGrantDelay(r *replica.Replica) time.Duration {
+	if len(r.Members().All()) > len(m.ids.identity().Founders) {
+		return 0
+	}
+	return r.RemainingGrantDelay()
+}
+
+// FirstGrantWait returns why a new cluster grants nothing yet, or "" if it has served or only StallReason can tell.
+func (m *Membership) FirstGrantWait(r *replica.Replica) string {
+	if r.HasEpoch() {
+		return ""
+	}
+	id := m.ids.identity()
+	left, leads := m.RemainingGrantDelay(r), r.Leader() == id.ServerID
+	if err := m.recordKeeper.checkNoOtherData(); err != nil {
+		return cannotStartReason(err)
+	}
+	if reason := m.waitStatus.start.countdown(); reason != "" && !leads { // the leader's time counts
+		return reason
+	}
+	if left > 0 {
+		return describeGrantDelay(left, grantDelayCause(id))
+	}
+	if r.Leader() != "" && !leads && m.cfg.isUnstarted(id) {
+		return "the leader of the new cluster grants nothing yet: its status gives the reason"
+	}
+	return ""
+}
+
+// explainNewCluster reports whether this node waits for the first grant of a new cluster, and records that.
+func (m *Membership) explainNewCluster(r *replica.Replica, responses map[string]ProbeResponse) bool {
+	id := m.ids.identity()
+	if err := m.recordKeeper.checkNoOtherData(); err != nil && !r.HasEpoch() {
+		m.waitStatus.start.note(cannotStartReason(err), probeInterval)
+		return true
+	}
+	left := m.RemainingGrantDelay(r)
+	for _, resp := range responses {
+		if resp.Cluster == id.Cluster && resp.GrantDelay > 0 && !r.HasEpoch() {
+			left = resp.GrantDelay
+		}
+	}
+	if left > 0 {
+		m.waitStatus.start.countDown(grantDelayCause(id), left)
+		return true
+	}
+	if m.waitStatus.start.countdown() != "" && !r.HasEpoch() { // the leader is about to serve
+		return true
+	}
+	if reason := m.FirstGrantWait(r); reason != "" {
+		m.waitStatus.start.note(reason, probeInterval)
+		return true
+	}
+	if id.Member || r.Leader() != "" {
+		return false
+	}
+	for _, addr := range slices.Sorted(maps.Keys(responses)) {
+		resp := responses[addr]
+		leadsAlone := resp.KnowsLeader && len(resp.Members) == 1 && resp.Members[0].ID == resp.From.ID
+		// A leader that was just elected does not serve either, but begins to at once.
+		if resp.Cluster == id.Cluster && leadsAlone && !resp.IsLeader && m.local.timeWithoutLeader() >= electionTime {
+			reason := fmt.Sprintf("node %q leads the cluster but grants nothing yet: "+
+				"its status gives the reason, and this node joins afterwards", resp.From.Node)
+			m.waitStatus.start.note(reason, probeInterval)
+			m.waitStatus.warn(reason)
+			return true
+		}
+	}
+	return false
+}
