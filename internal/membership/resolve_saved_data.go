@@ -1,15 +1,11 @@
 package membership
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/internal/base/clock"
-	"github.com/raftlease/raftlease/internal/base/wait"
-	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
@@ -22,7 +18,7 @@ import (
 //   - A founder keeps the copy in the record that it claims, so that the next founder finds it if this one is lost. As
 //     the leader it removes the copy, by compare-and-swap, before it proposes its first entry (reserveFirstToken).
 //
-// Earlier releases drop the field at the same steps, because they do not know it.
+// A server that cannot decrypt the copy forms no cluster (claimRecord), so a wrong secret loses nothing.
 
 const (
 	// MaxSavedBytes limits the compressed lease data. In base64 that leaves 90 KiB of a ConfigMap's 1 MiB.
@@ -129,36 +125,22 @@ func (rs *clusterResolver) installSavedData(id *raftstore.Identity) error {
 	return nil
 }
 
-// WatchSavable keeps SavedSize and the warnings about saving the lease data up to date, until ctx ends. Only a leader whose
-// volume ends with its replica checks.
-func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
-	if _, classifies := m.cfg.Cluster.Registry().(cluster.Classifier); !classifies && !m.cfg.Ephemeral {
-		return
-	}
-	for pause := time.Duration(0); ; {
-		if !wait.Sleep(ctx, pause+clock.UntilTick(savableCheckInterval)) {
-			return
-		}
-		var now savability
-		began := time.Now()
-		if r.Serves() && m.local.isEphemeral() {
-			now.size, now.err = m.cfg.Data.Check()
-			now.checked = true
-		}
-		pause = (time.Since(began) * savableCheckPauseFactor).Truncate(savableCheckInterval)
-		switch previous := m.warnings.setSavability(now); {
-		case now.err != nil && now.err != previous.err:
-			m.cfg.Logger.Warn("lease data would be lost if all replicas stopped", "why", now.err)
-		case now.err == nil && now.isNearLimit() && !previous.isNearLimit():
-			m.cfg.Logger.Warn("lease data is near the limit of what can be saved when all replicas stop",
-				"bytes", now.size, "limit", MaxSavedBytes)
-		}
-	}
+// A founder that replaces a cluster without its lease data writes the time to the cluster record. Each server that
+// joins copies that time into its identity, so it can report the loss without the registry, and after the founder has
+// left. A leader writes the time back if an earlier release or an operator has dropped it from the record.
+
+// lossWarningPeriod is how long a loss of lease data is reported as a warning.
+const lossWarningPeriod = 24 * time.Hour
+
+// mayHaveHeldData reports whether the cluster of record may have had lease data. A service's first cluster has none
+// until a leader has written the record.
+func mayHaveHeldData(record cluster.Record) bool {
+	return record.Cluster != "" && (record.Term > 0 || record.Origin != record.Cluster)
 }
 
-// SavedSize returns how much of MaxSavedBytes the lease data took at the last check, without the history of jobs. known is
-// false unless this node is a leader that would save the data.
-func (m *Membership) SavedSize() (size int, known bool) {
-	s := m.warnings.lastSavability()
-	return s.size, s.checked && !errors.Is(s.err, ErrNoSecret)
+// recentLoss returns when the cluster of id lost its lease data, if that was within lossWarningPeriod. The time comes
+// from the founder's clock, so it may be in the future, and must not be reported for longer because of that.
+func recentLoss(id raftstore.Identity, now time.Time) (when string, recent bool) {
+	lost := time.Unix(id.DataLost, 0)
+	return lost.UTC().Format(time.RFC3339), id.DataLost != 0 && now.Sub(lost).Abs() < lossWarningPeriod
 }

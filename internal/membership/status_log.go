@@ -30,56 +30,6 @@ func newProblemLog(log hclog.Logger) *problemLog {
 	return &problemLog{log: log, states: map[string]logState{}}
 }
 
-// logProblems checks this node and the other members for problems, and reports each result to l.
-func (m *Membership) logProblems(l *problemLog) {
-	observe := func(name string, c condition, problem, recovery string) {
-		l.observe(name, c.duration(), problem, recovery, "err", c.err)
-	}
-	leaderlessFor := m.local.timeWithoutLeader()
-	if m.waitStatus.start.current() != "" { // that wait has its own line
-		leaderlessFor = 0
-	}
-	l.observeLeader(leaderlessFor, m.cfg.Store.Condition().Stalled, m.cfg.LeaderlessAdvice)
-	unlisted, mismatch, expiry := m.warnings.conditions()
-	observe("record", m.recordKeeper.writeFailure(),
-		"cannot write the cluster record, so the set of voters cannot change",
-		"the cluster record is writable again")
-	observe("founders", unlisted,
-		"no voter is in the list of founders, so a second cluster can form",
-		"a voter is in the list of founders, or this node no longer leads")
-	observe("settings", mismatch,
-		"members have different founders, numbers of voters, timings or access rules: give all nodes the same settings",
-		"all members have the same founders, numbers of voters, timings and access rules")
-	observe("certificate", expiry,
-		"the certificate of this node or of its CA needs renewal",
-		"the certificate was renewed")
-	observe("lag", m.warnings.lag.condition(),
-		"a member lags behind the log, which can prolong a failover: check its disk and network",
-		"no member is known to lag behind the log")
-	observe("link", m.local.leaderLinkFailure(),
-		"this node cannot reach its leader, so its jobs get no lease: check the network path",
-		"this node can reach its leader again")
-	observe("address", m.wrongAddress,
-		"a founder advertises an address that this node cannot reach: "+advertiseAdvice,
-		"no founder that responds advertises an unreachable address")
-	for _, s := range m.roster.members() {
-		if s.ID == m.ids.serverID() {
-			continue
-		}
-		fields := []any{"id", s.Node, "addr", s.Address}
-		if s.Place != "" { // an operator needs the place to declare the volume gone
-			fields = append(fields, "place", s.Place)
-		}
-		l.observe(s.ID, m.roster.silentFor(s.ID), "member is not responding", "member is responding again", fields...)
-	}
-	l.warnOfStarvation(m.cfg.Lag.Delay())
-	var sharing []Member
-	if r := m.local.currentReplica(); r != nil && r.Serves() {
-		sharing = m.roster.runningWithSharedID()
-	}
-	l.warnOfSharedID(sharing)
-}
-
 // observeLeader records for how long this node has known no leader. That says nothing about the cluster while the
 // node's disk is stalled, which the store has logged, or until the node has had the time to find its leader again.
 func (l *problemLog) observeLeader(missingFor time.Duration, diskStalled bool, advice string) {

@@ -45,25 +45,6 @@ func (c *Config) isUnstarted(id raftstore.Identity) bool {
 	return id.GrantDelay > 0 && isFirstCluster(id) && !c.hasRegistry()
 }
 
-// otherDataCaller is a server that has sent a probe, and has the data of another cluster.
-type otherDataCaller struct {
-	Server
-	at time.Time
-}
-
-// checkNoOtherData returns an error while a node that has the data of another cluster probes this unstarted one. Either
-// that cluster still grants, or the founders have lost their disks, and that node has the last copy.
-func (k *recordKeeper) checkNoOtherData() error {
-	s := k.otherDataCaller.Load()
-	if s == nil || time.Since(s.at) >= 3*probeInterval || !k.cfg.isUnstarted(k.ids.identity()) {
-		return nil
-	}
-	return fmt.Errorf("it is empty, but node %q at %s has the data of another cluster, and looks for that cluster here: "+
-		"if that node belongs to another service, give this cluster another secret or address; "+
-		"otherwise, to keep that data, follow %s, or to do without it, stop that node",
-		s.Node, s.Address, raftstore.RestoreProcedure)
-}
-
 // storeGrantDelay notes on disk that the cluster has served, which a restarted node could not tell before it has applied its
 // log. Until then, a first cluster notes how much of its wait is left. A service that exits when it is not ready in time
 // would otherwise begin the wait again at every start.

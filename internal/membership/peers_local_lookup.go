@@ -3,30 +3,9 @@ package membership
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/raftlease/raftlease/cluster"
 )
-
-const (
-	// registryInterval is the minimum time between two registry requests of one kind.
-	registryInterval = 2 * time.Second
-	// registryTimeout bounds a sequence of registry requests, such as those that form a cluster.
-	registryTimeout = 15 * time.Second
-)
-
-// throttle limits one kind of registry request to one per registryInterval. Without it, all nodes would query the
-// registry continuously while there is no leader. It is not safe for concurrent use.
-type throttle struct{ lastRequestAt time.Time }
-
-// allow reports whether a request may be sent now, and if so counts it.
-func (t *throttle) allow() bool {
-	if !t.lastRequestAt.IsZero() && time.Since(t.lastRequestAt) < registryInterval {
-		return false
-	}
-	t.lastRequestAt = time.Now()
-	return true
-}
 
 // lookupResult is the result of cluster.Registry.Find.
 type lookupResult struct {

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -79,23 +78,4 @@ func (w *startWait) describe() (reason string, counts bool) {
 func describeGrantDelay(left time.Duration, cause string) string {
 	left = max(time.Second, (left + time.Second - 1).Truncate(time.Second))
 	return fmt.Sprintf("%s %v, %s", wait.GrantDelay, left, cause)
-}
-
-// StartWait returns why calls fail during a deliberate wait before the first grant, or nil if there is no such wait. At most
-// one job logs it; see wait.FirstToLog.
-func (m *Membership) StartWait() error {
-	if reason := m.waitStatus.start.current(); reason != "" {
-		return m.waitStatus.start.notices.New(reason)
-	}
-	return nil
-}
-
-// WaitError is WaitReason as the error of a call. Every job logs it unless the wait is deliberate, because the node itself
-// may not warn, and the one job that would log it may have no logger.
-func (m *Membership) WaitError() error {
-	reason := m.WaitReason()
-	if reason == m.waitStatus.start.current() {
-		return m.waitStatus.start.notices.New(reason)
-	}
-	return errors.New(reason)
 }
