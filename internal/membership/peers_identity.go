@@ -17,6 +17,12 @@ type Ancestry struct {
 	Generation uint64   // the generation in its cluster record; 0 without a record
 }
 
+// TablePrefix begins the cluster ID in the backup of a SQL table. The ID of a real cluster is hexadecimal.
+const TablePrefix = "table-"
+
+// IsTable reports whether a cluster ID stands for a SQL table.
+func IsTable(clusterID string) bool { return strings.HasPrefix(clusterID, TablePrefix) }
+
 // AncestryOf returns the ancestry of the state in the data directory with this identity.
 func AncestryOf(id raftstore.Identity) Ancestry { return Ancestry{lineage(id), id.Generation} }
 

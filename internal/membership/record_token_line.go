@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,13 +27,7 @@ const (
 	maxRaise = uint64(10 * 365 * 24 * time.Hour / tokenTick / lineSlowdown)
 	// clockStep is the smallest jump of the time of day that shows that the counter was raised by an outdated clock.
 	clockStep = uint64(10 * time.Second / tokenTick)
-
-	// TablePrefix begins the cluster ID in the backup of a SQL table. The ID of a real cluster is hexadecimal.
-	TablePrefix = "table-"
 )
-
-// IsTable reports whether a cluster ID stands for a SQL table.
-func IsTable(clusterID string) bool { return strings.HasPrefix(clusterID, TablePrefix) }
 
 // baseThrough returns the base of a line that begins at token. It begins at the time when the clock reached that token,
 // or at the time now if the token is ahead of the clock.
@@ -128,18 +121,14 @@ func (k *recordKeeper) raisedToken(ctx context.Context, next uint64) uint64 {
 	if token, raised := line.state(); raised {
 		return token
 	}
-	if k.ids.identity().TokenBase == 0 { // formed by an earlier release
+	// A directory that was last written by a release without the line has no base, so its line begins at the counter.
+	if k.ids.identity().TokenBase == 0 {
 		if err := line.raiseBase(baseThrough(next, cmp.Or(now, k.cfg.clockToken()))); err != nil {
 			return 0
 		}
 	}
 	token := k.ids.identity().TokenBase + now/lineSlowdown
-	ceiling := now
-	// The restored successor of a table starts at the table's clock, which is faster still. One from a record does not.
-	if !k.cfg.hasRegistry() && slices.ContainsFunc(lineage(k.ids.identity()), IsTable) {
-		ceiling = uint64(tokenEpoch.UnixMicro()) + now*uint64(tokenTick/time.Microsecond)
-	}
-	if now == 0 || token <= next || token-next > maxRaise || token > ceiling {
+	if now == 0 || token <= next || token-next > maxRaise || token > k.successorFloor(now) {
 		return 0
 	}
 	if err := k.reserveRaisedToken(ctx, token); err != nil {
@@ -148,6 +137,16 @@ func (k *recordKeeper) raisedToken(ctx context.Context, next uint64) uint64 {
 	}
 	line.setRaised(token)
 	return token
+}
+
+// successorFloor returns the lowest token with which a successor of this cluster would start at the time now, whatever its
+// backup or record says. That is the clock. The restored successor of a table starts at the table's clock, which is faster
+// still, unless it has a record.
+func (k *recordKeeper) successorFloor(now uint64) uint64 {
+	if !k.cfg.hasRegistry() && slices.ContainsFunc(lineage(k.ids.identity()), IsTable) {
+		return uint64(tokenEpoch.UnixMicro()) + now*uint64(tokenTick/time.Microsecond)
+	}
+	return now
 }
 
 // reserveRaisedToken makes the cluster record cover token, and fails if another cluster has replaced this one. It ignores
@@ -162,9 +161,12 @@ func (k *recordKeeper) reserveRaisedToken(ctx context.Context, token uint64) err
 	if err == nil {
 		err = k.checkRecord(record)
 	}
+	if err != nil {
+		return err
+	}
 	reserved := reserveTokens(record.Token, token, k.cfg.clockToken())
-	if err != nil || record.Cluster != k.ids.clusterID() || reserved == record.Token {
-		return err // a record that names another cluster covers none of this one's tokens
+	if record.Cluster != k.ids.clusterID() || reserved == record.Token { // another cluster's record covers no token of this one
+		return nil
 	}
 	record.Token, record.Change, record.SavedData = reserved, record.Change+1, ""
 	return swap(ctx, record)

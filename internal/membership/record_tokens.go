@@ -50,8 +50,8 @@ func generationOf(token uint64) uint64 { return token>>generationBits + 1 }
 // firstTokenAfter returns the first token above the range of a generation.
 func firstTokenAfter(generation uint64) uint64 { return generation<<generationBits + 1 }
 
-// tokenBound returns a token that is higher than every token that the cluster of record has granted. Members of earlier
-// releases do not write Record.Token; they raise Record.Generation along with the token counter instead.
+// tokenBound returns a token that is higher than every token that the cluster of record has granted. A record that was
+// stored before Record.Token existed has only a Generation, which its leader raised along with the token counter.
 func tokenBound(record cluster.Record) uint64 {
 	if record.Token == 0 {
 		return firstTokenAfter(record.Generation)
@@ -76,7 +76,8 @@ func reserveTokens(recorded, next, clockToken uint64) uint64 {
 // in the state that the cluster starts with.
 func chooseFirstToken(id raftstore.Identity, minimum, next uint64, hasRegistry bool) (uint64, error) {
 	first := max(minimum, id.MinToken)
-	if id.MinToken == 0 && id.Generation > 0 { // formed by an earlier release
+	// An identity that was stored before MinToken existed has only the generation of its record.
+	if id.MinToken == 0 && id.Generation > 0 {
 		first = max(first, firstTokenAfter(id.Generation-1))
 	}
 	if first >= next {

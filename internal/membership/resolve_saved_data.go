@@ -127,7 +127,7 @@ func (rs *clusterResolver) installSavedData(id *raftstore.Identity) error {
 
 // A founder that replaces a cluster without its lease data writes the time to the cluster record. Each server that
 // joins copies that time into its identity, so it can report the loss without the registry, and after the founder has
-// left. A leader writes the time back if an earlier release or an operator has dropped it from the record.
+// left. A leader writes the time back if the stored record lacks it, as one that was rolled back or predates the field.
 
 // lossWarningPeriod is how long a loss of lease data is reported as a warning.
 const lossWarningPeriod = 24 * time.Hour

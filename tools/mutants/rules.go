@@ -147,4 +147,40 @@ var mutants = []mutant{
 	{rule: 35, test: "TestTransport_SendsNoEntryOfALaterLeader", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
 		patch("internal/consensus/raftshim/append.go", "at that index.\n\t\tif !t.leadsIn(req.Term) {", "at that index.\n\t\tif false {"),
 	}},
+	{rule: 36, test: "TestOldCopies_TokensRise", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/record_token_line.go", "if now == 0 || token <= next", "if true || token <= next"),
+	}},
+	{rule: 37, test: "TestRaise_ReplacedClusterStaysBelow", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/record_token_line.go", "lineSlowdown = 100", "lineSlowdown = 1"),
+	}},
+	{rule: 38, test: "TestRaise_SuccessorStartsAbove", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/record_token_line.go", " || token > k.successorFloor(now)", ""),
+	}},
+	{rule: 39, test: "TestRaise_IgnoresOneWrongClock", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/record_token_line.go", "return clocks[(len(clocks)-1)/2]", "return d.cfg.clockToken()"),
+	}},
+	{rule: 40, test: "TestEmptyDisks_MakeNoSecondHolder", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/membership_grant_delay.go", "if isLoopback(c.Listen) {", "if true {"),
+	}},
+	{rule: 41, test: "TestEmptyCluster_DoesNotServeBesideTheData", pkg: "test/membership", patches: []overlay.Patch{
+		patch("internal/membership/membership_probe.go", "resp.Unstarted && from.LastIndex > 0", "false"),
+	}},
+	{rule: 42, test: "TestEmptiedTable_NewNodeJoins", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/resolve_registry.go", "facts.mayBeEmptied = record.Cluster == \"\"", "facts.mayBeEmptied = false"),
+	}},
+	{rule: 43, test: "TestEmptiedNode_FormsNoCluster", pkg: "test/membership", patches: []overlay.Patch{
+		patch("internal/membership/peers_identity_store.go", "next.Emptied = true", "next.Emptied = false"),
+	}},
+	{rule: 44, test: "TestLife_RestoredOutsideTheListWaits", pkg: "test/membership", patches: []overlay.Patch{
+		patch("internal/membership/resolve_restore.go", "len(founders) > 0 && !slices.Contains(founders, own)", "false"),
+	}},
+	{rule: 45, test: "TestRestoredNode_KeepsWaitingAfterARestart", pkg: "test/membership", patches: []overlay.Patch{
+		patch("internal/membership/resolve_restore.go", "id.Opposed && !mostAreEmpty(founders, responses)", "false"),
+	}},
+	{rule: 46, test: "TestRestore_WinsOverEmptyPods", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/resolve_registry.go", "f.survivingMajority, f.unstartedRestore)", "f.survivingMajority)"),
+	}},
+	{rule: 47, test: "TestWrongSecret_KeepsTheSavedData", pkg: "test/platform", patches: []overlay.Patch{
+		patch("internal/membership/resolve_registry.go", "rs.inheritData(&own, previous); err != nil", "rs.inheritData(&own, previous); false"),
+	}},
 }
