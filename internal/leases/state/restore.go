@@ -12,6 +12,13 @@ import (
 
 const readBufferSize = 64 << 10
 
+// The limit on the size of the notes. Package history writes less than 3 MiB for the ended grants, and less than 40 bytes
+// for each live one.
+const (
+	maxNotesSize         = 16 << 20
+	maxNotesSizePerGrant = 64
+)
+
 // ReadSnapshot reads a snapshot from r up to EOF. It returns a *FormatError for anything that Write does not produce:
 // truncated or damaged data, trailing bytes, a newer format, or records that are unordered, duplicated or outside the
 // limits. It wraps any error from r.
@@ -55,7 +62,7 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 		d.fail(at, "checksum mismatch: the snapshot is corrupt")
 	}
 	if next, _ := b.Peek(len(notesMagic)); string(next) == notesMagic { // finish reads on, and reports an error
-		s.Notes = d.readNotes()
+		s.Notes = d.readNotes(maxNotesSize + maxNotesSizePerGrant*uint64(s.liveGrants))
 	}
 	if err := d.finish(); err != nil {
 		return nil, err
@@ -63,14 +70,19 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) {
 	return s, nil
 }
 
-// readNotes reads the optional section that follows the state.
-func (d *decoder) readNotes() (notes []byte) {
+// readNotes reads the optional section that follows the state, and may have limit bytes.
+func (d *decoder) readNotes(limit uint64) (notes []byte) {
 	d.read("header of the notes", len(notesMagic))
-	for left := d.uvarint("size of the notes"); left > 0 && d.err == nil; {
+	at := d.offset
+	left := d.uvarint("size of the notes")
+	if left > limit {
+		d.fail(at, fmt.Sprintf("the notes have %d bytes, want at most %d", left, limit))
+	}
+	for left > 0 && d.err == nil {
 		part := d.read("notes", int(min(left, readBufferSize)))
 		notes, left = append(notes, part...), left-uint64(len(part))
 	}
-	at := d.offset
+	at = d.offset
 	if sum := d.read("checksum of the notes", sha256.Size); d.err == nil && sha256.Sum256(notes) != [sha256.Size]byte(sum) {
 		d.fail(at, "checksum mismatch: the notes are corrupt")
 	}

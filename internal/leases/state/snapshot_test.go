@@ -199,3 +199,17 @@ func TestSnapshot_Notes(t *testing.T) {
 		}
 	}
 }
+
+// A file that announces 4 GiB of notes is refused before they are read.
+func TestSnapshot_LimitsTheNotes(t *testing.T) {
+	var file bytes.Buffer
+	if err := goldenMachine(t).Snapshot().Write(&file); err != nil {
+		t.Fatal(err)
+	}
+	file.Write(append([]byte("RLNOTES"), uvarint(4<<30)...))
+	file.Write(make([]byte, 1<<20))
+	_, err := state.ReadSnapshot(&file)
+	if err == nil || !strings.Contains(err.Error(), "the notes have 4294967296 bytes, want at most") || file.Len() == 0 {
+		t.Errorf("got %v with %d bytes left, want a refusal that names the limit", err, file.Len())
+	}
+}
