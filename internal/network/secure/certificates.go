@@ -41,8 +41,8 @@ type Certificates struct {
 
 var _ Credentials = (*Certificates)(nil)
 
-// NewCertificates returns credentials that call config for each new connection. It also calls config
-// once itself, and returns an error if the result is unusable. It is plumbing: nodes and clients call
+// NewCertificates returns credentials that call config for each new connection, and twice a minute for
+// each open one, which they close if its certificate is no longer trusted. It also calls config once itself, and returns an error if the result is unusable. It is plumbing: nodes and clients call
 // it for their TLS setting.
 //
 // The configuration needs a ServerName, a certificate, and RootCAs or ClientCAs; if only one of those

@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"math/rand/v2"
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
@@ -22,37 +22,57 @@ const (
 // A fault that says nothing about the peer must not close connections, because it would close all of them. So the check
 // ignores an error of the TLS function, calls no callback, and counts the time since the handshake on the monotonic clock.
 func (c *Certificates) closeWhenUntrusted(conn *Conn, handshake *tls.Config, trusted func(*tls.Config) *x509.CertPool) *Conn {
-	chain := conn.ConnectionState().PeerCertificates
-	if len(chain) == 0 {
+	if conn.peer.Role == Stranger { // it has no rights to lose
 		return conn
 	}
-	opened := time.Now()
-	wall := opened
+	r := &rechecker{certificates: c, trusted: trusted, conn: conn, opened: time.Now()}
+	r.openedByWallClock = r.opened
 	if handshake.Time != nil {
-		wall = handshake.Time()
+		r.openedByWallClock = handshake.Time()
 	}
-	var closed atomic.Bool
-	var timer atomic.Pointer[time.Timer]
-	failures := 0
-	var recheck func()
-	recheck = func() {
-		if cfg, err := c.currentConfig(); err == nil {
-			cfg.Time = func() time.Time { return wall.Add(time.Since(opened)) }
-			failures++
-			if _, err := verifyChain(cfg, trusted(cfg), chain, x509.ExtKeyUsageAny); err == nil {
-				failures = 0
-			}
-		}
-		if failures > maxFailedRechecks {
-			conn.Close()
-		} else if !closed.Load() {
-			timer.Store(time.AfterFunc(recheckInterval, recheck))
-		}
-	}
-	conn.onClose = func() {
-		closed.Store(true)
-		timer.Load().Stop()
-	}
-	timer.Store(time.AfterFunc(recheckInterval+rand.N(recheckInterval), recheck)) // connections that began together end apart
+	conn.onClose = r.stop
+	r.schedule(recheckInterval + rand.N(recheckInterval)) // connections that began together end apart
 	return conn
+}
+
+// rechecker verifies the peer's certificate of one connection at intervals.
+type rechecker struct {
+	certificates              *Certificates
+	trusted                   func(*tls.Config) *x509.CertPool
+	conn                      *Conn
+	opened, openedByWallClock time.Time
+	failures                  int // consecutive
+
+	mu      sync.Mutex
+	timer   *time.Timer
+	stopped bool
+}
+
+func (r *rechecker) schedule(delay time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.stopped {
+		r.timer = time.AfterFunc(delay, r.recheck)
+	}
+}
+
+func (r *rechecker) stop() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stopped = true
+	r.timer.Stop()
+}
+
+func (r *rechecker) recheck() {
+	if cfg, err := r.certificates.currentConfig(); err == nil {
+		cfg.Time = func() time.Time { return r.openedByWallClock.Add(time.Since(r.opened)) }
+		r.failures++
+		if _, err := verifyChain(cfg, r.trusted(cfg), r.conn.ConnectionState().PeerCertificates, x509.ExtKeyUsageAny); err == nil {
+			r.failures = 0
+		}
+	}
+	if r.failures > maxFailedRechecks {
+		r.conn.Close() // calls stop
+	}
+	r.schedule(recheckInterval)
 }
