@@ -22,6 +22,8 @@ const (
 	Renewals = 3
 	// Names is the usual number of names.
 	Names = 10_000
+	// MaxWorkers limits the goroutines of a run, and so its memory.
+	MaxWorkers = 10_000
 
 	progressInterval = 250 * time.Millisecond
 )
@@ -44,8 +46,8 @@ type Config struct {
 // Validate reports all problems of a run with the given number of workers, as a *lease.InvalidError.
 func (c Config) Validate(workers int) error {
 	var f lease.Faults
-	if workers < 1 {
-		f.Add("workers", workers, "at least 1")
+	if workers < 1 || workers > MaxWorkers {
+		f.Add("workers", workers, fmt.Sprint("1 to ", MaxWorkers))
 	}
 	if c.Names < workers {
 		f.Add("names", c.Names, "at least one for each worker")
