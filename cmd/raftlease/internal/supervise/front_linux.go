@@ -12,7 +12,8 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
-// keeperVariable marks a process as the keeper. Its value is the file descriptor of the socket to the front.
+// keeperVariable marks a process as the keeper. Its value lists file descriptors: the socket to the front, and the ends
+// of the front's tripwire, if it has one.
 const keeperVariable = "RAFTLEASE_KEEPER_LINK"
 
 // Each message between the front and the keeper is one byte: either a signal number or one of these constants.
@@ -20,7 +21,7 @@ const (
 	msgBegin  = 0   // the keeper asks whether the program may start, and the front confirms
 	msgExited = 255 // the keeper reports that the program has exited
 
-	// msgNote starts the keeper's note (see Keeper.BeginWithNote), which ends at the next msgBegin. The note is UTF-8,
+	// msgNote starts the keeper's note (see Keeper.Begin), which ends at the next msgBegin. The note is UTF-8,
 	// so it cannot contain the bytes msgNote and msgExited.
 	msgNote = 254
 )
@@ -37,16 +38,20 @@ var forwardedSignals = []os.Signal{
 	unix.SIGTERM, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2, unix.SIGCONT,
 }
 
-// SplitWithNote re-executes the current command line as the keeper process, and returns the Keeper
+// Split re-executes the current command line as the keeper process, and returns the Keeper
 // there. Everything before the call therefore runs twice.
 //
-// The original process becomes the front. There, SplitWithNote returns only if the keeper cannot be started. Otherwise
+// The original process becomes the front. There, Split returns only if the keeper cannot be started. Otherwise
 // the front exits with the keeper's exit code. If a signal killed the keeper, the front's exit code is the argument
 // killed. If the program was running at that time, the front first waits until all of the program's processes are dead,
-// and then calls orphaned with the note that was passed to [Keeper.BeginWithNote].
-func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
-	if fd, err := strconv.Atoi(os.Getenv(keeperVariable)); err == nil {
-		return newKeeper(fd)
+// and then calls orphaned with the note that was passed to [Keeper.Begin].
+func Split(killed int, orphaned func(note []byte)) (*Keeper, error) {
+	var link, end0, end1 int
+	switch n, _ := fmt.Sscan(os.Getenv(keeperVariable), &link, &end0, &end1); n {
+	case 1:
+		return newKeeper(link, nil)
+	case 3:
+		return newKeeper(link, tripwire{end0, end1})
 	}
 	if err := becomeSubreaper(); err != nil {
 		return nil, err
@@ -69,6 +74,7 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 		return nil, fmt.Errorf("start the lease-keeper process: %w", err)
 	}
 	status := f.run(signals, keeper)
+	f.tripwire.disarm() // a killed keeper could not
 	if status.Signaled() || status.ExitStatus() == killed || status.ExitStatus() > 128 {
 		f.restoreTerminal()
 	}
@@ -96,12 +102,13 @@ func SplitWithNote(killed int, orphaned func(note []byte)) (*Keeper, error) {
 type front struct {
 	tree           processTree
 	conn           *os.File // the socket to the keeper
+	tripwire       tripwire // kills this process group once the front and the keeper are both dead; may be nil
 	terminal       *os.File
 	terminalModes  *unix.Termios // the terminal's modes at the start
 	programStarted bool          // the program has started
 	programExited  bool          // the program has exited
 	stopSignal     unix.Signal   // the last Ctrl-C, SIGTERM or SIGHUP, or 0
-	note           []byte        // from Keeper.BeginWithNote; not nil after msgNote
+	note           []byte        // from Keeper.Begin; not nil after msgNote
 }
 
 // endedByStopSignal reports whether the keeper's exit code means that stopSignal ended the program or the wait
@@ -146,9 +153,21 @@ func (f *front) startKeeper() (pid int, err error) {
 	if _, err := unix.FcntlInt(uintptr(ends[1]), unix.F_SETFD, 0); err != nil {
 		return 0, err
 	}
+	links := strconv.Itoa(ends[1])
+	// With a terminal, the program joins this process group. A group that another process leads may be a script's or the
+	// shell's, and must not be killed.
+	if f.terminal != nil && unix.Getpgrp() == os.Getpid() {
+		f.tripwire, err = newTripwire()
+		if err != nil {
+			return 0, err
+		}
+		f.tripwire.passOn()
+		defer f.tripwire.keepPrivate()
+		links += fmt.Sprintf(" %d %d", f.tripwire[0], f.tripwire[1])
+	}
 	// The keeper has a different name, so that "killall raftlease" does not hit both processes.
 	p, err := os.StartProcess(ownExecutable, append([]string{keeperName}, os.Args[1:]...), &os.ProcAttr{
-		Env:   append(os.Environ(), keeperVariable+"="+strconv.Itoa(ends[1])),
+		Env:   append(os.Environ(), keeperVariable+"="+links),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 		Sys:   &syscall.SysProcAttr{Setpgid: true},
 	})

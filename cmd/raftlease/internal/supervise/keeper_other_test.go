@@ -40,7 +40,7 @@ func commandAs(role string) *exec.Cmd {
 
 // runKeeper starts the program, executes one order from stdin, and prints how the program has ended.
 func runKeeper() {
-	k, _ := SplitWithNote(0, nil)
+	k, _ := Split(0, nil)
 	job, err := k.Start(commandAs("program"))
 	if err != nil {
 		panic(err)

@@ -2,12 +2,39 @@ package supervise
 
 import "golang.org/x/sys/unix"
 
-// armTripwire makes the kernel kill a process group as soon as either end of a pipe is closed, as it is when the process
-// that holds it dies. This works even if no supervisor is left to send a signal. Nothing may be written to the pipe.
-func armTripwire(group int, ends ...uintptr) {
-	for _, end := range ends {
-		for _, set := range [][2]int{{unix.F_SETOWN, -group}, {unix.F_SETSIG, int(unix.SIGKILL)}, {unix.F_SETFL, unix.O_ASYNC}} {
-			_, _ = unix.FcntlInt(end, set[0], set[1]) // a kernel that lacks one of these leaves the killing to the supervisors
-		}
+// tripwire holds ends of a pipe to which nothing is written. Once it is armed, the kernel kills a process group as soon as
+// the last copy of either end is closed, as it is when the processes that hold it die. No supervisor has to be left to
+// send a signal.
+type tripwire []int
+
+func newTripwire() (tripwire, error) {
+	ends := make(tripwire, 2)
+	return ends, unix.Pipe2(ends, unix.O_CLOEXEC)
+}
+
+// arm aims the tripwire at a process group. The kernel refers to the group itself, so a reused ID is safe.
+func (t tripwire) arm(group int) {
+	t.fcntl(unix.F_SETOWN, -group)
+	t.fcntl(unix.F_SETSIG, int(unix.SIGKILL))
+	t.fcntl(unix.F_SETFL, unix.O_ASYNC)
+}
+
+func (t tripwire) disarm() { t.fcntl(unix.F_SETFL, 0) }
+
+// passOn lets child processes inherit the ends under their present numbers, until keepPrivate is called. ExtraFiles of
+// package exec would replace file descriptors that the program is to inherit.
+func (t tripwire) passOn() { t.fcntl(unix.F_SETFD, 0) }
+
+func (t tripwire) keepPrivate() { t.fcntl(unix.F_SETFD, unix.FD_CLOEXEC) }
+
+func (t tripwire) close() {
+	for _, end := range t {
+		unix.Close(end)
+	}
+}
+
+func (t tripwire) fcntl(command, value int) {
+	for _, end := range t {
+		_, _ = unix.FcntlInt(uintptr(end), command, value) // a kernel that lacks a command leaves the killing to the supervisors
 	}
 }
