@@ -23,14 +23,30 @@ func (p *credentials) addFlags(flags *pflag.FlagSet) { AddSettingFlags(flags, p.
 
 func flagName(setting string) string { return "--" + setting }
 
-// TLSSource returns a function that loads the certificates, or nil if no --tls-… flag is set.
-func (p *credentials) TLSSource() func() (*tls.Config, error) { return p.TLS(flagName) }
+// LoadTLS returns a function that loads the certificates, or nil if no --tls-… flag is set. It calls that function once,
+// so that a signal can end the wait for a pipe. It returns an error only then; the function reports all other problems.
+func (c *Invocation) LoadTLS() (func() (*tls.Config, error), error) {
+	load := c.TLS(flagName)
+	if load == nil {
+		return nil, nil
+	}
+	return untilSignal(c, func() (func() (*tls.Config, error), error) {
+		_, _ = load()
+		return load, nil
+	})
+}
 
 // LoadSecret returns the secret of this process, or "" if it has none.
 func (c *Invocation) LoadSecret() (string, error) {
-	text, err := c.ReadSecret(c.LookupEnv, flagName)
+	text, err := untilSignal(c, func() (string, error) {
+		text, err := c.ReadSecret(c.LookupEnv, flagName)
+		if err != nil {
+			return "", UsageError(err)
+		}
+		return text, nil
+	})
 	if err != nil {
-		return "", UsageError(err)
+		return "", err
 	}
 	c.currentSecret = text
 	return text, nil

@@ -77,3 +77,11 @@ func Interruptible[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	}
 	return none, LocalError(context.Cause(ctx))
 }
+
+// untilSignal is like Interruptible, with the context of a command that catches signals.
+func untilSignal[T any](c *Invocation, f func() (T, error)) (T, error) {
+	if c.signaled == nil {
+		return f()
+	}
+	return Interruptible(c.signaled, f)
+}

@@ -11,6 +11,9 @@ import (
 // abandonDelay is how long the command may take to exit after a signal has canceled its wait for the lease.
 const abandonDelay = time.Second
 
+// ErrFrontExited is the interruption of a keeper whose front process has exited.
+var ErrFrontExited = fmt.Errorf("%w: the parent raftlease process has exited", ErrInterrupted)
+
 // ForwardSignals forwards signals to the program. If the program has not started yet, a stop signal cancels the wait
 // for the lease. If the program has exited, a stop signal cancels the wait for --at-least. The channel closes when the
 // front process exits, and ForwardSignals then kills the program.
@@ -20,7 +23,7 @@ func (p *Program) ForwardSignals(signals <-chan os.Signal) {
 			p.Interrupt(InterruptedBy(s))
 		}
 	}
-	p.Interrupt(fmt.Errorf("%w: the parent raftlease process has exited", ErrInterrupted))
+	p.Interrupt(ErrFrontExited)
 	p.kill()
 }
 

@@ -16,8 +16,9 @@ const (
 // pipe or a stopped terminal. A command that waited for w would keep renewing a lease whose program has ended.
 //
 // Write returns after at most a second, and never fails. Messages that w has not taken by then follow in order, unless
-// too many are waiting or the process exits first. The writer is safe for concurrent use.
-func NewLog(w io.Writer) io.Writer { return &logWriter{w: w} }
+// too many are waiting or the process exits first. The writer escapes text as NewPrintableWriter does, and is safe for
+// concurrent use.
+func NewLog(w io.Writer) io.Writer { return &logWriter{w: NewPrintableWriter(w)} }
 
 type logWriter struct {
 	w io.Writer

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands"
 )
 
 // The command prints the same JSON that a node returns over HTTP.
@@ -61,5 +62,29 @@ func TestCommand_JSONIsTheSameOverHTTP(t *testing.T) {
 		if name != "members" && reflect.TypeOf(status[name]) != reflect.TypeOf(over[name]) {
 			t.Errorf("status: %s is %v, over HTTP %v", name, status[name], over[name])
 		}
+	}
+}
+
+// largestWrite records the size of the largest write, and the sum of all.
+type largestWrite struct{ largest, total int }
+
+func (w *largestWrite) Write(p []byte) (int, error) {
+	w.largest, w.total = max(w.largest, len(p)), w.total+len(p)
+	return len(p), nil
+}
+
+// The encoding of a whole list would take eight times the memory of its data.
+func TestList_EncodesOneLeaseAtATime(t *testing.T) {
+	const leases, size = 20, 30_000
+	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
+	for i := range leases {
+		name := fmt.Sprint("job/", i)
+		clitest.Run(t, env, "put", name, "--owner", "x", "--token", clitest.MustAcquire(t, env, name, "x"), "--data", strings.Repeat("x", size)).Want(t, cli.ExitOK)
+	}
+	var out largestWrite
+	args := []string{"ls", "-o", "json", "--timeout", "1h", "--addr", env["RAFTLEASE_ADDR"]}
+	code := cli.Run(t.Context(), commands.All, args, cli.Streams{Out: &out, Err: t.Output()}, func(string) (string, bool) { return "", false })
+	if code != cli.ExitOK || out.total < leases*size || out.largest > 2*size {
+		t.Errorf("exit code %d, %d bytes, and %d of them in one write; want at most one lease in each", code, out.total, out.largest)
 	}
 }
