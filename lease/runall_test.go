@@ -238,6 +238,7 @@ func TestRunAll_StoreFailsAsTheFunctionReturns(t *testing.T) {
 	}
 }
 
+// A store without Watch, such as a SQL table, gets one release at a time.
 func TestRunAll_ReleasesInReverseOrder(t *testing.T) {
 	for name, c := range map[string]struct{ releaseTime, atLeast time.Duration }{
 		"longer than ReleaseTimeout in all": {releaseTime: 100 * time.Millisecond},
@@ -314,6 +315,27 @@ func TestRunAll_ALossEndsTheWaitForAtLeast(t *testing.T) {
 		})
 		if !errors.Is(err, lease.ErrLost) || time.Since(began) > ttl {
 			t.Errorf("%v after %v, want the loss at the next renewal", err, time.Since(began))
+		}
+	})
+}
+
+func TestRunAll_ReleasesTogetherOnlyOnAWatcher(t *testing.T) {
+	type sqlLike struct {
+		lease.Store
+		lease.MultiStore
+	}
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		const releaseTime = time.Millisecond
+		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
+			time.Sleep(releaseTime)
+			return call(ctx)
+		}
+		for store, rounds := range map[lease.Store]time.Duration{s: 2, sqlLike{s, s}: lease.MaxNames} {
+			began := time.Now()
+			err := lease.RunAll(bg, store, lease.Job{}, lease.Numbered(lease.MaxNames), func(context.Context, []lease.Grant) error { return nil })
+			if got := time.Since(began) / releaseTime; err != nil || got != rounds {
+				t.Errorf("%T: %d rounds of releases, want %d; error: %v", store, got, rounds, err)
+			}
 		}
 	})
 }
