@@ -14,7 +14,10 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-const ttl = 10 * time.Second
+const (
+	ttl           = 10 * time.Second
+	defaultMargin = ttl / 10
+)
 
 var (
 	bg          = context.Background()

@@ -56,7 +56,7 @@ func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 				if c.wrap {
 					store = wrapper{s}
 				}
-				err := lease.Run(bg, store, lease.Job{Name: "job", TTL: starterJobTTL, Slots: c.slots}, func(_ context.Context, g lease.Grant) error {
+				err := lease.Run(bg, store, lease.Job{Name: "job", TTL: starterJobTTL, Margin: time.Nanosecond, Slots: c.slots}, func(_ context.Context, g lease.Grant) error {
 					time.Sleep(10 * starterJobTTL)
 					return g.Check()
 				})
@@ -98,7 +98,7 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 			jobs.Go(func() {
 				err := lease.Run(ctx, s, job, func(ctx context.Context, _ lease.Grant) error {
 					<-ctx.Done()
-					if held := time.Since(*renewed.Load()); blocked && held != lease.Shorter(starterJobTTL) {
+					if held := time.Since(*renewed.Load()); blocked && held != lease.Shorter(starterJobTTL)-starterJobTTL/10 {
 						t.Errorf("%s: canceled %v after its last renewal", job.Name, held)
 					}
 					return nil

@@ -31,7 +31,7 @@ func TestRun_RenewalResponseIsLate(t *testing.T) {
 		start := time.Now()
 		err := lease.Run(bg, s, lease.Job{Name: "x", Owner: "a", TTL: ttl, Events: rec.add}, func(ctx context.Context, g lease.Grant) error {
 			<-ctx.Done()
-			if got, want := time.Since(start), lease.Shorter(ttl); got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl)-defaultMargin; got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			for range 200 {
@@ -234,7 +234,7 @@ func TestRun_RenewalThatHangs(t *testing.T) {
 		start := time.Now()
 		err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, _ lease.Grant) error {
 			<-ctx.Done()
-			if got, want := time.Since(start), lease.Shorter(ttl); got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl)-defaultMargin; got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			close(free)
@@ -254,7 +254,7 @@ func TestRun_SuspendedWhileARenewalHangs(t *testing.T) {
 			time.Sleep(ttl / 2)
 			s.clock.jump(ttl/4, 0)
 			<-ctx.Done()
-			if got, want := time.Since(start), lease.Shorter(ttl)-ttl/4; got != want {
+			if got, want := time.Since(start), lease.Shorter(ttl)-defaultMargin-ttl/4; got != want {
 				t.Errorf("stopped after %v, want %v", got, want)
 			}
 			synctest.Wait()
@@ -288,9 +288,9 @@ func TestRun_SlewedTimers(t *testing.T) {
 					g, err := call(ctx)
 					return lease.AnchorOn(c).Grant(g.Name, g.Owner, g.Token, g.TTL, 0), err
 				}
-				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: length}, func(ctx context.Context, _ lease.Grant) error {
+				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: length, Margin: time.Millisecond}, func(ctx context.Context, _ lease.Grant) error {
 					<-ctx.Done()
-					if late := c.Now().Raw - lease.Shorter(length); late < 0 || late > 200*time.Microsecond {
+					if late := c.Now().Raw - (lease.Shorter(length) - time.Millisecond); late < 0 || late > 200*time.Microsecond {
 						t.Errorf("TTL %v: stopped %v after the deadline", length, late)
 					}
 					return nil

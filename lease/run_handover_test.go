@@ -96,7 +96,7 @@ func TestRun_HandsOver(t *testing.T) {
 				assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldHandover, lease.HoldRenewed, lease.HoldReleased)
 				e, at := rec.first(t, lease.HoldHandover)
 				assertHandover(t, e.Err, grant, "b")
-				if e.Remaining != lease.Shorter(ttl) || at.Before(requested) {
+				if e.Remaining != lease.Shorter(ttl)-defaultMargin || at.Before(requested) {
 					t.Errorf("event %+v at %v", e, at)
 				}
 				n := 0

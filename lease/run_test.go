@@ -48,7 +48,7 @@ func TestRun_HoldsWhileTheJobRuns(t *testing.T) {
 		assertFree(t, s, "x")
 		assertEventKinds(t, &rec, lease.HoldAcquired, lease.HoldRenewed, lease.HoldReleased)
 		for _, kind := range []lease.HoldEventKind{lease.HoldAcquired, lease.HoldRenewed} {
-			if e, _ := rec.first(t, kind); e.Remaining != lease.Shorter(ttl) {
+			if e, _ := rec.first(t, kind); e.Remaining != lease.Shorter(ttl)-defaultMargin {
 				t.Errorf("%s with %v remaining", kind, e.Remaining)
 			}
 		}
@@ -84,7 +84,7 @@ func TestRun_ReturnsTheErrorOfTheJob(t *testing.T) {
 // all report the reason.
 // This is case 13 of test/cases.md.
 func TestRun_StoreIsCutOff(t *testing.T) {
-	for _, margin := range []time.Duration{0, 3 * time.Second} {
+	for _, margin := range []time.Duration{time.Nanosecond, 3 * time.Second} {
 		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 			var rec eventRecorder
 			job := lease.Job{Name: "x", Owner: "a", TTL: ttl, Margin: margin, Events: rec.add}
