@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,7 +35,7 @@ func grantDelayCause(id raftstore.Identity) string {
 // firstGrantDelay returns the wait of a cluster without a known predecessor. A node on loopback starts at once, as a
 // first program and a test expect: it has no holders on other machines.
 func (c *Config) firstGrantDelay() time.Duration {
-	if isLoopback(c.Listen) {
+	if isLoopback(c.Listen) && isLoopback(cmp.Or(c.Bound, c.Listen)) {
 		return 0
 	}
 	return lease.DefaultTTL

@@ -160,7 +160,7 @@ var mutants = []mutant{
 		patch("internal/membership/record_token_line.go", "return clocks[(len(clocks)-1)/2]", "return d.cfg.clockToken()"),
 	}},
 	{rule: 40, test: "TestEmptyDisks_MakeNoSecondHolder", pkg: "test/platform", patches: []overlay.Patch{
-		patch("internal/membership/membership_grant_delay.go", "if isLoopback(c.Listen) {", "if true {"),
+		patch("internal/membership/membership_grant_delay.go", "return lease.DefaultTTL", "return 0"),
 	}},
 	{rule: 41, test: "TestEmptyCluster_DoesNotServeBesideTheData", pkg: "test/membership", patches: []overlay.Patch{
 		patch("internal/membership/membership_probe.go", "resp.Unstarted && from.LastIndex > 0", "false"),

@@ -114,14 +114,18 @@ func (s *testbed) awaitRejection(n *childProcess) {
 	s.eventually(n.ID+" has exited", n.Exited)
 }
 
-// loseAllDisks kills all nodes and restarts them with empty disks.
+// loseAllDisks kills all nodes and restarts them with empty disks. They then behave as outside loopback.
 func (s *testbed) loseAllDisks() {
 	s.t.Helper()
 	for _, n := range []*childProcess{s.n1, s.n2, s.n3} {
 		n.Kill()
 		must(s.t, os.RemoveAll(s.dirOf(n.ID)))
 	}
-	s.n1, s.n2, s.n3 = s.startNode("n1"), s.startNode("n2"), s.startNode("n3")
+	start := func(spec childSpec) *childProcess {
+		spec.Exposed = true
+		return s.startChild(spec)
+	}
+	s.n1, s.n2, s.n3 = start(s.n1.childSpec), start(s.n2.childSpec), start(s.n3.childSpec)
 }
 
 // loseRecordedDisks calls loseAllDisks. It then declares the old disks gone in the registry, as "raftlease cluster gone"

@@ -33,6 +33,7 @@ type childSpec struct {
 
 	Dir, Listen string
 	Peers       map[string]string
+	Exposed     bool // the node behaves as if it listened on all interfaces, as in production, and so waits at its first start
 }
 
 // report is one line that a child writes.

@@ -105,3 +105,19 @@ func (w *faultyNetwork) heal() {
 	close(w.healed)
 	w.healed = make(chan struct{})
 }
+
+// exposedNetwork makes a listener on loopback report the wildcard address.
+type exposedNetwork struct{ transport.Network }
+
+// Listen implements transport.Network.
+func (w exposedNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := w.Network.Listen(addr)
+	return exposedListener{l}, err
+}
+
+type exposedListener struct{ net.Listener }
+
+// Addr implements net.Listener.
+func (l exposedListener) Addr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv6unspecified, Port: l.Listener.Addr().(*net.TCPAddr).Port}
+}

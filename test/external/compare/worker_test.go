@@ -152,7 +152,11 @@ func (c *child) runNode(ctx context.Context) error {
 		defer db.Close()
 		membership = sqlstore.Cluster(db, sqlstore.Postgres, clusterName)
 	}
-	n, err := raftlease.OpenOn(raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: membership}, machine)
+	cfg := raftlease.Config{ID: c.ID, Dir: c.Dir, Listen: c.Listen, Cluster: membership}
+	if c.Exposed {
+		machine.Network, cfg.Advertise, cfg.Insecure = exposedNetwork{c.network}, c.Listen, true
+	}
+	n, err := raftlease.OpenOn(cfg, machine)
 	if err != nil {
 		return err
 	}
