@@ -115,6 +115,9 @@ func (m *Membership) explainNewCluster(r *replica.Replica, responses map[string]
 	}
 	if left > 0 {
 		m.waitStatus.start.countDown(grantDelayCause(id), left)
+		if !id.Member { // a founder has logged its wait
+			m.waitStatus.set("the new cluster grants nothing and admits no node yet, " + grantDelayCause(id))
+		}
 		return true
 	}
 	if m.waitStatus.start.countdown() != "" && !r.HasEpoch() { // the leader is about to serve
