@@ -99,9 +99,9 @@ func TestRecover_AsRootLeavesFilesToTheOwner(t *testing.T) {
 		noError(t, os.Remove(filepath.Join(dir, "snapshots")))
 		_, err := raftlease.InspectDirectory(dir)
 		noError(t, err)
-		assertOwnedByServiceUser(t, filepath.Join(dir, "snapshots"))
 		_, err = raftlease.Recover(dir, nodetest.TTL)
 		noError(t, err)
+		assertOwnedByServiceUser(t, filepath.Join(dir, "snapshots"))
 		noError(t, runNodeAsUser(t, serviceUser, dir, logStore, func(t *testing.T, n *raftlease.Node) {
 			ctx, cancel := nodetest.WithTimeout(time.Hour)
 			defer cancel()

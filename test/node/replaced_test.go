@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -31,8 +30,8 @@ func (c earlyRestore) readKeptBackup(id string) []byte {
 	return file
 }
 
-// The directory of a restore drill runs at a founder's address. The members yield to it, and the offline commands keep
-// their data as a start would.
+// The directory of a restore drill runs at a founder's address. The members yield to it, and no offline command loses
+// their data: a recovery uses it, and a restore into the directory keeps it as a start would.
 func TestReplaced_OfflineCommandsKeepTheData(t *testing.T) {
 	inEarlyRestore(t, nodetest.ABC, func(t *testing.T, c earlyRestore) {
 		c.Close(c.Nodes["a"])
@@ -45,10 +44,15 @@ func TestReplaced_OfflineCommandsKeepTheData(t *testing.T) {
 		for _, id := range []string{"b", "c"} {
 			nodetest.AwaitStop(t, c.Nodes[id], raftlease.ErrRemoved, raftstore.DiscardedFiles)
 		}
-		if _, err := raftlease.Recover(filepath.Join(c.Dir, "b"), time.Minute); err == nil || !strings.Contains(err.Error(), "discarded-1-") {
-			t.Errorf("got %v, want an error that names the backup", err)
+		marked, err := raftlease.InspectDirectory(filepath.Join(c.Dir, "b"))
+		c.must(err)
+		recovered, err := raftlease.Recover(filepath.Join(c.Dir, "b"), time.Minute)
+		if err != nil || recovered.Data != len("today") || recovered.Index != marked.Index {
+			t.Errorf("recovered %+v (%v), want today's data as in %+v", recovered, err, marked)
 		}
-		_, err = raftlease.RestoreSnapshot(filepath.Join(c.Dir, "c"), bytes.NewReader(c.readKeptBackup("b")), time.Minute)
+		var file bytes.Buffer
+		c.must(c.Nodes["a"].SaveSnapshot(nodetest.Context(t), &file))
+		_, err = raftlease.RestoreSnapshot(filepath.Join(c.Dir, "c"), &file, time.Minute)
 		c.must(err)
 		c.readKeptBackup("c")
 	})

@@ -2,11 +2,14 @@ package commands_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/boltstore"
@@ -118,6 +121,51 @@ func TestCommand_EndsWhileItWaitsForInput(t *testing.T) {
 		code := cli.Run(ctx, commands.All, strings.Fields(args), cli.Streams{In: silent, Out: &out, Err: &out}, noVariable)
 		if code != cli.ExitFailed || testCtx.Err() != nil || !strings.Contains(out.String(), "context canceled") {
 			t.Fatalf("%s: exit code %d after a signal, and the wait for input ended with %v: %s", args, code, testCtx.Err(), &out)
+		}
+	}
+}
+
+// The other end of a named pipe is never opened.
+func TestSnapshot_EndsWhileItWaitsOnAPipe(t *testing.T) {
+	enterDirectoryWithBackup(t)
+	for i, args := range []string{
+		"snapshot save %s --store sqlite:app.db",
+		"snapshot inspect %s",
+		"snapshot inspect app.backup %s node",
+		"snapshot restore %s --dir new --wait 1m",
+	} {
+		pipe := fmt.Sprint("pipe", i)
+		noError(t, syscall.Mkfifo(pipe, 0o600))
+		ctx, signal := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, signal) // a signal before the wait ends the command too
+		var out strings.Builder
+		code := cli.Run(ctx, commands.All, strings.Fields(fmt.Sprintf(args, pipe)), cli.Streams{Out: &out, Err: &out}, noVariable)
+		if code == cli.ExitOK || !strings.Contains(out.String(), "canceled") {
+			t.Errorf("%s: exit code %d after a signal: %s", args, code, &out)
+		}
+		otherEnd, err := os.OpenFile(pipe, os.O_RDWR, 0) // ends the command's goroutine
+		noError(t, err)
+		noError(t, otherEnd.Close())
+	}
+}
+
+// Lease data can hold secrets, so no file that the commands fill is open to other users, whatever the umask.
+func TestSnapshot_FilesArePrivate(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0))
+	env := enterDirectoryWithBackup(t)
+	redirected, err := os.Create("redirected")
+	noError(t, err)
+	defer redirected.Close()
+	args := strings.Fields("snapshot save - --store sqlite:app.db")
+	if code := cli.Run(t.Context(), commands.All, args, cli.Streams{Out: redirected, Err: io.Discard}, noVariable); code != cli.ExitOK {
+		t.Fatalf("exit code %d", code)
+	}
+	clitest.Run(t, env, "snapshot", "restore", "redirected", "--store", "sqlite:restored.db", "--wait", "1ms").Want(t, cli.ExitOK)
+	for _, path := range []string{"app.backup", "redirected", "restored.db", "node", "node/raft.db"} {
+		info, err := os.Stat(path)
+		noError(t, err)
+		if info.Mode()&0o007 != 0 {
+			t.Errorf("%s has the mode %v", path, info.Mode())
 		}
 	}
 }
