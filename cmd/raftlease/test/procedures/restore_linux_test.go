@@ -4,20 +4,21 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/raftlease/raftlease/test/kit/manual"
 )
 
-// restoration has the blocks of "Restoring a cluster" and of "Finding the best copy".
+// restoration has the blocks of "Saving a backup" and of "Restoring a cluster".
 type restoration struct {
-	moveAway, restoreFile, start, await manual.Block
-	showIDs, listCopies, recoverCopy    manual.Block
+	save, verify                          manual.Block
+	moveAway, list, restore, start, await manual.Block
 }
 
 func readRestoration(s *site, page *manual.Page) restoration {
 	s.t.Helper()
-	steps, best := page.Section(s.t, "Restoring a cluster", 4), page.Section(s.t, "Finding the best copy", 3)
-	return restoration{steps[0], steps[1], steps[2], steps[3], best[0], best[1], best[2]}
+	saving, steps := page.Section(s.t, "Saving a backup", 2), page.Section(s.t, "Restoring a cluster", 5)
+	return restoration{saving[0], saving[1], steps[0], steps[1], steps[2], steps[3], steps[4]}
 }
 
 // stopAll is step 1.
@@ -30,59 +31,63 @@ func (r restoration) stopAll(hosts ...*host) {
 	}
 }
 
-// dataCopy is a directory or a file that "Finding the best copy" has listed.
+// dataCopy is a directory or a file that step 2 has listed.
 type dataCopy struct {
-	host    *host
-	path    string
-	cluster string
-	index   uint64
+	host                     *host
+	lastWrite, cluster, path string
 }
 
 var (
-	listedCopy       = regexp.MustCompile(`(?m)^(/var/lib/\S+)\n.*\ncluster +(\w+), up to log index (\d+)$`)
-	inspectedCluster = regexp.MustCompile(`cluster +(\w+),`)
+	listedCopy   = regexp.MustCompile(`(?m)^(\d\S+ \S+) +(\w+) +\d+ +(\S+)$`)
+	savedCluster = regexp.MustCompile(`cluster +(\w+),`)
 )
 
-// findCopies lists the copies on the hosts.
-func (r restoration) findCopies(hosts []*host) (all []dataCopy) {
-	for _, h := range hosts {
-		h.t.Helper()
-		h.Run(r.showIDs, "cluster=")
-		for _, m := range listedCopy.FindAllStringSubmatch(h.Run(r.listCopies), -1) {
-			index, _ := strconv.ParseUint(m[3], 10, 64) // the pattern allows only a number
-			all = append(all, dataCopy{h, m[1], m[2], index})
-		}
-	}
-	return all
+// The rules by which step 2 skips copies.
+
+func skipNone(dataCopy) bool { return false }
+
+func skipOtherThan(cluster string) func(dataCopy) bool {
+	return func(c dataCopy) bool { return c.cluster != cluster }
 }
 
-// highestIndex returns the copy of a cluster with the highest log index. The cluster "" stands for all, which is the
-// mistake that the page warns of.
-func (s *site) highestIndex(copies []dataCopy, cluster string) (best dataCopy) {
-	s.t.Helper()
-	for _, c := range copies {
-		if (cluster == "" || c.cluster == cluster) && c.index > best.index {
-			best = c
+func skipAfterNow() func(dataCopy) bool {
+	now := time.Now().UTC().Format("2006-01-02 15:04:05.000")
+	return func(c dataCopy) bool { return c.lastWrite > now }
+}
+
+// choose is step 2. It returns the copy with the latest write that it does not skip.
+func (r restoration) choose(hosts []*host, skip func(dataCopy) bool) (best dataCopy) {
+	for _, h := range hosts {
+		h.t.Helper()
+		out, ok := h.Try(r.list)
+		if !ok && !strings.HasSuffix(strings.TrimSpace(out), "read:\nopen orders-*.backup: no such file or directory") {
+			h.t.Fatalf("%s cannot list its copies: %s", h.name, out)
+		}
+		for _, m := range listedCopy.FindAllStringSubmatch(out, -1) {
+			if c := (dataCopy{h, m[1], m[2], m[3]}); !skip(c) && c.lastWrite > best.lastWrite {
+				best = c
+			}
 		}
 	}
 	if best.host == nil {
-		s.t.Fatalf("no copy of cluster %q among %v", cluster, copies)
+		hosts[0].t.Fatal("no host has a copy")
 	}
 	return best
 }
 
-// use takes the place of step 2, and returns the host that has the data.
+// use is step 3. It checks that the copy stays as it is, and returns the host that has the data.
 func (r restoration) use(c dataCopy) *host {
 	c.host.t.Helper()
-	step := r.recoverCopy.With("/var/lib/raftlease.old.XXXX", c.path).Inside("%s <<<y")
-	if strings.HasSuffix(c.path, ".backup") {
-		step = r.restoreFile.With("orders.backup", c.path)
+	describe := func() string { return c.host.Do("find %s -printf '%%p %%s %%C@\\n'", c.path) }
+	before := describe()
+	c.host.Run(r.restore.With("PATH", c.path), "is ready for a new cluster")
+	if after := describe(); after != before {
+		c.host.t.Errorf("the restore has changed its copy from\n%s\nto\n%s", before, after)
 	}
-	c.host.Run(step, "is ready for a new cluster")
 	return c.host
 }
 
-// setFounders is step 3: it gives the hosts a list that has the founders.
+// setFounders is step 4: it gives the hosts a list that has the founders.
 func setFounders(hosts []*host, founders ...*host) {
 	var list []string
 	for _, h := range founders {
@@ -91,7 +96,7 @@ func setFounders(hosts []*host, founders ...*host) {
 	runOn(hosts, manual.Typed("sed -i 's/--cluster [^ ]*/--cluster founders:%s/' %s && systemctl daemon-reload", strings.Join(list, ","), unitPath))
 }
 
-// startAll is steps 4 and 5, with founders. Starting the chosen host again does nothing.
+// startAll is steps 5 and 6, with founders. Starting the chosen host again does nothing.
 func (r restoration) startAll(chosen *host, hosts []*host) {
 	chosen.t.Helper()
 	chosen.Run(r.start)
@@ -103,18 +108,20 @@ func (r restoration) startAll(chosen *host, hosts []*host) {
 	chosen.Repeat(await, strings.ReplaceAll(healthy, "3", strconv.Itoa(len(hosts))))
 }
 
-// finish is step 6. It checks the data and the tokens first.
+// finish is steps 7 and 8. It checks the data and the tokens first.
 func (r restoration) finish(hosts []*host, data string, oldToken uint64) {
 	hosts[0].t.Helper()
 	hosts[0].wantCursor(data, oldToken)
-	hosts[0].Do("raftlease jobs && raftlease snapshot save orders.backup")
-	runOn(hosts, manual.Typed("rm -rf /var/lib/raftlease.old.* /var/lib/raftlease/discarded-*.backup"))
+	hosts[0].Do("raftlease jobs")
+	r.saveBackup(hosts[0])
+	runOn(hosts, manual.Typed("rm -r /var/lib/raftlease.old.*"))
 }
 
 // saveBackup returns the ID of the cluster, as the backup shows it and as the node has logged it.
-func (h *host) saveBackup() (cluster string) {
+func (r restoration) saveBackup(h *host) (cluster string) {
 	h.t.Helper()
-	cluster = inspectedCluster.FindStringSubmatch(h.Do("raftlease snapshot save orders.backup && raftlease snapshot inspect orders.backup"))[1]
+	cluster = savedCluster.FindStringSubmatch(h.Run(r.save))[1]
+	h.Run(r.verify, cluster)
 	h.Do("journalctl -u raftlease | grep 'joined cluster.*%s'", cluster)
 	return cluster
 }
@@ -129,63 +136,61 @@ func storeOnAll(hosts []*host, data string) (token uint64) {
 }
 
 // restoreBackups gets older data back, as root. It then restores a backup after all disks are lost, as the node's user.
-func restoreBackups(r restoration, save []manual.Block, hosts []*host) {
+func restoreBackups(r restoration, hosts []*host) {
 	first := hosts[0]
-	asNode := r.restoreFile.With("orders.backup", "-").Inside("setpriv --reuid raftlease --regid raftlease --clear-groups %s <orders.backup")
-	for _, c := range []struct {
-		data    string
-		fault   manual.Block
-		restore manual.Block
-	}{
-		{"monday", manual.Typed("true"), r.restoreFile},
-		{"tuesday", manual.Typed("systemctl power-off && rm -r /var/lib/raftlease/*"), asNode},
-	} {
-		first.storeCursor(c.data)
-		first.Run(save[0])
-		first.Run(save[1])
-		token := first.storeCursor("unsaved")
-		runOn(hosts, c.fault)
-		r.stopAll(hosts...)
-		first.Run(c.restore, "is ready for a new cluster")
-		r.startAll(first, hosts)
-		r.finish(hosts, c.data, token)
-	}
+	first.storeCursor("monday")
+	r.saveBackup(first)
+	afterMistake := skipAfterNow()
+	token := first.storeCursor("mistake")
+	r.stopAll(hosts...)
+	r.startAll(r.use(r.choose(hosts, afterMistake)), hosts)
+	r.finish(hosts, "monday", token)
+
+	first.storeCursor("tuesday")
+	r.saveBackup(first)
+	token = first.storeCursor("unsaved")
+	runOn(hosts, manual.Typed("systemctl power-off && rm -r /var/lib/raftlease/*"))
+	r.stopAll(hosts...)
+	asNode := "setpriv --reuid raftlease --regid raftlease --clear-groups %s <" + r.choose(hosts, skipNone).path
+	first.Run(r.restore.With("PATH", "-").Inside(asNode), "is ready for a new cluster")
+	r.startAll(first, hosts)
+	r.finish(hosts, "tuesday", token)
 }
 
-// repairOldVolumes starts all hosts from old copies of their directories, so that the cluster repeats its tokens.
-func repairOldVolumes(s *site, r restoration, hosts []*host) {
+// repairOldVolumes starts all hosts from old copies of their directories. They write on, and so get a higher log index and
+// a later write than the backup, which has the right data.
+func repairOldVolumes(s *site, r restoration) {
+	hosts := s.startCluster()
 	first := hosts[0]
-	storeOnAll(hosts, "today")
-	cluster := first.saveBackup()
+	storeOnAll(hosts, "old")
 	runOn(hosts, manual.Typed("systemctl stop raftlease && cp -a /var/lib/raftlease /var/copy"))
 	runOn(hosts, startNode)
-	first.storeCursor("lost")
-	highest := first.storeCursor("lost")
+	token := first.storeCursor("today")
+	r.saveBackup(first)
 	runOn(hosts, manual.Typed("systemctl stop raftlease && rm -r /var/lib/raftlease && mv /var/copy /var/lib/raftlease"))
+	afterRollback := skipAfterNow()
 	runOn(hosts, startNode)
-	if token := first.wantCursor("today", 0); token > highest {
-		s.t.Fatalf("the old volumes gave the token %d, want one that repeats, up to %d", token, highest)
+	for range 3 {
+		token = first.wantCursor("old", token)
 	}
 
 	r.stopAll(hosts...)
-	r.startAll(r.use(s.highestIndex(r.findCopies(hosts), cluster)), hosts)
-	r.finish(hosts, "today", highest)
+	r.startAll(r.use(r.choose(hosts, afterRollback)), hosts)
+	r.finish(hosts, "today", token)
 }
 
 // recoverMajority loses the disk of one host while another is off. That host returns with its old directory.
 func recoverMajority(s *site, r restoration) {
 	hosts := s.startCluster()
 	on, off := hosts[:2], hosts[2]
-	cluster := hosts[0].saveBackup()
+	hosts[0].storeCursor("yesterday")
+	r.saveBackup(hosts[0])
 	token := storeOnAll(hosts, "today")
 	off.Do("systemctl power-off")
 	on[0].Run(loseDisk)
 
 	r.stopAll(on...)
-	best := s.highestIndex(r.findCopies(on), cluster)
-	best.host.Fail(r.recoverCopy.With("/var/lib/raftlease.old.XXXX", best.path).Inside("%s <<<n"), cluster, "nothing was changed")
-	r.stopAll(on...)
-	chosen := r.use(best)
+	chosen := r.use(r.choose(on, skipNone))
 	setFounders(on, on...)
 	r.startAll(chosen, on)
 	r.finish(on, "today", token)
@@ -203,16 +208,16 @@ func recoverMajority(s *site, r restoration) {
 }
 
 // undoReplacement lets a node with an old backup replace the cluster, and brings the newer data back. The node of host-1
-// has kept its data in a file. That of host-2 has only stopped, so inspecting its directory writes the file.
+// has kept its data in a file. That of host-2 has only stopped, and would empty its directory at its next start.
 func undoReplacement(s *site, r restoration) {
 	hosts := s.startCluster()
 	first, second, mistaken := hosts[0], hosts[1], hosts[2]
 	first.storeCursor("stale")
-	cluster := first.saveBackup()
-	first.copyTo("orders.backup", mistaken)
+	cluster := r.saveBackup(first)
+	first.copyTo("orders-*.backup", mistaken)
 	restoreMistaken := func() {
 		r.stopAll(mistaken)
-		mistaken.Run(r.restoreFile)
+		mistaken.Run(r.restore.With("PATH", "orders-*.backup"))
 		mistaken.Run(startNode)
 	}
 
@@ -237,40 +242,39 @@ func undoReplacement(s *site, r restoration) {
 	token := first.wantCursor("stale", 0)
 
 	r.stopAll(hosts...)
-	copies := r.findCopies(hosts)
-	second.Do("ls /var/lib/raftlease.old.*/discarded-*.backup")
-	r.startAll(r.use(s.highestIndex(copies, cluster)), hosts)
+	file, directory := r.choose(hosts[:1], skipOtherThan(cluster)), r.choose(hosts[1:2], skipOtherThan(cluster))
+	if !strings.Contains(file.path, "/discarded-") || strings.HasSuffix(directory.path, ".backup") || file.lastWrite != directory.lastWrite {
+		s.t.Errorf("the best copies are %v and %v, want a kept file and a directory with the same write", file, directory)
+	}
+	r.startAll(r.use(directory), hosts)
 	r.finish(hosts, "today", token)
 }
 
-// repairSecondCluster lets one host serve a cluster of its own, whose log gets longer than the original's. The operator
-// first chooses by the log index alone, and then begins again. Finally the operator starts over without the data.
+// repairSecondCluster lets one host serve a cluster of its own, which writes later than the original. The operator
+// first skips no copy, and then begins again. Finally the operator starts over without the data.
 func repairSecondCluster(s *site, r restoration) {
 	hosts := s.startCluster()
 	first, stray := hosts[0], hosts[2]
-	cluster := first.saveBackup()
+	cluster := r.saveBackup(first)
 	storeOnAll(hosts, "today")
 	r.stopAll(stray)
 	setFounders([]*host{stray}, stray)
 	stray.Run(startNode)
-	for range 10 {
-		stray.storeCursor("stray", "--addr host-3:7400")
-	}
+	stray.storeCursor("stray", "--addr host-3:7400")
 
 	r.stopAll(hosts...)
-	wrong := r.use(s.highestIndex(r.findCopies(hosts), ""))
+	wrong := r.use(r.choose(hosts, skipNone))
 	setFounders(hosts, hosts...)
 	r.startAll(wrong, hosts)
 	token := first.wantCursor("stray", 0)
 
 	r.stopAll(hosts...)
-	r.startAll(r.use(s.highestIndex(r.findCopies(hosts), cluster)), hosts)
+	r.startAll(r.use(r.choose(hosts, skipOtherThan(cluster))), hosts)
 	r.finish(hosts, "today", token)
 
 	token = first.storeCursor("today")
 	runOn(hosts[1:], loseDisk)
 	s.empty(first)
-	first.Do("sleep %s", cursorTTL)
 	runOn(hosts, startNode)
 	first.Repeat(health, healthy)
 	if next := first.storeCursor("new"); next <= token {
@@ -286,16 +290,15 @@ func recoverWithRecord(s *site, r restoration) {
 	runOn(hosts, manual.Typed("systemctl stop raftlease && sed -i 's|--cluster [^ ]*|--cluster %s|' %s && systemctl daemon-reload", record, unitPath))
 	runOn(hosts, startNode)
 	db.Repeat(manual.Typed(psql, "SELECT * FROM raftlease_cluster WHERE name = 'orders'"), "host-1/", "host-2/", "host-3/")
-	cluster := hosts[0].saveBackup()
 	token := storeOnAll(hosts, "today")
 	runOn(hosts[:2], loseDisk)
 
 	r.stopAll(hosts...)
-	chosen := r.use(s.highestIndex(r.findCopies(hosts), cluster))
+	chosen := r.use(r.choose(hosts, skipNone))
 	chosen.Run(r.start)
+	runOn(hosts, r.start)
 	advice := chosen.Repeat(manual.Typed("grep -m1 'raftlease cluster gone' /var/log/raftlease.log"))
 	chosen.Repeat(manual.Typed("%s --cluster '%s'", goneCommand.FindString(advice), record))
-	chosen.awaitLog("joined cluster")
-	r.startAll(chosen, hosts)
+	chosen.Repeat(r.await, healthy)
 	r.finish(hosts, "today", token)
 }

@@ -38,8 +38,8 @@ type service struct {
 	refusals    atomic.Int32 // log lines of the forgotten replica that name the seal
 }
 
-// forgottenRelease is the release of the replica that was not moved. It does not know about seals.
-const forgottenRelease = "be943853"
+// forgottenRelease is the release of the replica that was not moved.
+const forgottenRelease = "4e3fb157"
 
 func TestMove_KeepsJobsAndTokens(t *testing.T) {
 	if !*enabled {
@@ -85,7 +85,7 @@ func moveThereAndBack(t *testing.T, s *service) {
 
 	s.command(table, "sql", "seal")
 	s.save(table)
-	s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String())
+	s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String(), "--moved")
 	s.startAll("-raft", "-pause-at=20")
 	s.awaitInvoice(20)
 	sealed := s.tableRows()
@@ -104,7 +104,7 @@ func moveThereAndBack(t *testing.T, s *service) {
 	if _, err := s.db.Exec("DELETE FROM raftlease"); err != nil { // it still has the data from before the first move
 		t.Fatal(err)
 	}
-	s.command(table, "snapshot", "restore", "backup", "--wait", ttl.String())
+	s.command(table, "snapshot", "restore", "backup", "--wait", ttl.String(), "--moved")
 	s.startAll("-pause-at=-1")
 	eventually(t, "the end of the run", func() bool { return s.job(table, "invoices").LastSuccess != nil })
 	checkState(table)
@@ -133,7 +133,7 @@ func repairFence(t *testing.T, s *service) {
 				t.Fatal(err)
 			}
 		}
-		s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String())
+		s.command(nil, "snapshot", "restore", "backup", "--dir", "replica0", "--wait", ttl.String(), "--moved")
 		s.startAll("-raft")
 		s.awaitPoller()
 	}
@@ -159,7 +159,7 @@ func repairFence(t *testing.T, s *service) {
 func buildPrograms(t *testing.T) string {
 	dir := t.TempDir()
 	rig.Execute(t, "go", "build", "-o", dir, ".", rig.Repository+"/cmd/raftlease")
-	rig.Execute(t, "go", "-C", rig.CheckOut(t, forgottenRelease), "build", "-buildvcs=false", "-o", filepath.Join(dir, "forgotten"), "./test/external/move") // its path in that release
+	rig.Execute(t, "go", "-C", rig.CheckOut(t, forgottenRelease), "build", "-buildvcs=false", "-o", filepath.Join(dir, "forgotten"), "./test/external/rehearsal/move")
 	return dir
 }
 
