@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/test/kit/poll"
 	"github.com/raftlease/raftlease/test/kit/process"
 	"github.com/raftlease/raftlease/test/kit/timing"
 )
@@ -137,11 +138,15 @@ func runAttacks(t *testing.T, k clusterCredentials, attacks []attack) {
 	c.awaitMemoryRecovery(before)
 }
 
+// memoryRecoveryTimeout is long because an idle Go process collects its garbage only every two minutes, and returns the
+// memory to the system after that.
+const memoryRecoveryTimeout = 10 * time.Minute
+
 // awaitMemoryRecovery waits until the memory of every member is at most maxRetainedMemoryMiB above its value in before.
 // It returns the current memory of each member.
 func (c *cluster) awaitMemoryRecovery(before map[string]int) map[string]int {
 	defer func() { c.t.Logf("memory was %v, and is %v MiB", before, c.memoryMiB()) }()
-	c.eventually(fmt.Sprintf("memory of %v MiB comes back from %v", before, c.memoryMiB()), func() bool {
+	poll.Every(time.Second, memoryRecoveryTimeout)(c.t, fmt.Sprintf("memory of %v MiB comes back from %v", before, c.memoryMiB()), func() bool {
 		for id, n := range c.nodes {
 			if n.memoryMiB() > before[id]+maxRetainedMemoryMiB {
 				return false

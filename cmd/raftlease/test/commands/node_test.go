@@ -2,6 +2,8 @@ package commands_test
 
 import (
 	"net"
+	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/web"
 	"github.com/raftlease/raftlease/test/kit/loopback"
 	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/transport/secure"
 )
 
 // A configuration that can never work is rejected at once, with the expected form.
@@ -63,6 +66,41 @@ func TestNode_StatusPageListenAddress(t *testing.T) {
 	}
 	clitest.Run(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
 		Want(t, cli.ExitUsage, "--listen is", "--insecure")
+}
+
+// The address that Prometheus scrapes shows no lease under a name other than localhost and --page-host.
+func TestNode_StatusPageIsOnlyForLocalhostAndPageHost(t *testing.T) {
+	t.Parallel()
+	rules, secret := clitest.WriteTempFile(t, "rules", "* hold *\n", 0o600), clitest.WriteTempFile(t, "secret", secure.New(), 0o600)
+	for flags, wantForOps := range map[string]int{
+		"":                        http.StatusForbidden,
+		"--page-host ops.example": http.StatusOK,
+		"--page-host ops.example --rules " + rules + " --secret-file " + secret: http.StatusForbidden,
+	} {
+		addr := loopback.Addr(t)
+		args := []string{"node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "127.0.0.1:0", "--http", addr}
+		process.Start(t, clitest.NewCmd(t, append(args, strings.Fields(flags)...)...))
+		status := func(host, path string) int {
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil) // the URL is valid
+			request.Host = host
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				return 0
+			}
+			response.Body.Close()
+			return response.StatusCode
+		}
+		clitest.WaitUntil(t, "the node is ready", func() bool { return status("other.example", "/readyz") == http.StatusOK })
+		for _, path := range []string{"/", "/stream", "/jobs"} {
+			got := []int{status("localhost", path), status("ops.example", path), status("other.example", path)}
+			if want := []int{http.StatusOK, wantForOps, http.StatusForbidden}; !slices.Equal(got, want) {
+				t.Errorf("with %q, %s has the statuses %v, want %v", flags, path, got, want)
+			}
+		}
+		if got := status("other.example", "/metrics"); got != http.StatusOK {
+			t.Errorf("with %q, /metrics has the status %d", flags, got)
+		}
+	}
 }
 
 // A node process serves requests, and shuts down cleanly on SIGTERM.

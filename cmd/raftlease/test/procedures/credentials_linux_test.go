@@ -30,6 +30,7 @@ func rehearseCredentials(s *site, page *manual.Page) {
 	switchToCertificates(s, page, hosts)
 	first.wantCursor("today", 0)
 	shutOutCertificate(s, page, hosts)
+	changeCA(s, page, hosts)
 
 	rules := page.Section(s.t, "Access rules", 2)
 	first.Do("umask 077") // some systems give root this default
@@ -84,14 +85,30 @@ func switchToCertificates(s *site, page *manual.Page, hosts []*host) {
 	first.Repeat(steps[4], healthy)
 }
 
-// shutOutCertificate changes the CA while one holder must keep its lease, and another one is to be shut out.
+// revokeLeaked writes the list crl.pem, which revokes leaked.pem.
+const revokeLeaked = `: >index.txt
+printf '[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\ndefault_md=sha256\n' >ca.cnf
+openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -revoke leaked.pem
+openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -crldays 1 -out crl.pem`
+
+// shutOutCertificate revokes a certificate. Package test/auth shows in virtual time that its open connections end.
 func shutOutCertificate(s *site, page *manual.Page, hosts []*host) {
-	first, steps := hosts[0], page.Section(s.t, "Shutting out a certificate", 2)
+	first, steps := hosts[0], page.Section(s.t, "Shutting out a certificate", 1)
+	const useLeaked = "raftlease ls --tls-cert leaked.pem --tls-key leaked.key"
+	first.Do("issue leaked DNS:client.leases.example")
+	first.Do(useLeaked)
+	first.Do("%s", revokeLeaked)
+	first.copyTo("crl.pem", hosts[1:]...)
+	runOn(hosts, steps[0])
+	first.Fail(manual.Typed(useLeaked), "revoked")
+	first.Repeat(health, healthy)
+}
+
+// changeCA changes the CA while a holder must keep its lease.
+func changeCA(s *site, page *manual.Page, hosts []*host) {
+	first, steps := hosts[0], page.Section(s.t, "Changing the CA", 2)
 	stopHolder := first.startHolder("billing/report", "--tls-cert billing.pem --tls-key billing.key")
-	first.Do("issue leaked DNS:client.leases.example; request new-ca -addext basicConstraints=critical,CA:true; cat ca.pem new-ca.pem >both.pem")
-	const leaked = "--tls-cert leaked.pem --tls-key leaked.key --tls-ca both.pem"
-	first.Do(`raftlease run leaked %s --ttl 10s -- sh -c 'touch /tmp/leaked; exec sleep 1000' 2>/tmp/leaked.log & intruder=$!`, leaked)
-	first.Repeat(manual.Typed("ls /tmp/leaked"))
+	first.Do("issue old DNS:client.leases.example; request new-ca -addext basicConstraints=critical,CA:true; cat ca.pem new-ca.pem >both.pem")
 
 	first.copyTo("new-ca.pem", hosts[1:]...)
 	runOn(hosts, steps[0])
@@ -108,14 +125,11 @@ issue billing DNS:billing.client.leases.example`)
 	}
 	runOn(hosts, steps[1])
 	first.Do("cp new-ca.pem ca.pem")
-	first.Run(manual.Typed("raftlease get leaked"), "leaked")
-	for _, h := range hosts {
+	first.Fail(manual.Typed("raftlease ls --tls-cert old.pem --tls-key old.key --tls-ca both.pem"), "certificate")
+	for _, h := range hosts { // each restart opens new connections
 		first.Repeat(health, healthy)
 		h.Run(s.section("membership.md", "Restarting nodes", 2)[1])
 	}
 	first.Repeat(health, healthy)
-	first.Fail(manual.Typed("raftlease ls %s", leaked), "certificate")
-	first.Repeat(manual.Typed("raftlease acquire leaked --owner test")) // its holder cannot renew
-	first.Do("kill $intruder || :; wait $intruder || :")
 	stopHolder()
 }
