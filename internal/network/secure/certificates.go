@@ -204,9 +204,6 @@ func describeVerifyError(err error) string {
 		return fmt.Sprintf("the certificate is not valid now by this machine's clock (expired or not yet valid): it is valid from %s to %s",
 			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
 	}
-	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok { // x509 drops the error of revocations.check
-		return err.Error() + ", or revoked"
-	}
 	return err.Error()
 }
 
