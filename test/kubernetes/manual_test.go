@@ -127,7 +127,7 @@ func (term *terminal) restore(beforePod func()) {
 	steps := term.section("Backup and restore", 5)
 	term.Run(steps[0])
 	// The lab can mount volumes only below /var.
-	term.Do(`sed -i 's/--wait=1m/--wait=6s/; s|\([= ]\)/data|\1/var/data|' deploy/kubernetes/restore/pod.yaml`)
+	term.Do(`sed -i 's/LONGEST_TTL/6s/; s|\([= ]\)/data|\1/var/data|' deploy/kubernetes/restore/pod.yaml`)
 	term.Run(steps[1])
 	if term.kind == statefulSet {
 		term.Run(steps[2])
@@ -197,8 +197,8 @@ func giveUpVolumes(term *terminal) {
 
 // Staging gets a copy. A damaged file stops the procedure at its first step, and the pod's step can be repeated.
 func restoreIntoStaging(term *terminal) {
-	term.Do("raftlease jobs pause shipping && raftlease snapshot save orders.backup && raftlease jobs resume shipping")
-	term.Run(manual.Read(term.t, operationsDir+"backup.md").Section(term.t, "Copying a cluster for staging or a drill", 2)[0])
+	term.Do("raftlease jobs pause shipping && raftlease snapshot save staging.backup && raftlease jobs resume shipping")
+	term.Do("sed -i 's/LONGEST_TTL/&, --copy/' deploy/kubernetes/restore/pod.yaml")
 	steps := term.section("Backup and restore", 5)
 	term.Do("head -c 100 staging.backup >orders.backup")
 	term.Fail(steps[0])

@@ -16,7 +16,7 @@ spec:
   initContainers:
   - name: restore
     image: example.com/raftlease:1         # deploy/container/Dockerfile, of the version that the service embeds
-    args: [snapshot, restore, "-", --dir=/data, --wait=1m]  # --wait: the longest TTL in use
+    args: [snapshot, restore, "-", --dir=/data, --wait=LONGEST_TTL]  # add --copy for staging, or --moved for a move
     stdin: true
     stdinOnce: true
     securityContext:
