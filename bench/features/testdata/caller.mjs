@@ -12,8 +12,8 @@ const calls = {
   run: (name) => leases.run(name, () => true),
   once: (name) => leases.once(name, new Date(slot), () => {}),
 };
-for await (const _ of createInterface({ input: process.stdin })) {
+createInterface({ input: process.stdin }).on("line", async () => {
   slot += 1000;
   if (!(await Promise.all(names.map(calls[call]))).every(Boolean)) throw new Error(`${call} had no effect`);
   console.log();
-}
+});
