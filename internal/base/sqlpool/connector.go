@@ -11,6 +11,8 @@ import (
 
 // OpenDB is [sql.Open] with a time limit for the connects that have no deadline. database/sql makes those for waiting calls, one
 // after another, so a single one that gets no response would stop the pool, with any driver.
+//
+// Only a store may use the pool, because it keeps state in the sessions of MySQL and MariaDB; see mysqlConn.
 func OpenDB(driverName, dsn string, connectTimeout time.Duration) (*sql.DB, error) {
 	db, err := sql.Open(driverName, dsn) // the only way to look up a driver
 	if err != nil {
@@ -55,7 +57,7 @@ type timedConnector struct {
 // Connect implements driver.Connector.
 func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	if _, ok := ctx.Deadline(); ok {
-		return c.Connector.Connect(ctx)
+		return c.open(ctx)
 	}
 	failed := make(chan error, 1)
 	go c.offer(ctx, failed) // nobody can wait for a driver that hangs
@@ -71,11 +73,19 @@ func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 }
 
+func (c timedConnector) open(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return connectMySQL(ctx, conn)
+}
+
 // offer connects, and closes the connection unless a call takes it within a second.
 func (c timedConnector) offer(ctx context.Context, failed chan<- error) {
 	ctx, cancel := context.WithDeadline(ctx, time.Now().Add(c.timeout).Add(lateConnectLimit))
 	defer cancel()
-	conn, err := c.Connector.Connect(ctx)
+	conn, err := c.open(ctx)
 	if err != nil {
 		failed <- err
 		return
