@@ -63,6 +63,9 @@ func (c *call) acquireAll(ctx context.Context, names []string, owner string, ttl
 		case err != nil:
 			return nil, c.explainRejection(ctx, c.table, err)
 		case grants != nil:
+			if inserts {
+				c.noteNewRow()
+			}
 			return grants, nil
 		case maps.Equal(seen, last):
 			misses++

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -63,7 +64,7 @@ func (r *fakeListener) announce(name string) bool {
 	notify := r.notify
 	r.mu.Unlock()
 	if notify != nil {
-		notify(name)
+		notify(nameDigest(name))
 	}
 	return notify != nil
 }
@@ -328,11 +329,37 @@ func TestListen_Config(t *testing.T) {
 	}
 	without := new(fakeDB).newStore(t, Postgres, Config{})
 	_, with := newListeningStore(t)
-	if strings.Contains(without.statements.release, "pg_notify") || !strings.Contains(with.statements.release, "pg_notify('raftlease', $1::text)") {
+	if strings.Contains(without.statements.release, "pg_notify") || !strings.Contains(with.statements.release, "pg_notify('raftlease', ") {
 		t.Errorf("want a notification exactly when Listen is set:\n%s\n%s", without.statements.release, with.statements.release)
 	}
 	long := strings.Repeat("s", 48) + "." + strings.Repeat("t", 48)
 	if c := channelName(long); len(c) > maxChannelLen || c == channelName(long[1:]) {
 		t.Errorf("channel %q", c)
+	}
+}
+
+func TestListen_WakesEachNameOfADigest(t *testing.T) {
+	const name = "job"
+	twin := "0"
+	for i := 0; nameDigest(twin) != nameDigest(name); i++ {
+		twin = strconv.Itoa(i)
+	}
+	l := &new(fakeDB).newStore(t, Postgres, Config{}).listener
+	var hints []<-chan struct{}
+	var stops []func()
+	for _, waited := range []string{name, twin, "other"} {
+		hint, stop := l.add(waited)
+		<-hint // every new waiter is woken once
+		hints, stops = append(hints, hint), append(stops, stop)
+	}
+	l.handleNotification(bg, nameDigest(name))
+	if got := [3]int{len(hints[0]), len(hints[1]), len(hints[2])}; got != [3]int{1, 1, 0} {
+		t.Errorf("wake-ups %v, want one for each of the two names that share the digest", got)
+	}
+	for _, stop := range stops {
+		stop()
+	}
+	if len(l.namesByDigest) > 0 {
+		t.Errorf("without waiters, the listener keeps %v", l.namesByDigest)
 	}
 }

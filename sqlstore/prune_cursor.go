@@ -71,7 +71,7 @@ func (p *prunePass) tryWriteCursor(ctx context.Context) (written bool, err error
 		text, args = p.sql.updateCursor, []any{pruneCursorName, data, p.cursor.token, next}
 	}
 	err = c.retry(ctx, effectNone, func(ctx context.Context) (err error) {
-		written, err = c.write(ctx, text, args...)
+		written, err = c.write(ctx, writeAccess, text, args...)
 		if c.isDuplicate(err) {
 			return nil
 		}

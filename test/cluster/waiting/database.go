@@ -2,7 +2,9 @@ package waiting
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql/driver"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +28,7 @@ type database struct {
 	mu        sync.Mutex
 	rows      map[string]row
 	rowLocks  map[string]chan struct{}
-	listeners map[*func(name string)]bool
+	listeners map[*func(payload string)]bool
 	unknown   error // about a statement that is not modeled
 }
 
@@ -55,8 +57,17 @@ func (d *database) execute(text string, args []driver.NamedValue) (result, error
 	number := func(i int) int64 { return args[i].Value.(int64) }
 	granted := func(token int64) row { return row{word(1), token, number(3), time.Now().UnixMilli() + number(4)} }
 	switch {
+	case has("has_function_privilege"):
+		return result{{true, true}}, nil
+	case has("current_schemas"): // the search path has one schema, which has the table
+		return result{{"current", "public", true, int64(1)}, {"default", "public", true, int64(1)}}, nil
+	case has("pg_typeof"): // the columns have the right types
+		return result{{true}}, nil
 	case has("pg_index"): // the table has its primary key
 		return result{{true, true, true}}, nil
+	case len(args) == 1 && word(0) == "raftlease pruning": // another store has just deleted the old rows
+		now := time.Now().UnixMilli()
+		return result{{false, word(0), "", int64(1), int64(0), int64(0), now, int64(0), fmt.Appendf(nil, `{"at":%d}`, now)}}, nil
 	case has("SELECT owner, token"):
 		return d.read(word(0)), nil
 	case has("ON name >= $1"):
@@ -76,7 +87,12 @@ func (d *database) execute(text string, args []driver.NamedValue) (result, error
 	case has("SET owner = ''"): // a release
 		released := d.write(word(0), func(r row) (row, bool) { return row{token: r.token}, r.owner == word(1) && r.token == number(2) })
 		if len(released) > 0 && has("pg_notify") {
-			d.notify(word(0))
+			payload := word(0)
+			if has("sha256") {
+				sum := sha256.Sum256([]byte(payload))
+				payload = hex.EncodeToString(sum[:2])
+			}
+			d.notify(payload)
 		}
 		return released, nil
 	}
@@ -130,19 +146,19 @@ func (d *database) write(name string, update func(row) (row, bool)) result {
 	return result{{r.token}}
 }
 
-func (d *database) notify(name string) {
+func (d *database) notify(payload string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for notify := range d.listeners {
 		d.statements.Go(func() {
 			time.Sleep(d.delay())
-			(*notify)(name)
+			(*notify)(payload)
 		})
 	}
 }
 
 // listen is a sqlstore.Listener.
-func (d *database) listen(ctx context.Context, _ string, notify func(name string)) error {
+func (d *database) listen(ctx context.Context, _ string, notify func(payload string)) error {
 	if _, err := d.Connect(ctx); err != nil {
 		return err
 	}

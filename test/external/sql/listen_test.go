@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -67,6 +70,31 @@ func TestListen_Releases(t *testing.T) {
 	checkNoHint(t, "of a name that is held", waits)
 	if n := d.countListeners(t); n != 1 {
 		t.Errorf("%d connections listen, want one for all waiters", n)
+	}
+}
+
+// Any role that can connect can listen. It must not learn the names of leases, which may be those of customers.
+func TestListen_NotificationsCarryNoName(t *testing.T) {
+	d := openPostgres(t)
+	here, there := d.listeningStore(t), d.listeningStore(t)
+	_, other := createRoleWithSchema(t, d)
+	conn, err := pgx.Connect(bg, other.dsn)
+	must(t, err)
+	defer conn.Close(bg)
+	_, err = conn.Exec(bg, "LISTEN "+d.table)
+	must(t, err)
+	const name = "export/älice@example.com"
+	waits, stop := here.Released(name)
+	defer stop()
+	awaitHint(t, "listening started", waits)
+	for how, ctx := range map[string]context.Context{"alone": bg, "in a batch": rowdata.WithBatching(bg)} {
+		must(t, there.Release(ctx, acquire(t, there, name, "a", time.Minute)))
+		awaitHint(t, "a release "+how, waits)
+		heard, err := conn.WaitForNotification(t.Context())
+		must(t, err)
+		if len(heard.Payload) > 4 {
+			t.Errorf("%s: the payload is %q, want too few digits to identify a name", how, heard.Payload)
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	denyCatalog    = "REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog, information_schema FROM PUBLIC;"
 	denySettings   = "REVOKE SELECT ON pg_settings FROM PUBLIC; REVOKE EXECUTE ON FUNCTION pg_show_all_settings() FROM PUBLIC;"
 	denyRecovery   = "REVOKE EXECUTE ON FUNCTION pg_is_in_recovery() FROM PUBLIC;"
+	denySetConfig  = "REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;"
 	denyPublic     = "REVOKE ALL ON SCHEMA public FROM PUBLIC;"
 )
 

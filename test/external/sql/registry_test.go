@@ -84,8 +84,8 @@ func TestCluster_ExplainsADroppedTable(t *testing.T) {
 		d.exec(t, "DROP TABLE "+d.table+"_cluster")
 		for range 2 {
 			_, err := running.Load(bg)
-			if err == nil || !strings.Contains(err.Error(), "second cluster: restart one member") {
-				t.Errorf("got %v, want the danger and the remedy", err)
+			if err == nil || !strings.Contains(err.Error(), "restore it, or restart one member") {
+				t.Errorf("got %v, want the remedy", err)
 			}
 		}
 		d.registry(t) // a member restarts

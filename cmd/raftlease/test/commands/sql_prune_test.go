@@ -32,7 +32,7 @@ INSERT INTO `+table+` SELECT 'order/' || i, '', i, 0, 0, 0, NULL, ? FROM n`, tim
 }
 
 func TestCommand_SQLPrune(t *testing.T) {
-	env := newTableWithFreeRows(t, "raftlease", 48*time.Hour)
+	env := newTableWithFreeRows(t, "raftlease", 10*24*time.Hour)
 	clitest.MustAcquire(t, env, "order/7", "a")
 	if out := clitest.Run(t, env, "sql", "check").Want(t, cli.ExitOK).Out; !strings.Contains(out, "1199") || !strings.Contains(out, "Retention") {
 		t.Errorf("sql check does not mention the old rows:\n%s", out)
@@ -92,13 +92,13 @@ func TestCommand_SQLPruneSuggestsOnlyAgesThatItAccepts(t *testing.T) {
 	}
 }
 
-// The command that "sql check" advises deletes the rows that it has counted, and a usual Retention leaves none to count.
+// The command that "sql check" advises deletes the rows that it has counted, and the default Retention leaves none to count.
 func TestCommand_SQLCheckAgreesWithItsAdvice(t *testing.T) {
-	pruned := newTableWithFreeRows(t, "locks", 2*time.Hour)
+	pruned := newTableWithFreeRows(t, "locks", 7*24*time.Hour+2*time.Hour)
 	if out := clitest.Run(t, pruned, "sql", "check").Want(t, cli.ExitOK).Out; strings.Contains(out, "old rows") {
-		t.Errorf("sql check reports rows of two hours ago:\n%s", out)
+		t.Errorf("sql check reports rows that the next pass deletes:\n%s", out)
 	}
-	env := newTableWithFreeRows(t, "locks", 24*time.Hour+time.Minute)
+	env := newTableWithFreeRows(t, "locks", 8*24*time.Hour+time.Minute)
 	out := clitest.Run(t, env, "sql", "check").Want(t, cli.ExitOK).Out
 	advice := regexp.MustCompile(`at least 1200 .* run: raftlease (.*) …`).FindStringSubmatch(out)
 	if advice == nil {
