@@ -17,7 +17,7 @@ func (m *Membership) HandleProbe(probe Probe) ProbeResponse {
 		From: m.local.describe(), Cluster: id.Cluster, FounderAddresses: m.cfg.Cluster.Founders(), FounderIDs: id.Founders,
 		Predecessors: id.Predecessors, Members: members, Joining: (id.Cluster != "" || id.Emptied) && !id.Member,
 		Unstarted: m.cfg.isUnstarted(id), ProcessID: m.local.processID,
-		FormatLevel: id.FormatLevel, Settings: settings, Warnings: m.warnings.ownWarnings(),
+		FormatLevel: id.FormatLevel, Settings: settings, Warnings: m.warnings.sharedWarnings(),
 		Clock: m.cfg.clockToken(), TokenBase: id.TokenBase, TokensRaised: m.discovery.line.isRaised(),
 	}
 	if r := m.local.currentReplica(); r != nil {
