@@ -2,7 +2,6 @@ package membership
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -155,21 +154,19 @@ func (o *operator) choose() (chosen dataCopy, want uint64) {
 	return chosen, found[right]
 }
 
-// bestCopy returns the copy of a cluster with the highest log index. The indexes of different clusters do not compare.
+// bestCopy returns the copy of a cluster with the latest write.
 func bestCopy(copies []dataCopy, clusterID string) dataCopy {
 	own := slices.DeleteFunc(slices.Clone(copies), func(c dataCopy) bool { return c.Cluster != clusterID })
-	return slices.MaxFunc(own, func(a, b dataCopy) int { return cmp.Compare(a.Index, b.Index) })
+	return slices.MaxFunc(own, func(a, b dataCopy) int { return a.LastWrite.Compare(b.LastWrite) })
 }
 
-// listCopies inspects each directory before the files in it, because inspecting a replaced directory writes a file.
+// listCopies inspects the directories, the files that nodes have kept in them, and the backups.
 func (o *operator) listCopies() (all []dataCopy) {
 	for _, m := range o.moved {
 		dir := raftstore.Directory(o.dir(m.dir))
 		if info, err := raftlease.InspectDirectory(string(dir)); err == nil {
-			disk, err := raftstore.Open(dir, raftstore.Options{TolerateStalls: true})
+			b, err := backup.FromDirectory(dir)
 			o.must(err)
-			b, err := backup.FromStore(disk)
-			o.must(errors.Join(err, disk.Close()))
 			all = append(all, dataCopy{SnapshotInfo: info, movedFiles: m, rounds: roundsOf(b)})
 		}
 		for _, name := range dir.Discarded() {
