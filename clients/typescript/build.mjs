@@ -13,7 +13,8 @@ rmSync("dist", { recursive: true, force: true });
 for (const [directory, flags] of Object.entries({ dist: [], "dist/cjs": commonJS })) {
   execFileSync(process.execPath, [tsc, "--outDir", directory, ...flags], { stdio: "inherit" });
   // This marker does not compile for tsc's default target, and makes the two builds' types incompatible.
-  const types = `${directory}/index.d.ts`;
-  writeFileSync(types, readFileSync(types, "utf8").replace(/^ *#private;\r?\n/gm, ""));
+  for (const types of [`${directory}/index.d.ts`, `${directory}/grant.d.ts`]) {
+    writeFileSync(types, readFileSync(types, "utf8").replace(/^ *#private;\r?\n/gm, ""));
+  }
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');

@@ -5,7 +5,7 @@ export interface Detail {
   owner?: string; // held: the holder. lost: the owner of the lost grant
   token?: number; // of that owner
   remaining?: number; // held: until the store may grant the name to another
-  reason?: string; // lost: expired, taken, released, broken, gone
+  reason?: string; // lost: expired, taken, released, broken, gone. denied: credentials
   newOwner?: string; // lost: who holds the name now, where known
   newToken?: number;
   faults?: Fault[]; // invalid, denied, or full

@@ -1,4 +1,45 @@
 /** Explains failed requests, above all those that TLS or a plain HTTP status would report without naming the credentials. */
+import { type Detail, type LeaseError, NotDoneError } from "./errors.js";
+
+/** Returns the error of an attempt in which the credentials of the client and those of the server did not fit. */
+export function newRejection(message: string, detail: Detail): NotDoneError {
+  return new NotDoneError(message, { ...detail, code: "denied", reason: "credentials" });
+}
+
+/** Reports whether a call or an attempt has failed because of the credentials. */
+export function isRejection(error: LeaseError): boolean {
+  return error.detail.reason === "credentials";
+}
+
+/**
+ * Decides whether a call should give up because of its credentials.
+ *
+ * One server that rejects them may only be misconfigured, or have taken a member's address. So a call gives up when it has
+ * tried every address, and no member has accepted them.
+ */
+export class Rejections {
+  #rejection: LeaseError | undefined;
+  #accepted = false;
+
+  /** Notes a failed attempt. Returns a rejection if the call should end with it. */
+  add(error: LeaseError, triedAll: boolean): LeaseError | undefined {
+    if (isRejection(error)) this.#rejection = error;
+    else if (error.code !== undefined) this.#accepted = true;
+    return triedAll && !this.#accepted ? this.#rejection : undefined;
+  }
+}
+
+/** Reports whether a handshake has failed because of the credentials of either side. The server has then not read the request. */
+export function rejectsCredentials(error: Error & { code?: unknown }, sent: boolean): boolean {
+  const rejectingAlert = /\balert [a-z ]*(certificate|unknown ca|decrypt error|access denied)|unrecognized name/;
+  return rejectingAlert.test(error.message) || (!sent && (/CERT|SIGNATURE/.test(String(error.code)) || error.message.includes("wrong version number")));
+}
+
+/** Reports whether a response is that of a node or a proxy to an unauthenticated caller. An access rule has another text. */
+export function demandsCredentials(status: number, text: string): boolean {
+  if (status === 400) return text.startsWith("This node requires TLS");
+  return status === 401 || (status === 403 && text.includes('"an unauthenticated peer ('));
+}
 
 /** Describes why a request has no response. */
 export function describeFailure(error: Error & { code?: unknown }): string {

@@ -1,5 +1,10 @@
 import { inspect } from "node:util";
-import type { Logger } from "./index.js";
+
+/** The part of `console`, pino or winston that a client uses. */
+export interface Logger {
+  warn(message: string): void;
+  error(message: string): void;
+}
 
 /**
  * Returns a logger that never throws or rejects, and emits a process warning if logger does.

@@ -4,6 +4,62 @@ from __future__ import annotations
 
 import re
 import ssl
+from http import HTTPStatus
+from typing import Any
+
+from .errors import LeaseError, NotDoneError
+
+_NO_TLS = "WRONG_VERSION_NUMBER|RECORD_LAYER_FAILURE"
+
+# A server sends these alerts in the handshake, so it has not read the request.
+_REJECTING_ALERT = r"_ALERT_\w*(CERTIFICATE|UNKNOWN_CA|UNRECOGNIZED_NAME|DECRYPT_ERROR|ACCESS_DENIED)"
+
+
+class CredentialsRejected(NotDoneError):
+    """The credentials of the client and those of one server do not fit."""
+
+    def __init__(self, message: str, detail: dict[str, Any] | None = None) -> None:
+        super().__init__(message, {**(detail or {}), "code": "denied", "reason": "credentials"})
+
+
+def is_rejection(error: LeaseError) -> bool:
+    """Reports whether a call or an attempt has failed because of the credentials."""
+    return error.detail.get("reason") == "credentials"
+
+
+class Rejections:
+    """Decides whether a call should give up because of its credentials.
+
+    One server that rejects them may only be misconfigured, or have taken a member's address. So a call gives up when it has
+    tried every address, and no member has accepted them.
+    """
+
+    def __init__(self) -> None:
+        self._rejection: LeaseError | None = None
+        self._accepted = False
+
+    def add(self, error: LeaseError, tried_all: bool) -> LeaseError | None:
+        """Notes a failed attempt. Returns a rejection if the call should end with it."""
+        if is_rejection(error):
+            self._rejection = error
+        elif error.code is not None:
+            self._accepted = True
+        return self._rejection if tried_all and not self._accepted else None
+
+
+def rejects_credentials(error: Exception, sent: bool) -> bool:
+    """Reports whether a handshake has failed because of the credentials of either side."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return True
+    pattern = _REJECTING_ALERT if sent else f"{_REJECTING_ALERT}|{_NO_TLS}"
+    return isinstance(error, ssl.SSLError) and re.search(pattern, str(error)) is not None
+
+
+def demands_credentials(status: int, text: bytes) -> bool:
+    """Reports whether a response is that of a node or a proxy to an unauthenticated caller. An access rule has another text."""
+    if status == HTTPStatus.BAD_REQUEST:
+        return text.startswith(b"This node requires TLS")
+    return status == HTTPStatus.UNAUTHORIZED or (status == HTTPStatus.FORBIDDEN and b'"an unauthenticated peer (' in text)
 
 
 def describe_failure(error: Exception) -> str:
@@ -12,7 +68,7 @@ def describe_failure(error: Exception) -> str:
         return f"{error}; check that the credentials are those of this cluster"
     if isinstance(error, ssl.SSLError) and "_ALERT_" in str(error):
         return f"{error}; check that the credentials are those of this cluster and its current secret"
-    if isinstance(error, ssl.SSLError) and re.search("WRONG_VERSION_NUMBER|RECORD_LAYER_FAILURE", str(error)):
+    if isinstance(error, ssl.SSLError) and re.search(_NO_TLS, str(error)):
         return f"{error}; the client has credentials, so check that the server uses TLS, and that the node has a secret"
     return str(error)
 

@@ -57,11 +57,13 @@ func TestPython_Installed(t *testing.T) {
 		runProgram(t, copyOutsideCheckout(t, "../../../clients/python"), requirePythonVersion(t, supportedPythons[0]), "-c",
 			"import warnings; from setuptools import build_meta; warnings.simplefilter('error'); build_meta.build_wheel('dist')")
 	})
-	t.Run("over an earlier release", func(t *testing.T) {
-		python := install(t, extractRelease(t, "16d2c6d", "clients/python"))
+	t.Run("over the latest release", func(t *testing.T) {
+		releases := strings.Fields(readFile(t, "../../compat/releases.txt"))
+		python := install(t, extractRelease(t, releases[len(releases)-1], "clients/python"))
 		runProgram(t, tests, python, "-m", "pip", "install", "--no-index", wheel)
 		runProgram(t, tests, python, "-c",
-			"import importlib.metadata, raftlease.aio; assert raftlease.__version__ == importlib.metadata.version('raftlease')")
+			"import importlib.metadata, raftlease.aio, sys; assert raftlease.__version__ == importlib.metadata.version('raftlease') == sys.argv[1]",
+			strings.Split(filepath.Base(wheel), "-")[1])
 	})
 	// remaining has the test modules that have not run yet.
 	remaining, err := fs.Glob(os.DirFS(tests), "test_*.py")

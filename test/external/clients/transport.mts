@@ -88,6 +88,17 @@ for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
       assert(Number(headers["connect-timeout-ms"]) > 0);
     });
 
+    test("a response that trickles ends at the timeout", patience, async (t) => {
+      const member = await Member.start(t);
+      member.handle = (_, response) => {
+        const timer = setInterval(() => response.write(" "), 50);
+        response.on("close", () => clearInterval(timer)).writeHead(200, { "Raftlease-Cluster": "c" });
+      };
+      const client = new Client([member.address], { tls, timeoutMs: 1_000 });
+      const errors = await Promise.all(Array.from({ length: calls }, () => acquire(client).catch((error) => error)));
+      assert(errors.every((error) => error instanceof PerhapsDoneError || error instanceof NotDoneError), errors.join());
+    });
+
     const cut: Handler = (call) => {
       const connection = call.stream?.session ?? call.socket;
       setImmediate(() => connection.destroy()); // Node.js can crash if a server's session is destroyed while it reads a request
@@ -95,6 +106,13 @@ for (const [version, calls] of [["1.1", 1], ["2.0", many]] as const) {
     const faults: Record<string, Handler> = {
       "a closed connection": cut,
       "a reset stream": (call, response) => (call.stream ? call.stream.close(constants.NGHTTP2_INTERNAL_ERROR) : cut(call, response)),
+      "an endless response": (_, response) => {
+        const write = (): void => void response.write(" ".repeat(1 << 16), (error) => error || setImmediate(write));
+        response.on("error", () => {}).writeHead(200, { "Raftlease-Cluster": "c" });
+        write();
+      },
+      "a deeply nested response": (_, response) => void response.writeHead(500).end(`{"message":${"[".repeat(100_000)}${"]".repeat(100_000)}}`),
+      "a message that is no text": (_, response) => void response.writeHead(500).end('{"message":{"toString":1}}'),
       "half a response": (call, response) => void response.writeHead(200, { "Raftlease-Cluster": "c" }).write('{"token":1', () => cut(call, response)),
     };
     for (const [name, fault] of Object.entries(faults)) {

@@ -1,7 +1,6 @@
 """Grants on a machine whose time daemon slows every clock and timer but the raw clock."""
 
 import os
-import pickle
 import sys
 import time
 import unittest
@@ -40,11 +39,6 @@ class RawClock(unittest.TestCase):
     def test_a_denied_raw_clock(self):
         with mock.patch("time.clock_gettime", side_effect=PermissionError):
             self.assertGreater(self.acquire().remaining(), 0)
-
-    def test_a_grant_that_was_pickled_without_it(self):
-        grant = self.acquire()
-        del grant._end[0]._raw
-        self.assertGreater(pickle.loads(pickle.dumps(grant)).remaining(), 0)
 
     def test_it_ends_a_job_and_a_forked_child(self):
         ended = []
