@@ -118,11 +118,11 @@ func TestReader_ShowsAnActionAtOnce(t *testing.T) {
 		synctest.Wait()
 		post(t, h, `{"id":"1","action":"pause","job":"nightly"}`)
 		time.Sleep(time.Second + time.Millisecond)
-		if list := poll(t.Context(), t, h, "/?list"); list.Jobs[0].State != jobrecord.StatePaused {
+		if list := poll(t.Context(), t, h, "/?list"); list.Jobs[0].State != jobs.StatePaused {
 			t.Errorf("after the pause: %s", list.Jobs[0].State)
 		}
 		post(t, h, `{"id":"2","action":"resume","job":"nightly"}`)
-		if list := poll(t.Context(), t, h, "/?list"); list.Jobs[0].State != jobrecord.StateIdle {
+		if list := poll(t.Context(), t, h, "/?list"); list.Jobs[0].State != jobs.StateIdle {
 			t.Errorf("after the resume: %s", list.Jobs[0].State)
 		}
 	})

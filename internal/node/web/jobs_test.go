@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
@@ -30,14 +31,13 @@ func getJobs(t *testing.T, h http.Handler, query string) (list jobList) {
 func TestJobs_ListsProblemsFirstAndSearchesAll(t *testing.T) {
 	n := newFakeNode()
 	for i := range 5000 {
-		n.jobs = append(n.jobs, jobrecord.Status{Name: fmt.Sprintf("job-%04d", i), State: jobrecord.StateIdle, Recent: make([]jobrecord.Result, 2)})
+		n.jobs = append(n.jobs, jobrecord.Status{Name: fmt.Sprintf("job-%04d", i), State: jobstatus.StateIdle, Recent: make([]jobrecord.Result, 2)})
 	}
-	n.jobs[3000].State, n.jobs[4000].State, n.jobs[4500].State = jobrecord.StatePaused, jobrecord.StateFailed, jobrecord.StateCrashed
-	n.jobs[3500].Conflict = "another zone"
+	n.jobs[3000].State = jobstatus.StatePaused
+	for i, problem := range map[int]string{3500: jobstatus.ProblemConflict, 4000: jobstatus.StateFailed, 4500: jobstatus.StateCrashed} {
+		n.jobs[i].Problems = []string{problem}
+	}
 	n.jobs[4000].Recent[0].Error = "long"
-	for i, job := range n.jobs {
-		n.jobs[i].Problems = jobrecord.Problems(job)
-	}
 	h := Handler(n)
 
 	list := getJobs(t, h, "")

@@ -47,13 +47,10 @@ function draw() {
   if (down) return
   filters()
   jobs(unrecordedUntil)
-  // On a phone the panel covers the headline.
-  const notice = !S.live ? `<p class=notice>${plain(headline)}. These details may be out of date.</p>` : openJob === missingJob ? '<p class=notice>The store no longer has this job.</p>' : ''
-  put($('#side'), openJob ? jobPanel(notice) : '<p class=m>Select a job to see its runs and errors.</p>')
+  put($('#side'), openJob ? jobPanel() : '<p class=m>Select a job to see its runs and errors.</p>')
 }
 
 V.span = 36e5
 allJobs = true
 Object.assign($('#over').style, { top: '32px', bottom: 0 })
-loadJobs()
-wake()
+loadAddress()

@@ -1,5 +1,14 @@
 // ---- mouse, touch and keys ----
 
+const openPanel = () => ({ job: openJob })
+
+function showAddress(param) {
+  only = param('only') === 'failed' ? 'failed' : ''
+  dialog.close() // its question is about the panel that was open
+  pick('', param('job'))
+  if (!openJob) loadJobs()
+}
+
 // pick opens the panel of a job, and closes it without one. This page shows no leases.
 function pick(_, job = '') {
   const before = openJob
@@ -10,15 +19,18 @@ function pick(_, job = '') {
   $('#side').scrollTop = 0
   if (!job) jobRowButtons().find(b => b.parentNode.dataset.job === before)?.focus({ preventScroll: true })
   wake()
+  saveAddress()
 }
 
 $('#q').oninput = e => {
   query = e.target.value.trim()
   loadJobs()
+  saveAddress()
 }
 $('#sets').onclick = e => {
   only = e.target.closest('button')?.dataset.k ?? only
   wake()
+  saveAddress()
 }
 $('#side').onclick = e => {
   const offer = offers[e.target.dataset.offer]

@@ -10,7 +10,7 @@ const S = {
 // Without the user and password of the page's URL, which fetch rejects.
 const endpoint = location.origin + location.pathname
 let requestsSent = 0, latestAnswered = 0, requestsInFlight = 0
-let missingJob = '' // the open job, if the store does not have it
+const jobsAreCurrent = () => S.live
 
 // The records keep no grants, so the page knows only since when it has seen the shards of a job held.
 const pastGrants = () => []

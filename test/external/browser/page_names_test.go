@@ -2,6 +2,7 @@ package browser
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ func TestPage_QuotesTheHandoverCommand(t *testing.T) {
 		{"--help", "web/2", `--to web/2 -- '--help'`},
 		{"it's  $HOME", "web;2", `--to 'web;2' -- 'it'\''s  $HOME'`},
 		{"mail/digest", "web/2", `--to web/2 mail/digest`},
+		{"x\u202ey", `"web"`, `--to ''\''"web"'\''' -- $'x\xe2\x80\xaey'`},
 	} {
 		acquire(t, n, c.name, "web/1")
 		waiters.Go(func() { _, _ = n.AcquireWait(t.Context(), c.name, c.waiter, time.Hour) })
@@ -32,6 +34,10 @@ func TestPage_QuotesTheHandoverCommand(t *testing.T) {
 			got = b.eval(fmt.Sprintf("(document.querySelector(%q).click(), document.querySelector('#side code')?.innerText)", row))
 			return got == "raftlease handover "+c.want
 		}, func() { t.Log(got) })
+	}
+	b.awaitText("#r3, #side h2", `x\u{202e}y`)
+	if strings.Contains(b.text("body"), "\u202e") {
+		t.Error("a name reverses the text around it")
 	}
 }
 

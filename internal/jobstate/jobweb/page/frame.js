@@ -18,9 +18,12 @@ function wake() {
   })
 }
 
+// drawHeader also draws the notice about old data, which stays in view when the header has scrolled away or a panel covers it.
 function drawHeader(sign, headline, why) {
-  $('#app').className = S.live || !S.heard ? '' : 'stale'
-  if ($('#v').textContent !== headline) $('#v').textContent = headline
+  const isOld = S.heard > 0 && (!S.live || (jobList.total > 0 && !jobsAreCurrent()))
+  $('#app').className = !isOld ? '' : S.live ? 'stale-jobs' : 'stale'
+  put($('#old'), isOld ? `${plain(headline)}. What you see may be out of date.` : '')
+  put($('#v'), plain(headline))
   put($('#why'), why)
   attribute($('#mark'), 'class', sign)
   attribute($('#mark').firstChild, 'href', '#i-' + sign)
@@ -29,6 +32,6 @@ function drawHeader(sign, headline, why) {
 const drawWarnings = warnings => put($('#warnings'), warnings.map(w => `<li>${icon('warn', 'warn')}<span>${plain(w.text)}</span>`).join(''))
 
 function drawTab(sign, title) {
-  document.title = title
+  document.title = visible(title)
   attribute($('#icon'), 'href', 'data:image/svg+xml,' + encodeURIComponent(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24">${SHAPE[sign]}</svg>`))
 }

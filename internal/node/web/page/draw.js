@@ -22,7 +22,7 @@ function draw() {
   }
   const [sign, headline, why] = verdict()
   drawHeader(sign, headline, why)
-  put($('#conn'), `<span>${S.live ? 'Connected to ' + esc(S.self) : 'Not connected'}</span><span>Read-only</span>`)
+  put($('#conn'), `<span>${S.live ? 'Connected to ' + plain(S.self) : 'Not connected'}</span><span>Read-only</span>`)
   drawWarnings(S.warnings)
   put($('#ticks'), ticks())
   shards(t)
@@ -79,4 +79,4 @@ addEventListener('online', connect)
 // A hidden page does not draw, so its tab must not go on saying that all is well.
 document.addEventListener('visibilitychange', () => { if (document.hidden) drawTab('none', S.self || 'raftlease') })
 connect()
-wake()
+loadAddress()

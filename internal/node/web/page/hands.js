@@ -1,19 +1,30 @@
 // ---- mouse, touch and keys ----
-const showPanel = yes => $('#side').classList.toggle('open', yes)
+let eventsAreOpen = false // a narrow window shows them only on request
 
-// pick opens the panel of a lease or of a job, and closes it without either.
-function pick(name, job = '') {
+const openPanel = () => ({ lease: selected, job: openJob, events: eventsAreOpen && 'open' })
+
+function showAddress(param) {
+  only = SETS.some(([set]) => set === param('only')) ? param('only') : ''
+  refilter()
+  pick(param('job') ? '' : param('lease'), param('job'), !!param('events'))
+  if (!openJob) loadJobs()
+}
+
+// pick opens the panel of a lease, of a job or of the events, and closes it without any of them.
+function pick(name, job = '', events = false) {
   selected = name
   openJob = job
+  eventsAreOpen = events
   if (job) loadJobs()
   $('#side').classList.toggle('one', !!(name || job))
-  showPanel(!!(name || job))
+  $('#side').classList.toggle('open', !!(name || job || events))
   $('#side').scrollTop = 0
   panel()
   wake()
+  saveAddress()
 }
 
-$('#last').onclick = () => { pick(''); showPanel(true); $('#x').focus() }
+$('#last').onclick = () => { pick('', '', true); $('#x').focus() }
 list.onpointermove = () => { pointed = performance.now() }
 list.onclick = e => {
   const r = e.target.closest('.row')
@@ -30,6 +41,7 @@ $('#q').oninput = e => {
   const above = (jobList.total ? $('#jobs') : list).getBoundingClientRect().top - 88
   if (above < 0) scrollBy(0, above)
   wake()
+  saveAddress()
 }
 $('#sets').onclick = e => {
   const b = e.target.closest('button')
@@ -37,6 +49,7 @@ $('#sets').onclick = e => {
   only = b.dataset.k
   refilter()
   wake()
+  saveAddress()
 }
 $('#side').onclick = e => {
   const event = e.target.closest('[data-n]'), job = event && jobOf(event.dataset.n)

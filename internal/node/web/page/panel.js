@@ -11,11 +11,11 @@ function happened(e) {
   const sign = icon(...SIGN[e.kind]), time = `<time>${clock(e.at)}</time>`
   if (!e.name) {
     const more = e.kind === 'leader' ? `term ${e.term}${e.gap ? `, after ${(e.gap / 1e3).toFixed(1)} s without a leader` : ''}` : ''
-    return `<li class=ev>${sign}<span><b>${esc(e.id)}</b> ${DOES[e.kind]}</span>${time}${more && `<p>${more}</p>`}</li>`
+    return `<li class=ev>${sign}<span><b>${plain(e.id)}</b> ${DOES[e.kind]}</span>${time}${more && `<p>${more}</p>`}</li>`
   }
-  const name = e.from && e.to && holder(e.from) === holder(e.to) ? esc : owner => esc(holder(owner))
+  const name = e.from && e.to && holder(e.from) === holder(e.to) ? plain : owner => plain(holder(owner))
   const who = !e.from ? 'to ' + name(e.to) : name(e.from) + (e.to ? ' → ' + name(e.to) : e.outcome ? '' : ' → no holder')
-  return `<li class=ev data-n="${esc(e.name)}">${sign}<b>${esc(e.name)}</b>${time}<p>${e.kind}, ${who}</p></li>`
+  return `<li class=ev data-n="${esc(e.name)}">${sign}<b>${plain(e.name)}</b>${time}<p>${e.kind}, ${who}</p></li>`
 }
 
 // byTime returns events with the latest first. They arrive in another order: a missing member is
@@ -24,10 +24,10 @@ const byTime = all => S.feed.filter(e => all || !ROUTINE[e.kind]).sort((a, b) =>
 
 function panel() {
   const l = S.leases.get(selected)
-  put($('#side'), l ? oneLease(l) : openJob ? jobPanel() : events())
+  put($('#side'), l ? oneLease(l) : selected ? unknownLease() : openJob ? jobPanel() : events())
   if (l) return countdown(l)
   const last = byTime(false)[0]
-  put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${esc(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
+  put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${plain(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
     `<time>${span(now() - last.at)} ago</time>` : 'Events')
 }
 
@@ -37,19 +37,22 @@ function events() {
     `<ol>${some.join('') || (S.heard ? `<li class=m>No ${routine ? '' : 'notable '}events since ${clock(S.began)}.</li>` : '')}</ol>`
 }
 
+// An address can name a lease that the page has forgotten.
+const unknownLease = () => panelTop(selected) + (S.heard ? '<p class=notice>This lease is free, and has had no recent holder.</p>' : '')
+
 function oneLease(l) {
-  const wanted = l.want ? `<dt>Handover<dd>requested to ${esc(holder(l.want))}` : ''
+  const wanted = l.want ? `<dt>Handover<dd>requested to ${plain(holder(l.want))}` : ''
   const held = `<p class=big id=cd></p><dl><dt>Holder<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
     `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' or earlier'}<dt>TTL<dd>${span(l.ttl)}${wanted}</dl>`
   const line = l.line.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span class=ow>${ownerText(w)}</span>`).join('')
-  const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${esc(holder(h.owner))}</b>` +
+  const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${plain(holder(h.owner))}</b>` +
     `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
-  const command = `raftlease handover --to ${shellWord(l.line[0] || 'OWNER')} ${shellName(l.name)}`
-  return `<div class=top><h2>${esc(l.name)}</h2>${closeButton}</div>` +
+  const command = commandLine('handover', { to: l.line[0] || 'OWNER' }, l.name)
+  return panelTop(l.name) +
     (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
     `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +
     `<h3>Previous holders</h3><ol>${before || `<li class=m>No change of holder since ${clock(max(l.a, S.began))}.`}</ol>` +
-    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Call Node.Handover in Go, or run this on a member:</p><p><code>${esc(command)}</code></p>` : '')
+    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Call Node.Handover in Go${command ? ', or run this on a member:' : '.'}</p>${command}` : '')
 }
 
 // countdown writes what changes each second by itself, so that text in the panel can be

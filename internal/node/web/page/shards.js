@@ -31,16 +31,16 @@ function countShards() {
   }
 }
 
-const shardHolders = held => [...held].sort().map(([replica, n]) => `${esc(holder(replicaName(replica)))} (${bold(count(n))})`).join(', ')
+const shardHolders = held => [...held].sort().map(([replica, n]) => `${plain(holder(replicaName(replica)))} (${bold(count(n))})`).join(', ')
 
 let counted = -1e9
 function shards(t) {
   if (t - counted < 900) return
   counted = t
   countShards()
-  const jobs = [...spreadByJob].filter(([name]) => !S.jobs.has(name) && name.toLowerCase().includes(query.toLowerCase()))
+  const jobs = [...spreadByJob].filter(([name]) => !S.jobs.has(name) && fold(name).includes(fold(query)))
   put($('#shards'), jobs.slice(0, MOST_JOBS).map(([name, held]) => {
     const all = [...held.values()].reduce((a, b) => a + b)
-    return `<p>${bold(esc(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${shardHolders(held)}</p>`
+    return `<p>${bold(plain(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${shardHolders(held)}</p>`
   }).join('') + (jobs.length > MOST_JOBS ? `<p class=m>and ${count(jobs.length - MOST_JOBS)} more; search by job name to see them</p>` : ''))
 }

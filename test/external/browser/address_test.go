@@ -1,0 +1,135 @@
+package browser
+
+import (
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/raftlease/raftlease/jobs"
+)
+
+// onBothPages runs test for the status page of a node with the given jobs, and for the jobs page of another.
+func onBothPages(t *testing.T, register func(*jobs.Runner), test func(t *testing.T, store jobs.Store, url string)) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	for _, page := range []string{"status", "jobs"} {
+		t.Run(page, func(t *testing.T) {
+			n, url := openSingleNode(t)
+			if page == "jobs" {
+				url = mount(t, newActingPage(n))
+			}
+			startRunner(t, n, pods[0], register)
+			test(t, n, url)
+		})
+	}
+}
+
+// awaitValue waits until a JavaScript expression has the given value.
+func (b tab) awaitValue(expression, want string) {
+	b.Helper()
+	var got string
+	eventually(b, expression+" is "+want, func() bool {
+		got = b.eval(expression)
+		return got == want
+	}, func() { b.Log(got) })
+}
+
+func TestPages_AJobAndASearchHaveAnAddress(t *testing.T) {
+	const name = "mail/a&b #1+ü%"
+	onBothPages(t, func(runner *jobs.Runner) {
+		for _, name := range []string{name, "mail/digest", "report"} {
+			runner.Cron(name, "@yearly", succeed)
+		}
+	}, func(t *testing.T, _ jobs.Store, url string) {
+		b := openTab(t, url, 390, 800)
+		b.awaitText("#jobs", name, "mail/digest", "report")
+		b.pressKeys("/mail")
+		b.openJob("mail/digest")
+		b.awaitValue("location.hash", "#q=mail&job=mail/digest")
+		b.openJob(name)
+
+		b.do(chromedp.Reload())
+		shared := openTab(t, b.eval("location.href"), 1280, 800)
+		for _, b := range []tab{b, shared} {
+			b.awaitText("#side.open", name, "Recent runs")
+			b.awaitText("#sets", "2 of 3")
+			b.awaitValue("document.querySelector('#q').value", "mail")
+		}
+
+		b.eval("history.back()")
+		b.awaitElement("#side:not(.open)")
+		b.awaitValue("location.hash", "#q=mail")
+		b.eval("history.forward()")
+		b.awaitText("#side.open", name)
+
+		shared.pressKeys(kb.Escape + "/" + kb.Escape)
+		shared.awaitValue("location.hash", "")
+		shared.eval("location.hash = 'job=gone&only=feed'")
+		shared.awaitText("#side.open", "gone", "The store does not have this job.")
+		shared.awaitText("#jobs", "report")
+	})
+}
+
+func TestPage_ALeaseAndTheEventsHaveAnAddress(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	acquire(t, n, "orders/7", "worker/1")
+	b := openTab(t, url, 390, 800)
+	b.awaitText("#r0", "orders/7")
+	b.eval("document.querySelector('#r0').click()")
+	b.awaitValue("location.hash", "#lease=orders/7")
+	b.do(chromedp.Reload())
+	b.awaitText("#side.open", "orders/7", "Holder worker/1")
+	b.eval("history.back()")
+	b.awaitElement("#side:not(.open)")
+
+	b.eval("document.querySelector('#last').click()")
+	b.awaitText("#side.open", "Events")
+	b.eval("history.back()")
+	b.awaitElement("#side:not(.open)")
+
+	b.eval("location.hash = 'lease=orders/8'")
+	b.awaitText("#side.open", "orders/8", "This lease is free")
+}
+
+func TestPages_ASearchIgnoresAccents(t *testing.T) {
+	onBothPages(t, func(runner *jobs.Runner) {
+		for _, name := range []string{"Zürich/café", "zurich/tea", "bern"} {
+			runner.Cron(name, "@yearly", succeed)
+		}
+	}, func(t *testing.T, _ jobs.Store, url string) {
+		for query, want := range map[string]string{"zurich": "Zürich/café\nzurich/tea", "ZÜRICH/T": "zurich/tea", "cafe\u0301": "Zürich/café"} {
+			b := openTab(t, url+"#q="+query, 1280, 800)
+			eventually(t, query+" finds "+want, func() bool { return b.text("#jobs .jn") == want })
+		}
+	})
+	t.Run("leases", func(t *testing.T) {
+		n, url := openSingleNode(t)
+		acquire(t, n, "Genève", "Jose\u0301/1")
+		acquire(t, n, "bern", "worker/1")
+		for _, query := range []string{"geneve", "josé"} {
+			openTab(t, url+"#q="+query, 1280, 800).awaitText("#rows .row:only-child", "Genève")
+		}
+	})
+}
+
+func TestPages_TheFocusStaysOnItsJob(t *testing.T) {
+	names := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "last-row", "z"} // the status page first shows 12
+	onBothPages(t, func(runner *jobs.Runner) {
+		for _, name := range names {
+			runner.Cron(name, "@yearly", succeed)
+		}
+	}, func(t *testing.T, store jobs.Store, url string) {
+		b := openTab(t, url, 1280, 900)
+		b.awaitText("#sets", "All 13")
+		b.eval("document.querySelector('[data-job=last-row] button').focus()")
+		check(t, jobs.Pause(t.Context(), store, "z", 0))
+		b.awaitText("#jobs .row:first-child", "z paused")
+		b.pressKeys(kb.Enter)
+		b.awaitText("#side h2", "last-row")
+	})
+}
