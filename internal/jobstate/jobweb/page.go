@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
+	"sync"
 )
 
 //go:embed page
@@ -22,11 +23,18 @@ var sharedScripts = []string{"words", "shell", "address", "frame", "axis", "poin
 //
 // A site can add a policy of its own that forbids inline code, so the page also links its script and style under its own URL.
 // It keeps the inline copies because a second request can reach a replica with another version.
-type Page struct{ html, script, style, policy string }
+type Page struct{ content func() pageContent }
 
-// NewPage assembles a page from page/page.html and the named scripts in the same directory of files. frameAncestors is
-// the policy's list of who may frame the page, such as 'none' with the quotes. NewPage panics if a file is missing.
+type pageContent struct{ html, script, style, policy string }
+
+// NewPage returns a page made of page/page.html and the named scripts in the same directory of files. frameAncestors is
+// the policy's list of who may frame the page, such as 'none' with the quotes. The page is assembled at its first request, which
+// panics if a file is missing: most processes never serve it, and it would cost each start a garbage collection.
 func NewPage(files fs.FS, frameAncestors string, scripts ...string) Page {
+	return Page{sync.OnceValue(func() pageContent { return assemblePage(files, frameAncestors, scripts) })}
+}
+
+func assemblePage(files fs.FS, frameAncestors string, scripts []string) pageContent {
 	script := "if (!window.pageStarted) {\nwindow.pageStarted = true\n" + readScripts(sharedFiles, sharedScripts) + readScripts(files, scripts) + "}\n"
 	style := readFile(sharedFiles, "style.css")
 	parts := strings.NewReplacer(
@@ -34,7 +42,7 @@ func NewPage(files fs.FS, frameAncestors string, scripts ...string) Page {
 		"/*style*/", fmt.Sprintf(`<style>%s</style><link rel="stylesheet" href="?style" integrity=%q>`, style, digest(style)),
 		"/*script*/", fmt.Sprintf(`<script type="module">%s</script><script type="module" src="?script" integrity=%q></script>`, script, digest(script)),
 	)
-	return Page{
+	return pageContent{
 		html: parts.Replace(readFile(files, "page.html")), script: script, style: style,
 		policy: fmt.Sprintf("default-src 'none'; script-src '%s'; style-src 'self' 'unsafe-inline'; img-src data:; connect-src 'self'; "+
 			"base-uri 'none'; form-action 'none'; frame-ancestors %s", digest(script), frameAncestors),
@@ -63,7 +71,8 @@ func readFile(files fs.FS, name string) string {
 }
 
 // ServeHTTP implements http.Handler.
-func (p Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (page Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p := page.content()
 	body, mediaType := p.html, "text/html"
 	switch query := r.URL.Query(); {
 	case query.Has("script"):
