@@ -23,6 +23,30 @@ func TestStore_RefusesAStatementLog(t *testing.T) {
 	}
 	admin.exec(t, "SET GLOBAL binlog_format = MIXED")
 	acquire(t, s, "job", "a", time.Hour)
+
+	// With MIXED, the server logs the rows of every write, also when a prepared statement is executed again.
+	s, _ = admin.connectToMySQL(t, "")
+	for range 3 {
+		g, err := s.Renew(bg, acquire(t, s, "other", "a", time.Hour), time.Hour)
+		must(t, errors.Join(err, s.Put(bg, g, []byte("x")), s.Release(bg, g)))
+	}
+	events, err := admin.QueryContext(bg, "SHOW BINLOG EVENTS")
+	must(t, err)
+	defer events.Close()
+	updates := 0
+	for events.Next() {
+		var kind, text string
+		must(t, events.Scan(new(any), new(any), &kind, new(any), new(any), &text))
+		if kind == "Update_rows" {
+			updates++
+		}
+		if strings.Contains(text, "SYSDATE") {
+			t.Errorf("the log has a statement: %s", text)
+		}
+	}
+	if updates < 9 || events.Err() != nil {
+		t.Errorf("the log has %d updates of rows, error %v, want at least 9", updates, events.Err())
+	}
 }
 
 // A tool that copies a table between databases can choose types that change data, or that take two names for one.

@@ -73,6 +73,8 @@ func TestClusterGone_ChecksAllPlacesAndSaysWhatItHasDeclared(t *testing.T) {
 	}
 	wantGone("b/2")
 
-	clitest.Run(t, env, "cluster", "gone", "b/2", "c/3", "--service-table", "").Want(t, cli.ExitOK, "warning: --service-table is empty", "raftlease_cluster")
+	clitest.Run(t, env, "cluster", "gone", "b/2", "c/3", "--service-table", "").Want(t, cli.ExitUsage, "--service-table is empty")
+	wantGone("b/2")
+	clitest.Run(t, env, "cluster", "gone", "b/2", "c/3").Want(t, cli.ExitOK)
 	wantGone("b/2", "c/3")
 }

@@ -51,7 +51,7 @@ func rehearseSQL(base *site, page *manual.Page) {
 	s.endBlockingTransaction()
 	page.Skip(page.Section(s.t, "A replica uses another table", 1)[0], "TestManual_FindsAReplicaOnAnotherStore in integration/prometheus runs it")
 	missing := page.Section(s.t, "The table is missing", 3)
-	for _, restore := range missing[1:] {
+	for _, restore := range []manual.Block{missing[1].With("2027-01-04", "*"), missing[2]} {
 		s.restoreTable(setUp[0], missing[0], restore)
 		token = s.service.wantCursor("today", token, asService)
 	}
