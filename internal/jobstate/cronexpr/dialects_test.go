@@ -36,7 +36,7 @@ func TestParse_RejectsWhatItWouldMisread(t *testing.T) {
 	}
 }
 
-func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
+func TestParse_RejectsAmbiguousExpressionsUnlessStored(t *testing.T) {
 	for expression, want := range map[string]string{
 		"0 4 1-7 * */7":    "crontab requires both",
 		"0 4 */2 * MON":    "crontab requires both",
@@ -50,6 +50,13 @@ func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 		"0 0 12 ? * 2-6":   "Sunday in Quartz",
 		"*/90 * * * *":     "use @every",
 		"0 0/48 * * *":     "use @every",
+		"5/90 * * * *":     "use @every",
+		"0-59/90 * * * *":  "use @every",
+		"0 0 * * */14":     "use @every",
+		"0 0 * * MON/2":    "@every 2w",
+		"0 0 * * 1/2":      "@every 2w",
+		"*-5 * * * *":      "*/5",
+		"0 9 * * *-FRI":    "0-5",
 		"@every 1M 15d":    "M means minutes",
 		"@every 1M":        "M means minutes",
 		"0 4 1,15 * MON":   "",
@@ -64,9 +71,11 @@ func TestParse_WarnsOnlyOfAmbiguousExpressions(t *testing.T) {
 		"@EVERY 1M":        "",
 		"@daily":           "",
 	} {
-		s, err := parse(expression, nil, time.LoadLocation)
-		if err != nil || !strings.Contains(s.Warning, want) || (want == "" && s.Warning != "") {
-			t.Errorf("%q: warning %q and error %v, want the warning %q", expression, s.Warning, err, want)
+		if _, err := Parse(expression, nil); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%q: %v, want %q", expression, err, want)
+		}
+		if OfStored(expression, nil) == nil {
+			t.Errorf("%q has no times when a record stores it", expression)
 		}
 	}
 }

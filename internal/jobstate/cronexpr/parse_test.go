@@ -53,7 +53,7 @@ func TestParse_Times(t *testing.T) {
 		{"CRON_TZ=Europe/Berlin 30 2 * * *", spring, "03-29 01:30:00, 03-30 00:30:00"},
 		{"TZ=Europe/Berlin 30 2 * * *", autumn, "10-25 01:30:00, 10-26 01:30:00"},
 	} {
-		s, err := Parse(c.expression, nil)
+		s, err := parse(c.expression, nil, time.LoadLocation)
 		if err != nil {
 			t.Errorf("%q: %v", c.expression, err)
 			continue
@@ -107,11 +107,11 @@ func TestParse_NamesMissingZoneDatabase(t *testing.T) {
 
 	_ = time.Local.String() // package time reads TZ once, and other tests must not see the value below
 	t.Setenv("TZ", "Europe/Berlin")
-	if s, err := parse("@daily", time.Local, noDatabase); err != nil || !strings.Contains(s.Warning, "time/tzdata") {
-		t.Errorf("local time without a database: warning %q, error %v", s.Warning, err)
+	if s, err := parse("@daily", time.Local, noDatabase); err != nil || !strings.Contains(s.ambiguity, "time/tzdata") {
+		t.Errorf("local time without a database: ambiguity %q, error %v", s.ambiguity, err)
 	}
-	if s, err := parse("@daily", time.Local, time.LoadLocation); err != nil || s.Warning != "" {
-		t.Errorf("local time with a database: warning %q, error %v", s.Warning, err)
+	if s, err := parse("@daily", time.Local, time.LoadLocation); err != nil || s.ambiguity != "" {
+		t.Errorf("local time with a database: ambiguity %q, error %v", s.ambiguity, err)
 	}
 }
 
@@ -120,5 +120,13 @@ func TestOfRange_KeepsAStoredInterval(t *testing.T) {
 	start := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	if next := OfRange(jobrecord.Range{Schedule: "@every 1 5m"}); next == nil || next(start).Sub(start) != 15*time.Minute {
 		t.Error("the stored range has lost its times of every 15 minutes")
+	}
+}
+
+func TestParse_RejectsALongExpressionCheaply(t *testing.T) {
+	expression := strings.Repeat("1, ", 1<<15)
+	var err error
+	if n := testing.AllocsPerRun(1, func() { _, err = Parse(expression, nil) }); err == nil || n > 100 {
+		t.Errorf("%v allocations, and the error %v", n, err)
 	}
 }
