@@ -25,8 +25,7 @@ type Task struct {
 	// RetryAt is, for a restart, when the next attempt would be due instead. It is zero if no attempt is left.
 	RetryAt time.Time `json:"-"`
 
-	// Unmarked is set for the restart of a time that a caller of lease.Once may run first, and that must not run twice. Releases up to
-	// a80d177e would not check that, so it is stored where they do not look.
+	// Unmarked is set for the restart of a time that a caller of lease.Once may run first, and that must not run twice.
 	Unmarked bool `json:"-"`
 }
 
