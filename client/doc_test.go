@@ -22,7 +22,7 @@ func _(ctx context.Context, report func(context.Context, *jobs.Run) error) error
 	}
 	defer c.Close()
 
-	r := jobs.New(c, jobs.Config{ShutdownTimeout: 20 * time.Second})
+	r := jobs.New(c, jobs.Config{})
 	r.Cron("orders/report", "30 2 * * *", report)
 	return r.Run(ctx) // blocks until ctx ends
 }

@@ -24,7 +24,6 @@ func _(r *jobs.Runner, copyOrders func(ctx context.Context, start, end time.Time
 	})
 }
 
-func _(store jobs.Store, sendReport func(context.Context, *jobs.Run) error) {
-	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
+func _(r *jobs.Runner, sendReport func(context.Context, *jobs.Run) error) {
 	r.Cron("billing/report", "30 2 * * *", sendReport, jobs.Options{Restartable: true})
 }

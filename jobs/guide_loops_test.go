@@ -15,9 +15,7 @@ import (
 // This file has the loop and the shards of docs/guides/loops.md.
 
 func poller(store jobs.Store, pollOnce func(context.Context) error) *jobs.Runner {
-	r := jobs.New(store, jobs.Config{
-		Margin: 2 * time.Second, // the time that pollOnce needs to stop
-	})
+	r := jobs.New(store, jobs.Config{})
 	r.Loop("billing/poller", func(ctx context.Context, _ *jobs.Run) error {
 		for ctx.Err() == nil { // ctx ends if this replica stops or loses the lease
 			if err := pollOnce(ctx); err != nil {

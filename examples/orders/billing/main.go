@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"golang.org/x/sync/errgroup"
@@ -46,7 +45,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	s := &service{db: db, store: store}
-	r := jobs.New(store, jobs.Config{ShutdownTimeout: 20 * time.Second})
+	r := jobs.New(store, jobs.Config{})
 	s.addJobs(r)
 
 	group, ctx := errgroup.WithContext(ctx)

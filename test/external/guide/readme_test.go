@@ -29,7 +29,7 @@ func TestReadmeCron_RunsOnceANight(t *testing.T) {
 		}
 		var replicas sync.WaitGroup
 		for range 3 {
-			r := jobs.New(store, jobs.Config{Margin: 2 * time.Second})
+			r := jobs.New(store, jobs.Config{})
 			r.Cron("orders/report", "30 2 * * *", sendReport) // every night at 02:30 UTC
 			replicas.Go(func() {
 				if err := r.Run(ctx); err != nil {

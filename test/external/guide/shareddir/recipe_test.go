@@ -76,7 +76,7 @@ func registerReport(r *jobs.Runner, shared string, buildReport func(context.Cont
 			return err
 		}
 		return publish(own, filepath.Join(shared, "report.csv"), data)
-	}, jobs.Options{Attempts: 3, Restartable: true})
+	}, jobs.Options{Restartable: true})
 }
 
 // discard deletes the file at path, unless a later holder has entered.
