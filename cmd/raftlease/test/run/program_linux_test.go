@@ -120,21 +120,26 @@ func TestTerminal_KernelEndsTheProgramOfKilledSupervisors(t *testing.T) {
 func TestRun_ProgramInheritsWhatTheCommandHasInherited(t *testing.T) {
 	inEachMode(t, func(t *testing.T, args []string) {
 		secret, dir := secure.New(), t.TempDir()
-		const script = `for fd in 3 4 5 6; do echo "descriptor $fd" >&$fd; done; env; ls -l /proc/$$/fd/; echo >done; exec sleep 1000`
+		const script = `for fd in 3 4 5 6; do echo "descriptor $fd" >&$fd; done; env; (ls /proc/$$/fd >after); echo >done; exec sleep 1000`
+		const redirect = `exec </dev/null >>seen 2>log 3>>seen 4>>seen 5>>seen 6>>seen; (ls /proc/$$/fd >before); exec "$@"`
 		run := clitest.NewCmd(t, slices.Concat([]string{"run"}, args, []string{
 			"--addr", clitest.OpenNodeWithSecret(t, secret), "--secret-file", clitest.WriteTempFile(t, "secret", secret, 0o600), "--", "sh", "-c", script,
 		})...)
-		shell := exec.Command("sh", append([]string{"-c", `exec "$@" </dev/null >>seen 2>log 3>>seen 4>>seen 5>>seen 6>>seen`, "sh"}, run.Args...)...)
+		shell := exec.Command("sh", append([]string{"-c", redirect, "sh"}, run.Args...)...)
 		shell.Dir, shell.Env = dir, append(run.Env, "INHERITED=yes")
 		command := process.Start(t, shell)
 		awaitFile(t, filepath.Join(dir, "done"))
 		command.Signal(syscall.SIGTERM)
 		command.Wait()
 
-		seen := clitest.CommandOutput(t, "cat", filepath.Join(dir, "seen"))
+		read := func(name string) string { return clitest.CommandOutput(t, "cat", filepath.Join(dir, name)) }
+		if before, after := read("before"), read("after"); after != before {
+			t.Errorf("the program has the descriptors %q, want %q", after, before)
+		}
+		seen := read("seen")
 		for text, want := range map[string]bool{
 			"descriptor 3\ndescriptor 4\ndescriptor 5\ndescriptor 6\n": true, "INHERITED=yes": true,
-			secret: false, "/secret\n": false, "_LINK=": false, "-> pipe:": false, "-> socket:": false,
+			secret: false, "_LINK=": false,
 		} {
 			if strings.Contains(seen, text) != want {
 				t.Errorf("the program sees %q: %t, want %t", text, !want, want)
