@@ -22,6 +22,8 @@ func TestFile_ReadsTheFirstFormat(t *testing.T) {
 		assertRaise(t, f, "orders", 1, 7)
 		assertRaise(t, f, "name", 1, 3)
 	}
+	edited := firstReleaseFile + "\n" + `{"name":"orders","token":9}` // an editor need not end the last line
+	assertRaise(t, openFile(t, writeMarks(t, path, edited)), "orders", 1, 9)
 	if err := os.WriteFile(path, []byte(firstReleaseFile+"damage\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
