@@ -12,11 +12,8 @@ function verdict() {
   const { total, troubled, warnings } = jobList
   if (!total) return ['none', 'No jobs', 'A job appears here when a replica registers it in this store.']
   const all = bold(count(total)) + (total > 1 ? ' jobs' : ' job')
-  // As on a node's page, fewer than 1 in 100 are no headline.
-  if (troubled * 100 >= total) return ['warn', troubleHeadline(troubled), `The store has ${all}.`]
-  const facts = `The store has ${all}.` + (troubled ? ` <span class=warn>${plain(troubleHeadline(troubled))}.</span>` : '')
-  if (standstill()) return [warnings ? 'warn' : standstill()[0], standstill()[1], facts]
-  if (troubled) return ['ok', 'Healthy, with job warnings', facts]
+  if (troubled) return ['warn', troubleHeadline(troubled), `The store has ${all}.`]
+  if (standstill()) return [warnings ? 'warn' : standstill()[0], standstill()[1], `The store has ${all}.`]
   return warnings ? ['warn', 'Serving, with warnings', `The store has ${all}.`] : ['ok', 'Healthy', `The store has ${all}, and none needs attention.`]
 }
 

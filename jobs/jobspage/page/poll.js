@@ -2,6 +2,7 @@
 const POLL_INTERVAL = 2000 // as in reader.go
 const PATIENCE = 7000 // without a response for this long, the data counts as out of date
 const OWED_IS_ESTIMATED = false
+const STORE_HINT = 'Add --addr for a cluster, or --store and --table for a SQL store. '
 
 const S = {
   live: false, heard: 0, offset: 0,
