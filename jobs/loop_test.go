@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 func TestLoop_FailingReplicaYields(t *testing.T) {
@@ -191,5 +193,29 @@ func TestShards_APermanentErrorCausesNoMoreCallsThanAnother(t *testing.T) {
 		if calls[1] > calls[0] || calls[1] < 8 {
 			t.Errorf("%d replicas: %d calls for a permanent error, and %d for another", replicas, calls[1], calls[0])
 		}
+	}
+}
+
+// In a larger cluster, the first replica waits for the others, so that it does not take every shard.
+func TestShards_StartPromptlyOnASingleNode(t *testing.T) {
+	for _, c := range []struct {
+		nodes    []string
+		from, to time.Duration
+	}{{[]string{"a"}, 0, 300 * time.Millisecond}, {[]string{"a", "b", "c"}, 3 * time.Second, 4 * time.Second}} {
+		nodetest.InMemory(t, c.nodes, func(t *testing.T, cluster *nodetest.Cluster) {
+			var starting sync.WaitGroup
+			starting.Add(8)
+			r := jobs.New(cluster.Leader(), jobs.Config{})
+			r.Shards("mail", 8, func(ctx context.Context, run *jobs.Run) error {
+				starting.Done()
+				return runUntilCanceled(ctx, run)
+			})
+			began := time.Now()
+			defer runInBackground(r)()
+			starting.Wait()
+			if took := time.Since(began); took < c.from || took > c.to {
+				t.Errorf("on %d nodes, the shards started after %v, want %v to %v", len(c.nodes), took, c.from, c.to)
+			}
+		})
 	}
 }
