@@ -34,6 +34,7 @@ type Certificates struct {
 	config func() (*tls.Config, error)
 	warn   func(error)
 	expiry atomic.Pointer[expiryCache] // cached by Validity
+	recent atomic.Pointer[timedConfig] // cached by recentConfig
 
 	mu          sync.Mutex
 	lastWarning string
@@ -41,8 +42,9 @@ type Certificates struct {
 
 var _ Credentials = (*Certificates)(nil)
 
-// NewCertificates returns credentials that call config for each new connection, and twice a minute for
-// each open one, which they close if its certificate is no longer trusted. It also calls config once itself, and returns an error if the result is unusable. It is plumbing: nodes and clients call
+// NewCertificates returns credentials that call config for each new connection, and up to once a second
+// to check the open ones, which they close if a certificate is no longer trusted. It also calls config once
+// itself, and returns an error if the result is unusable. It is plumbing: nodes and clients call
 // it for their TLS setting.
 //
 // The configuration needs a ServerName, a certificate, and RootCAs or ClientCAs; if only one of those
@@ -203,6 +205,10 @@ func describeVerifyError(err error) string {
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
 		return fmt.Sprintf("the certificate is not valid now by this machine's clock (expired or not yet valid): it is valid from %s to %s",
 			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
+	}
+	// x509 drops the error of revocations.check if it has tried another chain after that.
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok && !strings.Contains(err.Error(), "revoked") {
+		return err.Error() + ", or revoked"
 	}
 	return err.Error()
 }

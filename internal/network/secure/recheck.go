@@ -35,6 +35,24 @@ func (c *Certificates) closeWhenUntrusted(conn *Conn, handshake *tls.Config, tru
 	return conn
 }
 
+// timedConfig is a configuration, or nil after an error, with the time at which it was loaded.
+type timedConfig struct {
+	config *tls.Config
+	loaded time.Time
+}
+
+// recentConfig is like currentConfig, but returns nil after an error, and reuses its result for a second. Otherwise
+// thousands of connections would each read a damaged file again.
+func (c *Certificates) recentConfig() *tls.Config {
+	recent := c.recent.Load()
+	if recent == nil || time.Since(recent.loaded) >= time.Second {
+		cfg, _ := c.currentConfig() // the next handshake reports the error
+		recent = &timedConfig{cfg, time.Now()}
+		c.recent.Store(recent)
+	}
+	return recent.config.Clone()
+}
+
 // rechecker verifies the peer's certificate of one connection at intervals.
 type rechecker struct {
 	certificates              *Certificates
@@ -64,7 +82,7 @@ func (r *rechecker) stop() {
 }
 
 func (r *rechecker) recheck() {
-	if cfg, err := r.certificates.currentConfig(); err == nil {
+	if cfg := r.certificates.recentConfig(); cfg != nil {
 		cfg.Time = func() time.Time { return r.openedByWallClock.Add(time.Since(r.opened)) }
 		r.failures++
 		if _, err := verifyChain(cfg, r.trusted(cfg), r.conn.ConnectionState().PeerCertificates, x509.ExtKeyUsageAny); err == nil {

@@ -18,8 +18,12 @@ func TestCertificates_CloseUntrustedConnectionsApart(t *testing.T) {
 		const count = 100
 		issuer := newAuthority(t)
 		var config atomic.Pointer[tls.Config]
+		var loads atomic.Int64
 		config.Store(issuer.config(serverName))
-		node, err := NewCertificates(func() (*tls.Config, error) { return config.Load(), nil }, nil)
+		node, err := NewCertificates(func() (*tls.Config, error) {
+			loads.Add(1)
+			return config.Load(), nil
+		}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +45,11 @@ func TestCertificates_CloseUntrustedConnectionsApart(t *testing.T) {
 			})
 		}
 		config.Store(newAuthority(t).config(serverName))
+		loads.Store(0)
 		readers.Wait()
+		if n := loads.Load(); n > 4*60 {
+			t.Errorf("the configuration was loaded %d times, want at most once a second", n)
+		}
 		close(lifetimes)
 		perSecond := map[time.Duration]int{}
 		for lifetime := range lifetimes {

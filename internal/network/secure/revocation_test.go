@@ -101,7 +101,7 @@ func TestParseCAs_AppliesTheListsOfTheIssuers(t *testing.T) {
 		}
 		options := x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool()}
 		options.Intermediates.AddCert(intermediate.cert)
-		if _, err := leaf.cert.Verify(options); (err == nil) != test.trusted || (err != nil && !strings.Contains(err.Error(), "is revoked")) {
+		if _, err := leaf.cert.Verify(options); (err == nil) != test.trusted || (err != nil && !strings.Contains(describeVerifyError(err), "revoked")) {
 			t.Errorf("%s: got the error %v; want the certificate trusted: %t", name, err, test.trusted)
 		}
 	}
