@@ -33,7 +33,7 @@ func rehearseMembership(s *site, page *manual.Page) {
 	first.Repeat(status, "voters: host-1, host-2, host-4; leader")
 	stopHolder()
 
-	// The cluster shrinks to two voters, and then to one.
+	// The cluster shrinks to two voters, and then to one. The list stays, so that both hosts can return as voters.
 	fourth.Run(remove[0])
 	first.Run(remove[1].With("host-3", "host-4"))
 	first.Repeat(status, "voters: host-1, host-2; leader")
@@ -42,7 +42,7 @@ func rehearseMembership(s *site, page *manual.Page) {
 	first.Run(remove[1].With("host-3", "host-2"))
 	second.Repeat(manual.Typed("! systemctl is-active raftlease"))
 	second.Fail(manual.Typed("systemctl is-enabled raftlease"))
-	first.Repeat(health, "1 of 1")
+	first.Repeat(health.Inside("! %s"), "1 of 1", "its list has 3 founders")
 
 	runOn([]*host{second, fourth}, manual.Typed("systemctl enable --now --no-block raftlease"))
 	first.Repeat(health, healthy)

@@ -257,10 +257,13 @@ func repairSecondCluster(s *site, r restoration) {
 	first, stray := hosts[0], hosts[2]
 	cluster := r.saveBackup(first)
 	storeOnAll(hosts, "today")
+	runOn(hosts[:2], stopNode) // an empty node grants nothing while they look for their cluster at its address
 	r.stopAll(stray)
 	setFounders([]*host{stray}, stray)
 	stray.Run(startNode)
 	stray.storeCursor("stray", "--addr host-3:7400")
+	runOn(hosts[:2], startNode)
+	first.Repeat(manual.Typed("raftlease get cursor --addr host-1:7400"), "today")
 
 	r.stopAll(hosts...)
 	wrong := r.use(r.choose(hosts, skipNone))

@@ -61,7 +61,7 @@ func (s *site) boot(name string) *host {
 	}
 	h := &host{Shell: manual.StartShell(s.t, name, bash), t: s.t, name: name}
 	h.root = fmt.Sprintf("/proc/%d/root", bash.Process.Pid)
-	h.Values = []string{"LONGEST_TTL", cursorTTL, "--wait 1m", "--wait " + cursorTTL}
+	h.Values = []string{"LONGEST_TTL", cursorTTL}
 	h.Do(bootScript)
 	s.bridge.Do("ip link add %[1]s type veth peer name eth0 netns %[2]d && ip link set %[1]s master lan up", name, bash.Process.Pid)
 	var names strings.Builder
