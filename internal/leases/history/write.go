@@ -18,6 +18,9 @@ func WritesData(cmds []state.Command, results []state.Result) bool {
 
 // SetLastWrite records when the leader wrote the latest entry for which WritesData is true.
 func (l *Log) SetLastWrite(at time.Time) {
+	if at.Unix() <= 0 { // an entry without a time comes back from the disk with one before 1970
+		at = time.Time{}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.grants.lastWrite = at.UTC()
@@ -30,3 +33,6 @@ func (l *Log) LastWrite() time.Time {
 	defer l.mu.Unlock()
 	return l.grants.lastWrite
 }
+
+// NotesOfLastWrite returns the notes of a snapshot whose only history is the time of its last write.
+func NotesOfLastWrite(at time.Time) []byte { return Holdings{lastWrite: at}.Encode() }

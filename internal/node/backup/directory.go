@@ -81,7 +81,8 @@ func FromStore(disk *raftstore.Store) (b Backup, err error) {
 		past.Restore(snapshot.Notes)
 		next = s.Index + 1
 	}
-	if _, data := m.Snapshot().Size(); data > 0 && past.LastWrite().IsZero() {
+	// The first snapshot of a restored cluster has data that is older than any entry of its log.
+	if _, data := m.Snapshot().Size(); data > 0 && past.LastWrite().IsZero() && m.Index() != id.StartIndex {
 		past.SetLastWrite(timeOfEntryNear(disk, next))
 	}
 	if err := applyLog(m, past, disk, next); err != nil {

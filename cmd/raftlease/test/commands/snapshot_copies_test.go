@@ -93,7 +93,7 @@ func listedPaths(t *testing.T, args ...string) (paths []string) {
 // A volume is rolled back and runs for a moment, which gives it the highest log index. The list must put the backup with
 // the later data first. Once the volume has been written to, its time must show that this was after the rollback.
 func TestSnapshotInspect_ListsByLastWrite(t *testing.T) {
-	clitest.SkipIfShort(t, "starts a node four times")
+	clitest.SkipIfShort(t, "starts a node five times")
 	t.Chdir(t.TempDir())
 	journal := raftlease.LogStore{}
 	withNode(t, "node", journal, func(env map[string]string) { putAndRelease(t, env, "job", "old") })
@@ -111,8 +111,10 @@ func TestSnapshotInspect_ListsByLastWrite(t *testing.T) {
 		clitest.Run(t, env, "snapshot", "save", "later.backup").Want(t, cli.ExitOK)
 	})
 	noError(t, os.Mkdir("empty", 0o700))
-	want := []string{"good.backup", "node", "later.backup", "volume", "empty"}
-	if got := listedPaths(t, "empty", "node", "later.backup", "volume", "good.backup"); !slices.Equal(got, want) {
+	clitest.Run(t, nil, "snapshot", "restore", "volume", "--dir", "restored", "--wait", "1m").Want(t, cli.ExitOK)
+	withNode(t, "restored", journal, func(map[string]string) {})
+	want := []string{"good.backup", "node", "restored", "later.backup", "volume", "empty"} // four have the same write
+	if got := listedPaths(t, "empty", "node", "restored", "later.backup", "volume", "good.backup"); !slices.Equal(got, want) {
 		t.Errorf("the order is %q, want %q", got, want)
 	}
 
