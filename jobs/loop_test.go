@@ -203,6 +203,10 @@ func TestShards_StartPromptlyOnASingleNode(t *testing.T) {
 		from, to time.Duration
 	}{{[]string{"a"}, 0, 300 * time.Millisecond}, {[]string{"a", "b", "c"}, 3 * time.Second, 4 * time.Second}} {
 		nodetest.InMemory(t, c.nodes, func(t *testing.T, cluster *nodetest.Cluster) {
+			for _, id := range c.nodes {
+				cluster.Start(id)
+			}
+			cluster.Ready()
 			var starting sync.WaitGroup
 			starting.Add(8)
 			r := jobs.New(cluster.Leader(), jobs.Config{})

@@ -54,8 +54,11 @@ func compareViews(t *testing.T, h http.Handler, step int, want map[string]jobSte
 		own := strings.Join(regexp.MustCompile(`(?m)^raftlease_job_.*name="`+name+`".*$`).FindAllString(metrics, -1), "\n")
 		check("the page", job.State+"/"+strings.Join(job.Problems, ","), "^"+w.state+"/"+w.problem+"$", true)
 		label := w.state
-		if w.problem == "unfinished" {
-			label += ", unfinished"
+		if w.problem != "" && w.problem != w.state && w.problem != "conflict" {
+			label += ", " + w.problem
+		}
+		if w.state == "running" && w.problem == "overdue" {
+			label += ", blocks later times"
 		}
 		check("jobs", list.Out, "^"+name+" +"+label+" ", true)
 		check("jobs show", show, "^State: +"+label+"$", true)
@@ -66,6 +69,7 @@ func compareViews(t *testing.T, h http.Handler, step int, want map[string]jobSte
 		if w.problem != "" {
 			troubled++
 		}
+		check("why", why, "not recovered from a failure", w.problem == "failed" && w.state != "failed")
 		conflict := w.problem == "conflict"
 		check("jobs", list.Err, `"`+name+`" conflict`, conflict)
 		check("jobs show", show, "^Conflict:", conflict)
