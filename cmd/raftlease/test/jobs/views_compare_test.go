@@ -84,7 +84,8 @@ func compareViews(t *testing.T, h http.Handler, step int, want map[string]jobSte
 		check("the page", job.Recent[i].Outcome, "^"+w.outcome+"$", true)
 		check("why", why, "The last run, by [^ ]+, (was )?"+w.outcome, true)
 		_, runs, _ := strings.Cut(show, "\nRUN")
-		check("jobs show", strings.Split(runs, "\n")[1+i], " "+w.outcome+" ", true)
+		rows := strings.Split(strings.TrimSpace(runs), "\n")
+		check("jobs show", rows[len(rows)-len(job.Recent)+i], " "+w.outcome+" ", true)
 		history := command("history", name)
 		for _, r := range job.Recent {
 			if r.Outcome != "skipped" {
