@@ -21,7 +21,7 @@ func (o *Monitor) JobLeases() (leases []lease.Record) {
 	if o.cfg.Calls.ReplicaIfJoined() == nil {
 		return nil
 	}
-	view, _ := o.cfg.View()
+	view := o.cfg.State()
 	for record := range view.All("") {
 		job, isRecord := leasename.ParseRecord(record.Name)
 		if !isRecord {
