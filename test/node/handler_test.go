@@ -13,7 +13,7 @@ import (
 func TestHandler_ServesOnlyTheProbes(t *testing.T) {
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Start("a")
-		c.Ready()
+		c.Eventually("the node has started", func() bool { return n.Started() == nil && n.Health() == nil })
 		get := func(h http.Handler, path string) *httptest.ResponseRecorder {
 			response := httptest.NewRecorder()
 			h.ServeHTTP(response, httptest.NewRequest(http.MethodGet, path, nil))

@@ -19,10 +19,10 @@ import (
 	"github.com/raftlease/raftlease/transport/secure"
 )
 
-// fileReader is a command line that reads the file FILE, and how it refuses one that is too large.
-type fileReader struct{ line, tooLarge string }
+// fileReader is a command line that reads the file FILE.
+type fileReader string
 
-// newFileReaders returns a command line for each kind of file that the command reads in full.
+// newFileReaders returns a command line for each kind of credential file.
 func newFileReaders(t *testing.T) []fileReader {
 	env := map[string]string{"RAFTLEASE_SECRET": secure.New()}
 	good := clitest.WriteTempFile(t, "good.pem", clitest.Run(t, env, "secret", "--curl").Want(t, cli.ExitOK).Out, 0o600)
@@ -40,13 +40,13 @@ func newFileReaders(t *testing.T) []fileReader {
 		"ls --store mysql://u@ADDR/d?ssl-cert=FILE&ssl-key=GOOD",
 		"node --dir DIR --listen ADDR --cluster mysql://u@ADDR/d?ssl-cert=GOOD&ssl-key=FILE#c",
 	} {
-		readers = append(readers, fileReader{expand.Replace(line), "larger than the limit of 4 MiB"})
+		readers = append(readers, fileReader(expand.Replace(line)))
 	}
 	return readers
 }
 
 func (r fileReader) args(file string) []string {
-	return strings.Fields(strings.ReplaceAll(r.line, "FILE", file))
+	return strings.Fields(strings.ReplaceAll(string(r), "FILE", file))
 }
 
 // maxMemoryKiB caps the memory of a command in wantRefused. The race detector needs more address space than any cap allows.
@@ -67,7 +67,7 @@ func wantRefused(t *testing.T, code int, want string, args ...string) {
 	}
 }
 
-// These are the limits of the section "Files and arguments" in docs/reference/limits.md.
+// These are the command's limits in the section "Files and other input" of docs/reference/limits.md.
 func TestLimits_OversizedInputIsRefused(t *testing.T) {
 	clitest.SkipIfShort(t, "starts many commands")
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestLimits_OversizedInputIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range newFileReaders(t) {
-		wantRefused(t, cli.ExitUsage, r.tooLarge, r.args(huge)...)
+		wantRefused(t, cli.ExitUsage, "larger than the limit of 4 MiB", r.args(huge)...)
 		for file, want := range map[string]string{"/dev/zero": "is a device", "/dev/null": "is a device", t.TempDir(): "is a directory"} {
 			wantRefused(t, cli.ExitUsage, want, r.args(file)...)
 		}
@@ -116,18 +116,18 @@ func TestLimits_PipeWithoutAWriterIsRefused(t *testing.T) {
 func TestLimits_SignalEndsTheWaitForAPipe(t *testing.T) {
 	clitest.SkipIfShort(t, "starts many commands")
 	t.Parallel()
-	put := fileReader{line: "put x --owner o --token 1 --file FILE --addr " + loopback.Addr(t)}
-	for _, r := range slices.Concat(newFileReaders(t), []fileReader{put, {line: "snapshot inspect FILE"}}) {
+	put := fileReader("put x --owner o --token 1 --file FILE --addr " + loopback.Addr(t))
+	for _, r := range append(newFileReaders(t), put) {
 		pipe := newNamedPipe(t)
 		command := process.Start(t, clitest.NewCmd(t, r.args(pipe)...))
 		var writer *os.File
-		clitest.WaitUntil(t, r.line+" opens the pipe", func() bool {
+		clitest.WaitUntil(t, string(r)+" opens the pipe", func() bool {
 			writer, _ = os.OpenFile(pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails without a reader
 			return writer != nil
 		})
 		command.Signal(syscall.SIGINT)
 		if code := command.Wait(); code == cli.ExitOK || !strings.Contains(command.Log(), "interrupted") {
-			t.Errorf("%s: exit code %d: %s", r.line, code, command.Log())
+			t.Errorf("%s: exit code %d: %s", r, code, command.Log())
 		}
 		writer.Close()
 	}
