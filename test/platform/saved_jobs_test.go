@@ -51,11 +51,11 @@ func TestSavedData_GivesUpTheHistoryOfJobs(t *testing.T) {
 
 		p.addPods(1, inDeployment)
 		all, err := jobs.List(t.Context(), p.pods[0].Node, "invoices/")
-		if err != nil || len(all) != 20 || all[0].State != jobrecord.StatePaused {
+		if err != nil || len(all) != 20 || all[0].State != jobs.StatePaused {
 			t.Fatalf("got %+v, %v; want 20 jobs, the first of them paused", all, err)
 		}
 		for _, job := range all[1:] {
-			if job.State != jobrecord.StateFailed || jobrecord.CountTimes(job.Unfinished) != 3 ||
+			if job.State != jobs.StateFailed || jobrecord.CountTimes(job.Unfinished) != 3 ||
 				len(job.Recent) > 0 || job.LastFailure.Error != jobrecord.ErrorNotSaved {
 				t.Fatalf("got %+v, want three unfinished times and no history", job)
 			}
