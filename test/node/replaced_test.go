@@ -99,9 +99,7 @@ func TestReplaced_ReturningMajorityYields(t *testing.T) {
 			inEarlyRestore(t, nodetest.ABC, func(t *testing.T, c earlyRestore) {
 				c.CloseAll()
 				cfg, restarts := c.Config("a"), when == "the successor restarts"
-				if !restarts {
-					cfg.Cluster = raftlease.Founders(cfg.Listen)
-				}
+				cfg.Cluster = raftlease.Founders(cfg.Listen) // with the whole list, it would wait for the others
 				successor, err := c.OpenConfig(cfg)
 				c.must(err)
 				c.Nodes["a"] = successor
