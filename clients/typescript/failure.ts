@@ -32,7 +32,9 @@ export class Rejections {
 /** Reports whether a handshake has failed because of the credentials of either side. The server has then not read the request. */
 export function rejectsCredentials(error: Error & { code?: unknown }, sent: boolean): boolean {
   const rejectingAlert = /\balert [a-z ]*(certificate|unknown ca|decrypt error|access denied)|unrecognized name/;
-  return rejectingAlert.test(error.message) || (!sent && (/CERT|SIGNATURE/.test(String(error.code)) || error.message.includes("wrong version number")));
+  if (rejectingAlert.test(error.message)) return true;
+  // A node reports an internal error if the server name is that of another secret.
+  return !sent && (/CERT|SIGNATURE/.test(String(error.code)) || /wrong version number|alert internal error/.test(error.message));
 }
 
 /** Reports whether a response is that of a node or a proxy to an unauthenticated caller. An access rule has another text. */

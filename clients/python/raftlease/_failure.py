@@ -51,7 +51,8 @@ def rejects_credentials(error: Exception, sent: bool) -> bool:
     """Reports whether a handshake has failed because of the credentials of either side."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return True
-    pattern = _REJECTING_ALERT if sent else f"{_REJECTING_ALERT}|{_NO_TLS}"
+    # A node reports an internal error if the server name is that of another secret.
+    pattern = _REJECTING_ALERT if sent else f"{_REJECTING_ALERT}|{_NO_TLS}|_ALERT_INTERNAL_ERROR"
     return isinstance(error, ssl.SSLError) and re.search(pattern, str(error)) is not None
 
 
