@@ -30,7 +30,8 @@ func TestReadmeCron_RunsOnceANight(t *testing.T) {
 		var replicas sync.WaitGroup
 		for range 3 {
 			r := jobs.New(store, jobs.Config{})
-			r.Cron("orders/report", "30 2 * * *", sendReport) // every night at 02:30 UTC
+			// Every night at 02:30 UTC.
+			r.Cron("orders/report", "30 2 * * *", sendReport, jobs.Options{Restartable: true})
 			replicas.Go(func() {
 				if err := r.Run(ctx); err != nil {
 					t.Error(err)
