@@ -17,6 +17,18 @@ func needsAttention(s jobs.Status) bool {
 	return !slices.Contains(harmless, s.State) || len(s.Problems) > 0 || (!s.Next.IsZero() && time.Since(s.Next) > time.Minute)
 }
 
+// isRecoveringFromCrashes reports whether a loop needs attention only because it has crashed twice, and has not run for twice
+// the time between those crashes yet.
+func isRecoveringFromCrashes(s jobs.Status) bool {
+	crashes := slices.DeleteFunc(slices.Clone(s.Recent), func(o jobs.Result) bool {
+		return o.Outcome != jobs.OutcomeCrashed || !o.ScheduledAt.IsZero()
+	})
+	if s.Kind != jobs.KindLoop || s.State != jobs.StateRunning || !slices.Equal(s.Problems, []string{jobs.StateFailed}) || len(crashes) < 2 {
+		return false
+	}
+	return time.Since(s.Current.Started) <= 2*crashes[0].Ended.Sub(crashes[1].Ended)
+}
+
 // listJobs returns the jobs whose names start with prefix. It repeats a list in which a job needs attention once,
 // because a list is not a snapshot on every store, and an alert does not fire for a single sample either.
 func listJobs(t *testing.T, store jobs.Store, prefix string) []jobs.Status {
@@ -53,7 +65,8 @@ func (w *world) checkSettled() {
 	got := map[string]definition{}
 	for _, s := range listJobs(w.t, w.store, "") {
 		got[s.Name] = definitionOf(s)
-		if (needsAttention(s) && !w.wrongClocks) || (s.Name == "migrate" && s.State != jobs.StateDone) || s.ShardsHeld != s.Shards {
+		isTroubled := needsAttention(s) && !w.wrongClocks && !isRecoveringFromCrashes(s)
+		if isTroubled || (s.Name == "migrate" && s.State != jobs.StateDone) || s.ShardsHeld != s.Shards {
 			w.t.Errorf("at %v, %s is %s: %+v", time.Now(), s.Name, s.State, s)
 		}
 	}
