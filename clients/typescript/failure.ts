@@ -11,6 +11,11 @@ export function isRejection(error: LeaseError): boolean {
   return error.detail.reason === "credentials";
 }
 
+/** Reports whether error needs no warning: another owner holds the lease, or a new cluster does not grant yet. */
+export function isRoutineWait(error: LeaseError): boolean {
+  return error.code === "held" || error.message.includes("because this is the cluster's first start");
+}
+
 /**
  * Decides whether a call should give up because of its credentials.
  *

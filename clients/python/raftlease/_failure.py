@@ -27,6 +27,11 @@ def is_rejection(error: LeaseError) -> bool:
     return error.detail.get("reason") == "credentials"
 
 
+def is_routine_wait(error: LeaseError) -> bool:
+    """Reports whether error needs no warning: another owner holds the lease, or a new cluster does not grant yet."""
+    return error.code == "held" or "because this is the cluster's first start" in str(error)
+
+
 class Rejections:
     """Decides whether a call should give up because of its credentials.
 

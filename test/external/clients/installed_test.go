@@ -93,6 +93,7 @@ func TestPython_Installed(t *testing.T) {
 	t.Run("recipes under gunicorn", func(t *testing.T) { checkRecipesUnderGunicorn(t, c, python, tests) })
 	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, python, filepath.Join(tests, "waiter.py")) })
+	t.Run("a first start", func(t *testing.T) { checkFirstStart(t, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
 	t.Run("once excludes Go", func(t *testing.T) { checkOnceExcludesGo(t, c, python, filepath.Join(tests, "once.py")) })
@@ -140,6 +141,7 @@ func checkInstalledInNode(t *testing.T, c *cluster, project string, more map[str
 	t.Run("recipes and proxies", func(t *testing.T) {
 		all := map[string]func(t *testing.T){
 			"provider loop": func(t *testing.T) { checkProviderLoop(t, c, "node", filepath.Join(project, "provider-loop.mjs")) },
+			"a first start": func(t *testing.T) { checkFirstStart(t, "node", filepath.Join(project, "waiter.mjs")) },
 			"busy":          func(t *testing.T) { checkBusyEventLoop(t, c, project, "node") },
 			"behind nginx":  func(t *testing.T) { checkBehindNginx(t, c, filepath.Join(project, "behind-proxy.mjs")) },
 		}
