@@ -1,6 +1,8 @@
 package sqltest
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -113,7 +115,9 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 		}{
 			{
 				"a renewal is lost",
-				func(g lease.Grant) (lease.Grant, error) { return s.Renew(bg, g, time.Minute) },
+				func(g lease.Grant) (lease.Grant, error) { // without the grant's deadline, which would end the wait
+					return s.Renew(bg, lease.Grant{Name: g.Name, Owner: g.Owner, Token: g.Token}, time.Minute)
+				},
 				func(t *testing.T, g, _ lease.Grant, err error) { checkLost(t, "renew", err, g, lease.ReasonExpired) },
 			},
 			{
@@ -153,6 +157,21 @@ func TestStore_WaitsForTheRowPastTheExpiry(t *testing.T) {
 				c.ok(t, g, a.g, a.err)
 				d.forceExpiry(t, "job")
 			})
+		}
+	})
+}
+
+// A holder whose renewal waited for the row any longer would go on working without its lease.
+func TestStore_RenewalEndsAtTheDeadlineOfItsGrant(t *testing.T) {
+	skipIfShort(t)
+	forEachDatabaseIn(t, []string{"postgres", "mariadb", "mysql"}, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{Timeout: time.Hour})
+		g := acquire(t, s, "job", "a", time.Second)
+		d.lockRow(t, "job")
+		ctx, cancel := context.WithTimeout(bg, waitTimeout)
+		defer cancel()
+		if _, err := s.Renew(ctx, g, time.Second); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			t.Errorf("error %v, want that the grant's deadline has passed before the caller's", err)
 		}
 	})
 }
