@@ -155,7 +155,7 @@ func (c holderSpec) runLatencyProbe(ctx context.Context, addr string, report fun
 			cl = clients[1+i/2%10]
 		}
 		renewals.Go(func() error {
-			next, err := cl.Renew(ctx, g, c.TTL)
+			next, err := cl.Renew(ctx, *latest.Load(), c.TTL) // a renewal gives up at the deadline of its grant
 			switch {
 			case err == nil:
 				latest.Store(&next)
