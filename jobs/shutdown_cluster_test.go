@@ -104,3 +104,33 @@ func TestShutdown_ReplicasThatLeaveTogetherSaveTheOutcome(t *testing.T) {
 		})
 	})
 }
+
+// A run's Timeout is a deadline too, but its replica is not stopping.
+func TestShutdown_OneReplicaDoesNotWaitForARunWithATimeout(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		leader, started := c.Leader(), make(chan struct{}, 1)
+		r := jobs.New(leader, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
+		r.Cron("job", "* * * * *", func(context.Context, *jobs.Run) error {
+			started <- struct{}{}
+			time.Sleep(6 * time.Second)
+			return nil
+		}, jobs.Options{Timeout: 7 * time.Second})
+		running.Go(func() { _ = r.Run(ctx) })
+		<-started
+		time.Sleep(200 * time.Millisecond)
+		for _, n := range c.Nodes {
+			if n == leader {
+				continue
+			}
+			began := time.Now()
+			if n.Close(); time.Since(began) > 2*time.Second {
+				t.Errorf("Close took %v, although no other replica is stopping", time.Since(began))
+			}
+			return
+		}
+	})
+}
