@@ -65,6 +65,8 @@ func TestParse_RejectsAmbiguousExpressionsUnlessStored(t *testing.T) {
 		"0 4 */1 * 1":      "",
 		"0 0 12 ? * FRI#3": "",
 		"0 0 12 * * ?":     "",
+		"0 0 12 ? * 0-4":   "",
+		"0 0 12 ? * 6,0":   "",
 		"0 0 9, * * *":     "",
 		"*/60 */24 * * *":  "",
 		"@every 1m":        "",
