@@ -170,6 +170,7 @@ func (k *recordKeeper) checkNoOtherData() error {
 	}
 	return fmt.Errorf("it is empty, but node %q at %s has the data of another cluster, and looks for that cluster here: "+
 		"if that node belongs to another service, give this cluster another secret or address; "+
+		"if that cluster still serves, give this node its list of founders, and %s; "+
 		"otherwise, to keep that data, follow %s, or to do without it, stop that node",
-		s.Node, s.Address, raftstore.RestoreProcedure)
+		s.Node, s.Address, raftstore.StartEmptyAdvice, raftstore.RestoreProcedure)
 }

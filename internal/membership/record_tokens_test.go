@@ -2,8 +2,10 @@ package membership
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
@@ -29,6 +31,22 @@ func TestChooseFirstToken(t *testing.T) {
 		if got != c.want || (err != nil) != (c.want == 0) {
 			t.Errorf("%s: got %d, %v; want %d", c.name, got, err, c.want)
 		}
+	}
+}
+
+// The probing node may belong to a healthy cluster, which must be neither restored nor stopped.
+func TestCheckNoOtherData_AdvisesToJoinARunningCluster(t *testing.T) {
+	m := newTestMembership(t, cluster.Alone(), nil)
+	id := asFounder(m.ids.identity(), m.ids.serverID())
+	id.GrantDelay = time.Second
+	if err := m.ids.activate(id); err != nil {
+		t.Fatal(err)
+	}
+	from := runningServer("b")
+	from.LastIndex = 7
+	m.HandleProbe(Probe{From: from, Cluster: "other"})
+	if got := errorText(m.recordKeeper.checkNoOtherData()); !strings.Contains(got, raftstore.StartEmptyAdvice) {
+		t.Errorf("the reason is %q, want the advice to start with an empty directory", got)
 	}
 }
 
