@@ -115,7 +115,7 @@ func (k *recordKeeper) predecessor() replica.Predecessor {
 }
 
 func cannotStartReason(err error) string {
-	return "the new cluster cannot start granting: " + err.Error()
+	return wait.CannotStart + ": " + err.Error()
 }
 
 // fatalError returns the error from reserveFirstToken that means that this server must stop, or nil.
