@@ -138,3 +138,18 @@ func TestMySQL_ConnectionsOfConnect(t *testing.T) {
 		})
 	})
 }
+
+// Kept statements would use up a limit that an administrator has lowered, and the server would then refuse all others.
+func TestMySQL_ALowLimitOfPreparedStatements(t *testing.T) {
+	forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+		if d.dsn == os.Getenv(mysqlDSNEnv) {
+			t.Skip("reconfigures the server")
+		}
+		var inUse int64
+		must(t, d.QueryRowContext(bg, "SHOW GLOBAL STATUS LIKE 'Prepared_stmt_count'").Scan(new(string), &inUse))
+		d.exec(t, "SET GLOBAL max_prepared_stmt_count = "+formatInt(inUse+3))
+		defer d.exec(t, "SET GLOBAL max_prepared_stmt_count = DEFAULT")
+		s, _ := d.connectToMySQL(t, "")
+		checkServesLeases(t, s)
+	})
+}
