@@ -11,15 +11,15 @@ import (
 	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
-// The store refuses a server that logs statements, and works again without a restart once that is repaired.
+// The store refuses a server that logs statements, and accepts a new connection once that is repaired.
 func TestStore_RefusesAStatementLog(t *testing.T) {
 	server := startPrivateServer(t, servers.MySQL)
 	admin := open(t, sqlstore.MySQL, "mysql", server.DSN, sqlstore.DefaultTable)
 	admin.newStore(t)
 	admin.exec(t, "SET GLOBAL binlog_format = STATEMENT")
 	s := open(t, sqlstore.MySQL, "mysql", server.DSN, admin.table).unmigratedStore(t)
-	if _, err := s.Acquire(bg, "job", "a", time.Hour); !errors.Is(err, sqlstore.ErrUnsafeTable) {
-		t.Fatalf("error %v, want sqlstore.ErrUnsafeTable", err)
+	if _, err := s.Acquire(bg, "job", "a", time.Hour); !errors.Is(err, sqlstore.ErrUnsafeTable) || !strings.Contains(err.Error(), "restart the service") {
+		t.Fatalf("error %v, want sqlstore.ErrUnsafeTable with the advice to restart", err)
 	}
 	admin.exec(t, "SET GLOBAL binlog_format = MIXED")
 	acquire(t, s, "job", "a", time.Hour)
