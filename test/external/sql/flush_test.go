@@ -129,3 +129,16 @@ func TestFlush_ChangesNothingElse(t *testing.T) {
 		}
 	})
 }
+
+// A database is hardened while the service runs. The store must not need a restart.
+func TestPostgres_SetConfigIsRevokedLater(t *testing.T) {
+	admin, connect := openHardenedPostgres(t, "SELECT 1")
+	d := connect("")
+	d.table += "." + d.table
+	s := d.newStore(t)
+	g := acquire(t, s, "job", "a", time.Hour)
+	admin.exec(t, denySetConfig)
+	_, _ = s.Renew(bg, g, time.Hour) // finds out that the privilege is gone
+	_, err := s.Renew(bg, g, time.Hour)
+	must(t, err)
+}
