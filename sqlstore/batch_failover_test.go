@@ -106,6 +106,7 @@ func TestBatch_SilentFailoverFailsNoCheckpoint(t *testing.T) {
 }
 
 // A silent failover needs single renewals, which use up the dead connections. Slow commits need shared ones.
+// The slowest case needs the whole TTL, so the runs have no margin.
 func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 	for _, c := range []struct {
 		runs, size, idle int
@@ -123,7 +124,7 @@ func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 			var runs sync.WaitGroup
 			for i := range c.runs {
 				runs.Go(func() {
-					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Logger: slog.New(slog.DiscardHandler)}
+					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Margin: time.Nanosecond, Logger: slog.New(slog.DiscardHandler)}
 					_ = lease.Run(bg, store, job, func(ctx context.Context, _ lease.Grant) error {
 						if wait.Sleep(ctx, 2*lease.DefaultTTL) {
 							kept.Add(1)
