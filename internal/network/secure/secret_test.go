@@ -62,6 +62,12 @@ func TestParseSecret_RejectsMalformedText(t *testing.T) {
 	}
 }
 
+func TestParseSecret_NamesThePublicPackage(t *testing.T) {
+	if _, err := parseSecret("hunter2"); err == nil || !strings.Contains(err.Error(), "(package transport/secure)") {
+		t.Errorf("error %v, want the package that a service can import", err)
+	}
+}
+
 func TestFor_RequiresNodeSecret(t *testing.T) {
 	member := fixedSecret(1)
 	for _, r := range []Role{Client, Operator} {
