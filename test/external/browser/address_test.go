@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -69,6 +70,16 @@ func TestPages_AJobAndASearchHaveAnAddress(t *testing.T) {
 		shared.eval("location.hash = 'job=gone&only=feed'")
 		shared.awaitText("#side.open", "gone", "The store does not have this job.")
 		shared.awaitText("#jobs", "report")
+	})
+}
+
+// A bookmark or a wall display may have the login in its URL.
+func TestPages_WorkWithALoginInTheURL(t *testing.T) {
+	onBothPages(t, func(runner *jobs.Runner) { runner.Cron("report", "@yearly", succeed) }, func(t *testing.T, _ jobs.Store, url string) {
+		b := openTab(t, strings.Replace(url, "://", "://admin:secret@", 1), 1280, 800)
+		b.awaitText("#jobs", "report")
+		b.openJob("report")
+		b.awaitValue("location.hash", "#job=report")
 	})
 }
 

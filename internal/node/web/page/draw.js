@@ -67,7 +67,7 @@ function look() {
   if (selected && !names.includes(selected)) names.push(selected)
   asked = performance.now()
   if (document.hidden || !S.live || !names.length) return
-  fetch('left', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ names }) })
+  fetch(endpoint('left'), { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ names }) })
     .then(r => r.ok ? r.json() : {}).then(m => m.left && take(m), () => {})
 }
 
