@@ -24,7 +24,7 @@ func BenchmarkRetention(b *testing.B) {
 			var without, with []time.Duration
 			var read int64
 			for b.Loop() {
-				without = append(without, d.timeRenewals(b, 0, phase)...)
+				without = append(without, d.timeRenewals(b, sqlstore.KeepAllRows, phase)...)
 				d.exec(b, "DELETE FROM "+d.table+" WHERE name = 'raftlease pruning'") // or the stores would wait for the previous ones
 				if name != "sqlite" {
 					read -= d.rowsRead(b)
