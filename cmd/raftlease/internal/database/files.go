@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 
 	"github.com/raftlease/raftlease/internal/base/input"
@@ -15,17 +14,13 @@ import (
 // The drivers of PostgreSQL and SQL Server read files while they parse a connection string, without a limit on size or time.
 // This file checks those files first.
 
-// postgresFile is a parameter that names a file, with its variable, and its default in the home directory and on Windows.
-type postgresFile struct{ parameter, variable, inHome, inAppData string }
-
-var passwordFile = postgresFile{"passfile", "PGPASSFILE", ".pgpass", "pgpass.conf"}
-
-var postgresFiles = []postgresFile{
-	{"sslrootcert", "PGSSLROOTCERT", ".postgresql/root.crt", "root.crt"},
-	{"sslcert", "PGSSLCERT", ".postgresql/postgresql.crt", "postgresql.crt"},
-	{"sslkey", "PGSSLKEY", ".postgresql/postgresql.key", "postgresql.key"},
-	passwordFile,
-	{"servicefile", "PGSERVICEFILE", ".pg_service.conf", ".pg_service.conf"},
+// postgresFiles lists the parameters that name a file, each with its variable and its default in the home directory.
+var postgresFiles = []struct{ parameter, variable, inHome string }{
+	{"sslrootcert", "PGSSLROOTCERT", ".postgresql/root.crt"},
+	{"sslcert", "PGSSLCERT", ".postgresql/postgresql.crt"},
+	{"sslkey", "PGSSLKEY", ".postgresql/postgresql.key"},
+	{"passfile", "PGPASSFILE", ".pgpass"},
+	{"servicefile", "PGSERVICEFILE", ".pg_service.conf"},
 }
 
 // These patterns match a parameter and its value in a list of keywords.
@@ -35,31 +30,22 @@ var (
 	escapedCharacter = regexp.MustCompile(`\\(.)`)
 )
 
-// findPath returns the file that pgx reads for a connection string, unless a service file names another. It returns "" if
-// there is none.
-func (f postgresFile) findPath(text string) string {
-	path, given := listParameters(text, isPostgresURL(text), postgresKeyword)[f.parameter]
-	directory, name := os.Getenv("HOME"), f.inHome
-	if runtime.GOOS == "windows" {
-		directory, name = os.Getenv("APPDATA"), filepath.Join("postgresql", f.inAppData)
-	}
-	switch {
-	case given && !isPostgresURL(text):
-		return escapedCharacter.ReplaceAllString(path, "$1")
-	case given:
-		return path
-	case os.Getenv(f.variable) != "":
-		return os.Getenv(f.variable)
-	case directory != "":
-		return filepath.Join(directory, name)
-	}
-	return ""
-}
-
 // checkPostgresFiles checks the files that pgx may read for a connection string, except those that a service file names.
 func checkPostgresFiles(text string) error {
+	given := listParameters(text, isPostgresURL(text), postgresKeyword)
+	home, _ := os.UserHomeDir() // without one, pgx has no defaults either
 	for _, file := range postgresFiles {
-		if err := checkDriverFile(file.parameter, file.findPath(text)); err != nil {
+		path, ok := given[file.parameter]
+		switch {
+		case ok && !isPostgresURL(text):
+			path = escapedCharacter.ReplaceAllString(path, "$1")
+		case ok:
+		case os.Getenv(file.variable) != "":
+			path = os.Getenv(file.variable)
+		case home != "":
+			path = filepath.Join(home, file.inHome)
+		}
+		if err := checkDriverFile(file.parameter, path); err != nil {
 			return err
 		}
 	}
