@@ -12,8 +12,8 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 )
 
-// keeperVariable marks a process as the keeper. Its value lists file descriptors: the socket to the front, and the ends
-// of the front's tripwire, if it has one.
+// keeperVariable marks a process as the keeper. Its value lists file descriptors: the socket to the front, and the
+// front's tripwire, which is 0 if it has none.
 const keeperVariable = "RAFTLEASE_KEEPER_LINK"
 
 // Each message between the front and the keeper is one byte: either a signal number or one of these constants.
@@ -46,12 +46,10 @@ var forwardedSignals = []os.Signal{
 // killed. If the program was running at that time, the front first waits until all of the program's processes are dead,
 // and then calls orphaned with the note that was passed to [Keeper.Begin].
 func Split(killed int, orphaned func(note []byte)) (*Keeper, error) {
-	var link, end0, end1 int
-	switch n, _ := fmt.Sscan(os.Getenv(keeperVariable), &link, &end0, &end1); n {
-	case 1:
-		return newKeeper(link, nil)
-	case 3:
-		return newKeeper(link, tripwire{end0, end1})
+	var link int
+	var wire sharedTripwire
+	if _, err := fmt.Sscan(os.Getenv(keeperVariable), &link, &wire); err == nil {
+		return newKeeper(link, wire)
 	}
 	if err := becomeSubreaper(); err != nil {
 		return nil, err
@@ -101,8 +99,8 @@ func Split(killed int, orphaned func(note []byte)) (*Keeper, error) {
 // front is the process that the user started.
 type front struct {
 	tree           processTree
-	conn           *os.File // the socket to the keeper
-	tripwire       tripwire // kills this process group once the front and the keeper are both dead; may be nil
+	conn           *os.File       // the socket to the keeper
+	tripwire       sharedTripwire // kills this process group once the front and the keeper are both dead; may be 0
 	terminal       *os.File
 	terminalModes  *unix.Termios // the terminal's modes at the start
 	programStarted bool          // the program has started
@@ -153,21 +151,18 @@ func (f *front) startKeeper() (pid int, err error) {
 	if _, err := unix.FcntlInt(uintptr(ends[1]), unix.F_SETFD, 0); err != nil {
 		return 0, err
 	}
-	links := strconv.Itoa(ends[1])
 	// With a terminal, the program joins this process group. A group that another process leads may be a script's or the
 	// shell's, and must not be killed.
 	if f.terminal != nil && unix.Getpgrp() == os.Getpid() {
-		f.tripwire, err = newTripwire()
+		f.tripwire, err = newSharedTripwire()
 		if err != nil {
 			return 0, err
 		}
-		f.tripwire.passOn()
 		defer f.tripwire.keepPrivate()
-		links += fmt.Sprintf(" %d %d", f.tripwire[0], f.tripwire[1])
 	}
 	// The keeper has a different name, so that "killall raftlease" does not hit both processes.
 	p, err := os.StartProcess(ownExecutable, append([]string{keeperName}, os.Args[1:]...), &os.ProcAttr{
-		Env:   append(os.Environ(), keeperVariable+"="+links),
+		Env:   append(os.Environ(), fmt.Sprintf("%s=%d %d", keeperVariable, ends[1], f.tripwire)),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 		Sys:   &syscall.SysProcAttr{Setpgid: true},
 	})

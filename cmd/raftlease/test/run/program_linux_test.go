@@ -58,8 +58,31 @@ func freezeSupervisors(t *testing.T, front, program int) (supervisors []int) {
 			return string(function) == "do_wait"
 		})
 	})
+	wantNoSharedTripwire(t, supervisors)
 	signalAll(t, supervisors, syscall.SIGSTOP)
 	return supervisors
+}
+
+// wantNoSharedTripwire checks that no two processes hold the same armed pipe. If they died together, the kernel would
+// sometimes kill nothing, which is too rare for a test to wait for.
+func wantNoSharedTripwire(t *testing.T, pids []int) {
+	t.Helper()
+	holders := map[string]int{}
+	for _, pid := range pids {
+		paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+		for _, path := range paths {
+			file, _ := os.Readlink(path) // the descriptor may have been closed
+			info, _ := os.ReadFile(strings.Replace(path, "/fd/", "/fdinfo/", 1))
+			var position, flags int
+			if _, err := fmt.Sscanf(string(info), "pos: %d\nflags: %o", &position, &flags); err != nil || flags&syscall.O_ASYNC == 0 {
+				continue
+			}
+			if other, ok := holders[file]; ok && other != pid {
+				t.Errorf("the processes %d and %d both hold the armed %s", other, pid, file)
+			}
+			holders[file] = pid
+		}
+	}
 }
 
 func signalAll(t *testing.T, pids []int, s syscall.Signal) {
