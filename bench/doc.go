@@ -1,3 +1,3 @@
 // Package bench measures whole clusters through the public API: three nodes in one process, on loopback and real
-// disks. docs/reference/performance.md has the results. The benchmarks of a single package are in that package.
+// disks. README.md has the results. The benchmarks of a single package are in that package.
 package bench

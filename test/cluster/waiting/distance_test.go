@@ -75,7 +75,7 @@ func checkMedian(t *testing.T, what string, times []time.Duration, bound, extra 
 }
 
 // Lock and Unlock cost one commit each. With many keys, a call may also wait for the entry that is in flight.
-// docs/reference/performance.md has the figures that this test and the next print.
+// bench/README.md has the figures that this test and the next print.
 func TestDistance_Lock(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: takes thousands of locks")

@@ -96,7 +96,7 @@ func (l lastingLoad) percentServed(t *testing.T, kind storeKind, maxWait time.Du
 }
 
 // MaxWait keeps a lock serving, also under loads that the leader's overload rule misses. With -v, the test also prints
-// what a deadline alone achieves, for docs/reference/performance.md.
+// what a deadline alone achieves, for bench/README.md.
 func TestMaxWait_KeepsServingInAnOverload(t *testing.T) {
 	for _, load := range []lastingLoad{
 		{"Run fails at its commit", 3, false, failAtCommit},
