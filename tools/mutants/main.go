@@ -1,4 +1,4 @@
-// Command mutants tests the tests. It removes each rule of docs/design/overview.md, section 8, from the code in
+// Command mutants tests the tests. It removes each rule of spec/protocol.md from the code in
 // turn, and requires that a simulation or a test fails. If none does, the rule is either
 // unnecessary or untested. The patches match exact source text, which "go -C tools test ./mutants" checks.
 //

@@ -2,7 +2,7 @@ package main
 
 import "github.com/raftlease/raftlease/tools/overlay"
 
-// mutant removes one rule of docs/design/overview.md, section 8.
+// mutant removes one rule of spec/protocol.md.
 type mutant struct {
 	rule int
 

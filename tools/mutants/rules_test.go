@@ -20,11 +20,11 @@ func TestMutants_PatchesApply(t *testing.T) {
 }
 
 func TestMutants_CoverEveryRule(t *testing.T) {
-	text, err := os.ReadFile("../../docs/design/overview.md")
+	text, err := os.ReadFile("../../spec/protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rules, _ := strings.Cut(string(text), "\n## 8. ")
+	_, rules, _ := strings.Cut(string(text), "\n## The rules\n")
 	rules, _, _ = strings.Cut(rules, "\n## ")
 	count := map[int]int{}
 	for _, m := range mutants {
@@ -32,7 +32,7 @@ func TestMutants_CoverEveryRule(t *testing.T) {
 	}
 	rows := regexp.MustCompile(`(?m)^\| (\d+) \|`).FindAllStringSubmatch(rules, -1)
 	if len(rows) != len(mutants) {
-		t.Errorf("%d mutants for the %d rules of section 8", len(mutants), len(rows))
+		t.Errorf("%d mutants for the %d rules of spec/protocol.md", len(mutants), len(rows))
 	}
 	for _, row := range rows {
 		if n, _ := strconv.Atoi(row[1]); count[n] != 1 {
