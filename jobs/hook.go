@@ -70,14 +70,14 @@ func (j *job) claimHookReport() bool {
 func (j *job) hasLateWork(now time.Time) bool {
 	seen := j.feed.latest.Load()
 	if seen == nil {
-		return j.kind != jobrecord.KindCron
+		return j.kind != KindCron
 	}
 	r, err := seen.decode()
 	if err != nil {
-		return j.kind != jobrecord.KindCron
+		return j.kind != KindCron
 	}
 	isPaused := r.Pause.Active(now)
-	if j.kind != jobrecord.KindCron {
+	if j.kind != KindCron {
 		return !isPaused
 	}
 	isLate := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) > jobrecord.OverdueAfter }

@@ -120,7 +120,7 @@ func failedLastOn(r *jobrecord.Record, replica string) bool {
 	return r.LastRunFailed() && r.LastFailure.Replica == replica
 }
 
-func isFailure(o Result) bool { return o.Outcome == jobrecord.Failed || o.Outcome == jobrecord.Crashed }
+func isFailure(o Result) bool { return o.Outcome == OutcomeFailed || o.Outcome == OutcomeCrashed }
 
 // restartTurn returns the turn for a run that a shutdown has interrupted. It grows with the replica's uptime, because in a
 // rollout the replica that started last is the one that will stay.

@@ -37,9 +37,9 @@ func (h *health) observe(outcome string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch outcome {
-	case jobrecord.Succeeded:
+	case OutcomeSucceeded:
 		h.failures = 0
-	case jobrecord.Failed:
+	case OutcomeFailed:
 		h.failures, h.lastTry = h.failures+1, time.Now()
 		if h.failures == suspectAfter {
 			h.suspectSince = h.lastTry
@@ -95,7 +95,7 @@ func (r *Runner) busyPeers(now time.Time) (peers []string) {
 			continue
 		}
 		record, err := seen.decode()
-		if err != nil || record.Kind != jobrecord.KindCron {
+		if err != nil || record.Kind != KindCron {
 			continue
 		}
 		if run := record.Current; run != nil {
@@ -104,7 +104,7 @@ func (r *Runner) busyPeers(now time.Time) (peers []string) {
 		for _, o := range record.Recent {
 			if isFailure(o) {
 				failures[o.Replica] = append(failures[o.Replica], o.Ended)
-			} else if o.Outcome == jobrecord.Succeeded && o.Ended.After(lastSuccess[o.Replica]) {
+			} else if o.Outcome == OutcomeSucceeded && o.Ended.After(lastSuccess[o.Replica]) {
 				lastSuccess[o.Replica] = o.Ended
 				busy[o.Replica] = busy[o.Replica] || now.Sub(o.Ended).Abs() < 2*maxPollInterval
 			}

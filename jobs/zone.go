@@ -23,7 +23,7 @@ type zoneCheck struct {
 func (j *job) compareZoneRules(r *jobrecord.Record, now time.Time) {
 	z := &j.zoneCheck
 	hasNewTime := r.Next.After(now) && !r.Next.Equal(z.compared)
-	if j.kind != jobrecord.KindCron || z.warned || !hasNewTime || !j.rules.HasSchedule(r) {
+	if j.kind != KindCron || z.warned || !hasNewTime || !j.rules.HasSchedule(r) {
 		return
 	}
 	z.compared = r.Next

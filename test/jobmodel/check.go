@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // history is the combined content of all versions of the job record.
@@ -59,7 +60,7 @@ func (w *world) readHistory(end time.Time) history {
 			h.epochs = append(h.epochs, epoch{periods[r.Schedule], from, end.Add(-ttl - r.Offset())})
 		}
 		for _, result := range r.Recent {
-			if result.Outcome == jobrecord.Skipped {
+			if result.Outcome == jobstatus.OutcomeSkipped {
 				h.addSkip(result)
 				continue
 			}
@@ -196,9 +197,9 @@ func (w *world) checkCalls(h history) {
 	for i, c := range w.calls {
 		recorded := h.runs[c.token]
 		unreachable := w.disturbed(c.start, c.end.Add(ttl))
-		stoppedAtOnce := recorded.Outcome == jobrecord.Interrupted && c.end.Equal(w.end)
-		canceled := recorded.Outcome == jobrecord.Canceled && overlapsAny(w.cancels, c.start.Add(-ttl), c.end.Add(2*ttl))
-		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobrecord.Crashed && unreachable) && !stoppedAtOnce && !canceled {
+		stoppedAtOnce := recorded.Outcome == jobstatus.OutcomeInterrupted && c.end.Equal(w.end)
+		canceled := recorded.Outcome == jobstatus.OutcomeCanceled && overlapsAny(w.cancels, c.start.Add(-ttl), c.end.Add(2*ttl))
+		if recorded.Outcome != c.outcome && !(recorded.Outcome == jobstatus.OutcomeCrashed && unreachable) && !stoppedAtOnce && !canceled {
 			w.t.Errorf("the call %+v is recorded as %+v", *c, recorded)
 		}
 		for _, earlier := range w.calls[:i] {
@@ -249,7 +250,7 @@ func (w *world) checkHook(h history) {
 	received := map[uint64]int{}
 	var skipped uint64
 	for _, r := range w.hookCalls {
-		if r.Outcome == jobrecord.Skipped {
+		if r.Outcome == jobstatus.OutcomeSkipped {
 			skipped += uint64(r.Times)
 			continue
 		}
@@ -276,7 +277,7 @@ func (w *world) checkReports(h history) {
 		counts[r.Outcome]++
 		logged := slices.ContainsFunc(w.logLines, func(l logLine) bool { return l.outcome == r.Outcome && l.token == token })
 		called := w.wasCalled(r)
-		if (r.Outcome == jobrecord.Succeeded && !called) || (r.Outcome != jobrecord.Succeeded && (!logged || r.Error == "")) {
+		if (r.Outcome == jobstatus.OutcomeSucceeded && !called) || (r.Outcome != jobstatus.OutcomeSucceeded && (!logged || r.Error == "")) {
 			w.t.Errorf("%+v: called %t, logged %t", r, called, logged)
 		}
 	}
@@ -292,8 +293,8 @@ func (w *world) checkReports(h history) {
 		}
 	}
 	want := jobrecord.Counts{
-		Succeeded: counts[jobrecord.Succeeded], Failed: counts[jobrecord.Failed], Interrupted: counts[jobrecord.Interrupted],
-		Crashed: counts[jobrecord.Crashed], Skipped: counts[jobrecord.Skipped], Canceled: counts[jobrecord.Canceled],
+		Succeeded: counts[jobstatus.OutcomeSucceeded], Failed: counts[jobstatus.OutcomeFailed], Interrupted: counts[jobstatus.OutcomeInterrupted],
+		Crashed: counts[jobstatus.OutcomeCrashed], Skipped: counts[jobstatus.OutcomeSkipped], Canceled: counts[jobstatus.OutcomeCanceled],
 	}
 	if w.wrongClocks { // a scheduled time can be skipped twice, which the history shows as one skip
 		want.Skipped = max(want.Skipped, h.finalRecord.Counts.Skipped)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // checkCheckpoints checks the three ways to use a checkpoint.
@@ -41,7 +42,7 @@ func (w *world) checkPlainOffset(h history, earlier, c *call) {
 		return
 	}
 	isFinished := covered(w.dismissals, c.scheduledAt, earlier.start, c.start) || slices.ContainsFunc(h.runsFor(c.scheduledAt), func(o jobrecord.Result) bool {
-		return o.Outcome == jobrecord.Succeeded && o.Token >= earlier.token && o.Token < c.token
+		return o.Outcome == jobstatus.OutcomeSucceeded && o.Token >= earlier.token && o.Token < c.token
 	})
 	if !isFinished {
 		w.checkContinues(earlier, c)

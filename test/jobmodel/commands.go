@@ -39,9 +39,7 @@ func withoutTime(f func(context.Context, jobs.Store, string) error) operation {
 func (w *world) operate(log *[]command, name string, f operation) *command {
 	for c := (command{interval: interval{from: time.Now()}, tries: 1}); ; c.tries++ {
 		at, err := f(context.Background(), &link{store: w.store, world: w})
-		if errors.Is(err, errors.ErrUnsupported) {
-			w.t.Errorf("all replicas have this version, but: %v", err)
-		} else if err != nil && !errors.Is(err, lease.ErrInvalid) {
+		if err != nil && !errors.Is(err, lease.ErrInvalid) {
 			time.Sleep(time.Second)
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // reactionTime is how long a healthy replica may take to act on a change of the record: one poll, the delay that spreads
@@ -45,19 +46,19 @@ func (w *world) checkCancels(h history) {
 				w.t.Errorf("the call %+v went on after the cancel at %v", *c, cancel.until)
 			}
 			recorded := h.runs[c.token]
-			endedByItself := c.outcome != jobrecord.Interrupted && c.outcome == recorded.Outcome
+			endedByItself := c.outcome != jobstatus.OutcomeInterrupted && c.outcome == recorded.Outcome
 			// A shutdown can reach the run before a poll shows the cancel. The run must still not start again.
-			stoppedFirst := recorded.Outcome == jobrecord.Interrupted && slices.ContainsFunc(w.faults, func(f interval) bool {
+			stoppedFirst := recorded.Outcome == jobstatus.OutcomeInterrupted && slices.ContainsFunc(w.faults, func(f interval) bool {
 				return strings.HasPrefix(f.what, deployment) && !f.from.After(c.end) && !f.until.Before(c.end)
 			})
-			if recorded.Outcome != jobrecord.Canceled && !endedByItself && !stoppedFirst {
+			if recorded.Outcome != jobstatus.OutcomeCanceled && !endedByItself && !stoppedFirst {
 				w.t.Errorf("the call %+v was canceled at %v, but is recorded as %s", *c, cancel.until, recorded.Outcome)
 			}
 			w.checkNotRetried(h, recorded)
 		}
 	}
 	for _, r := range h.runs {
-		if r.Outcome != jobrecord.Canceled {
+		if r.Outcome != jobstatus.OutcomeCanceled {
 			continue
 		}
 		if !w.wrongClocks && !overlapsAny(w.cancels, r.Started, r.Ended.Add(time.Millisecond)) {
@@ -110,7 +111,7 @@ func (w *world) droppedByCancel(h history, waitingSince time.Time) bool {
 	idle := w.firstIdleTime(waitingSince)
 	return slices.ContainsFunc(w.cancels, func(cancel command) bool {
 		endedRun := cancel.tries == 1 && slices.ContainsFunc(w.calls, func(c *call) bool {
-			return c.start.Before(cancel.from) && c.end.After(cancel.until) && h.runs[c.token].Outcome == jobrecord.Canceled
+			return c.start.Before(cancel.from) && c.end.After(cancel.until) && h.runs[c.token].Outcome == jobstatus.OutcomeCanceled
 		})
 		return !endedRun && !cancel.until.Before(waitingSince) && cancel.from.Before(idle)
 	})
@@ -130,7 +131,7 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 
 // restarts reports whether r must start again as the same attempt, by G11 or because its function was never called.
 func (w *world) restarts(r jobrecord.Result) bool {
-	return r.Outcome == jobrecord.Interrupted && ((w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error())) || !w.wasCalled(r))
+	return r.Outcome == jobstatus.OutcomeInterrupted && ((w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error())) || !w.wasCalled(r))
 }
 
 func (w *world) wasCalled(r jobrecord.Result) bool {
@@ -144,14 +145,14 @@ func (w *world) checkAttempts(h history) {
 		if w.restarts(r) {
 			want, due = r.Attempt, r.Ended
 		}
-		owed := r.Outcome != jobrecord.Succeeded && r.Outcome != jobrecord.Canceled && want <= w.options.Attempts && r.Error != errPermanent.Error()
+		owed := r.Outcome != jobstatus.OutcomeSucceeded && r.Outcome != jobstatus.OutcomeCanceled && want <= w.options.Attempts && r.Error != errPermanent.Error()
 		next, followed := h.nextOfSameTime(r)
 		isRerun := next.Manual && next.Attempt == 1 && slices.ContainsFunc(w.reruns, func(c command) bool {
 			isBackfill := !c.bounds.from.IsZero() // it runs the time again, whatever has run since the request
-			return c.covers(at) && (w.wrongClocks || ((isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobrecord.Succeeded)))
+			return c.covers(at) && (w.wrongClocks || ((isBackfill || c.until.After(r.Ended)) && c.from.Before(next.Started) && (c.named || r.Outcome != jobstatus.OutcomeSucceeded)))
 		})
 		skippedEarly := w.wrongClocks && r.Manual && !next.Manual
-		reportedLate := r.Outcome == jobrecord.Crashed && !w.wasCalled(r) && next.Attempt == r.Attempt && next.Manual == r.Manual
+		reportedLate := r.Outcome == jobstatus.OutcomeCrashed && !w.wasCalled(r) && next.Attempt == r.Attempt && next.Manual == r.Manual
 		if followed && !isRerun && !skippedEarly && !reportedLate && (!owed || next.Attempt != want || next.Manual != r.Manual) {
 			w.t.Errorf("%+v is followed by %+v", r, next)
 		}
@@ -163,7 +164,7 @@ func (w *world) checkAttempts(h history) {
 			return !o.Manual && cmp.Or(o.Through, o.ScheduledAt).After(at) && o.ScheduledAt.Before(deadline) && !strings.Contains(o.Error, "paused")
 		})
 		paused := !w.restarts(r) && slices.ContainsFunc(w.pauses, func(p interval) bool { return p.overlaps(r.Started, deadline) })
-		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || (r.Outcome == jobrecord.Crashed && r.Ended.Sub(r.Started) > time.Minute))
+		late := w.options.CatchUp > 0 && (deadline.Sub(due) > w.options.CatchUp || (r.Outcome == jobstatus.OutcomeCrashed && r.Ended.Sub(r.Started) > time.Minute))
 		late = late || (w.options.CatchUp > 0 && !w.wasCalled(r) && deadline.Sub(at) > w.options.CatchUp)
 		excused := late || ((superseded || paused) && !r.Manual && !w.hasEveryTime(r.Started, deadline)) || covered(slices.Concat(w.cancels, w.dismissals), at, r.Started, deadline)
 		if (followed && next.Started.After(deadline) && !isRerun) || ((!followed || next.Started.After(deadline)) && !excused && deadline.Before(w.end)) {

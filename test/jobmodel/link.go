@@ -181,7 +181,7 @@ func (l *link) WithGroup(string) slog.Handler            { return l }
 // Handle collects the log lines about outcomes.
 func (l *link) Handle(_ context.Context, r slog.Record) error {
 	outcome, ok := strings.CutPrefix(r.Message, "run ")
-	if !ok || outcome == jobrecord.Succeeded {
+	if !ok || outcome == jobs.OutcomeSucceeded {
 		return nil
 	}
 	line := logLine{outcome: outcome}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -54,13 +53,13 @@ func definitionOf(s jobs.Status) definition { return definition{s.Kind, s.Schedu
 // checkSettled checks that every record describes the current release, and that no job needs attention.
 func (w *world) checkSettled() {
 	want := map[string]definition{
-		"migrate": {kind: jobrecord.KindStartup},
-		jobName:   {kind: jobrecord.KindCron, schedule: w.current.expression},
-		"mail":    {kind: jobrecord.KindShards, shards: w.current.shards},
-		"sync":    {kind: jobrecord.KindCron, schedule: "* * * * *"},
+		"migrate": {kind: jobs.KindStartup},
+		jobName:   {kind: jobs.KindCron, schedule: w.current.expression},
+		"mail":    {kind: jobs.KindShards, shards: w.current.shards},
+		"sync":    {kind: jobs.KindCron, schedule: "* * * * *"},
 	}
 	if w.current.syncIsLoop {
-		want["sync"] = definition{kind: jobrecord.KindLoop}
+		want["sync"] = definition{kind: jobs.KindLoop}
 	}
 	got := map[string]definition{}
 	for _, s := range listJobs(w.t, w.store, "") {

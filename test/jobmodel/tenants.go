@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -27,11 +26,11 @@ const (
 
 // tenantDefinitions are the jobs that a tenant can have.
 var tenantDefinitions = []definition{
-	{kind: jobrecord.KindCron, schedule: "@every 7s"},
-	{kind: jobrecord.KindCron, schedule: "@every 10s"},
-	{kind: jobrecord.KindCron, schedule: "*/15 * * * * *"},
-	{kind: jobrecord.KindLoop},
-	{kind: jobrecord.KindShards, shards: 2},
+	{kind: jobs.KindCron, schedule: "@every 7s"},
+	{kind: jobs.KindCron, schedule: "@every 10s"},
+	{kind: jobs.KindCron, schedule: "*/15 * * * * *"},
+	{kind: jobs.KindLoop},
+	{kind: jobs.KindShards, shards: 2},
 }
 
 // follower is a replica that follows the table of tenants.
@@ -249,11 +248,11 @@ func (w *tenants) set(ctx context.Context, f *follower, name string, d definitio
 	work := func(ctx context.Context, run *jobs.Run) error { return w.jobFunc(ctx, current, run) }
 	var err error
 	switch d.kind {
-	case jobrecord.KindCron:
+	case jobs.KindCron:
 		err = f.runner.SetCron(name, d.schedule, work)
-	case jobrecord.KindLoop:
+	case jobs.KindLoop:
 		err = f.runner.SetLoop(name, work)
-	case jobrecord.KindShards:
+	case jobs.KindShards:
 		err = f.runner.SetShards(name, d.shards, work)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -289,7 +288,7 @@ func (w *tenants) jobFunc(ctx context.Context, r *registration, run *jobs.Run) e
 		w.t.Errorf("%s, a %s job, is called as %s, a %s job, with the checkpoint %.40q", r.job, r.definition.kind, run.Name, run.Kind, got)
 	}
 	_ = run.Checkpoint(ctx, []byte(r.job)) // fails during a fault
-	if r.definition.kind == jobrecord.KindCron {
+	if r.definition.kind == jobs.KindCron {
 		wait.Sleep(ctx, 2*time.Second)
 	} else {
 		<-ctx.Done()

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // checkSettled checks that the listed jobs are those of the table, that none needs attention, and that exactly their
@@ -26,12 +26,12 @@ func (w *tenants) checkSettled() {
 	}
 	running, want := map[string]int{}, map[string]int{}
 	for _, c := range w.calls {
-		if c.end.IsZero() && c.definition.kind != jobrecord.KindCron {
+		if c.end.IsZero() && c.definition.kind != jobstatus.KindCron {
 			running[c.job]++
 		}
 	}
 	for name, d := range w.table {
-		if d.kind != jobrecord.KindCron {
+		if d.kind != jobstatus.KindCron {
 			want[name] = max(d.shards, 1)
 		}
 	}
@@ -57,7 +57,7 @@ func (w *tenants) checkNoData() {
 // which need the same lease did not overlap.
 func (w *tenants) checkCalls() {
 	for i, c := range w.calls {
-		cron := c.definition.kind == jobrecord.KindCron
+		cron := c.definition.kind == jobstatus.KindCron
 		if cron && !c.scheduledAt.Truncate(periods[c.definition.schedule]).Equal(c.scheduledAt) {
 			w.t.Errorf("%s ran for %v, which is no time of %q", c.job, c.scheduledAt, c.definition.schedule)
 		}
@@ -82,7 +82,7 @@ func (w *tenants) checkProgress() {
 	const margin = 2 * ttl
 	checked := 0
 	for _, r := range w.registrations {
-		if r.definition.kind != jobrecord.KindCron {
+		if r.definition.kind != jobstatus.KindCron {
 			continue
 		}
 		for _, t := range (epoch{periods[r.definition.schedule], r.from.Add(time.Second), r.until.Add(-margin)}).scheduledTimes() {

@@ -88,7 +88,7 @@ func (w *world) checkPeriods(h history) {
 			}
 		}
 		isFinished := covered(w.dismissals, at, at, c.start) || slices.ContainsFunc(h.runsFor(at), func(r jobrecord.Result) bool {
-			return r.Outcome == jobrecord.Succeeded && r.Token < c.token
+			return r.Outcome == jobs.OutcomeSucceeded && r.Token < c.token
 		})
 		isTrigger := at.Nanosecond() != 0
 		switch {
@@ -116,7 +116,7 @@ func (w *world) rerunAll() {
 // checkFinished checks G12 for a time that has an outcome. After the final rerun of all unfinished times, it must have
 // succeeded, unless it was dismissed.
 func (w *world) checkFinished(h history, t time.Time) {
-	succeeded := slices.ContainsFunc(h.runsFor(t), func(r jobrecord.Result) bool { return r.Outcome == jobrecord.Succeeded })
+	succeeded := slices.ContainsFunc(h.runsFor(t), func(r jobrecord.Result) bool { return r.Outcome == jobs.OutcomeSucceeded })
 	if !succeeded && !covered(w.dismissals, t, t, w.end) && t.Before(w.end.Add(-time.Minute)) {
 		w.t.Errorf("the time %v is forgotten; the record lists %+v", t, h.finalRecord.Unfinished)
 	}

@@ -20,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -174,7 +173,7 @@ func (w *world) playRound(round []feature) (met []string) {
 	for _, i := range w.random.Perm(len(round)) {
 		w.sleepUpTo(3 * time.Second)
 		w.withLock(func() {
-			if first != nil && first.outcome != jobrecord.Succeeded {
+			if first != nil && first.outcome != jobs.OutcomeSucceeded {
 				met = append(met, round[i].name)
 			}
 		})

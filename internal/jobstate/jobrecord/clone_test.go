@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // The golden record sets every field, so a new field that Clone forgets fails this test.
@@ -26,9 +28,9 @@ func TestClone_SharesOnlyRecent(t *testing.T) {
 
 func TestClone_AddLeavesTheOriginal(t *testing.T) {
 	skipped := func(hour int) Result {
-		return Result{Outcome: Skipped, ScheduledAt: timeAtHour(hour), Through: timeAtHour(hour), Times: 1}
+		return Result{Outcome: jobstatus.OutcomeSkipped, ScheduledAt: timeAtHour(hour), Through: timeAtHour(hour), Times: 1}
 	}
-	for _, added := range []Result{skipped(2), {Outcome: Succeeded}} {
+	for _, added := range []Result{skipped(2), {Outcome: jobstatus.OutcomeSucceeded}} {
 		r := &Record{Recent: append(make([]Result, 0, MaxRecent), skipped(1))}
 		r.Clone().Add(added)
 		if r.Recent[0] != skipped(1) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -22,7 +23,7 @@ func reload(t *testing.T, r *Record) *Record {
 
 func TestStored_HasRoomToParkTheLargestCheckpoint(t *testing.T) {
 	data := bytes.Repeat([]byte("x"), MaxCheckpoint)
-	r := reload(t, &Record{Kind: KindCron, Checkpoint: data, Parked: []Parked{{ScheduledAt: timeAtHour(1), Data: data}}})
+	r := reload(t, &Record{Kind: jobstatus.KindCron, Checkpoint: data, Parked: []Parked{{ScheduledAt: timeAtHour(1), Data: data}}})
 	if !bytes.Equal(r.Parked[0].Data, data) {
 		t.Errorf("%d bytes are parked", len(r.Parked[0].Data))
 	}
@@ -31,7 +32,7 @@ func TestStored_HasRoomToParkTheLargestCheckpoint(t *testing.T) {
 func TestStored_HidesAnUnmarkedRestartFromEarlierReleases(t *testing.T) {
 	at := timeAtHour(1)
 	r := &Record{
-		Kind: KindCron, LastFailure: &Result{ScheduledAt: at, Ended: at, Token: 1}, Unfinished: []Range{{From: at, Through: at, Times: 1}},
+		Kind: jobstatus.KindCron, LastFailure: &Result{ScheduledAt: at, Ended: at, Token: 1}, Unfinished: []Range{{From: at, Through: at, Times: 1}},
 		Tasks: []Task{{Reason: Restart, ScheduledAt: at, Attempt: 1, At: at, Unmarked: true}},
 	}
 	if s := r.toStored(); s.Restart != 0 || s.Retry != nil || s.Waiting != nil || !slices.Equal(reload(t, r).Tasks, r.Tasks) {

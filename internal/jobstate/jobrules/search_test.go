@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 var (
@@ -22,7 +23,7 @@ var (
 func optionSets() (names []string, sets map[string]Replica) {
 	sets = map[string]Replica{}
 	for bits := range 64 {
-		p, name := Replica{Kind: jobrecord.KindCron}, ""
+		p, name := Replica{Kind: jobstatus.KindCron}, ""
 		for i, option := range []string{"Restartable", "Attempts", "Jitter", "CatchUp", "EveryTime", "Startup"} {
 			if bits>>i&1 == 0 {
 				continue
@@ -40,10 +41,10 @@ func optionSets() (names []string, sets map[string]Replica) {
 			case "EveryTime":
 				p.EveryTime, p.CatchUp, p.Backoff = true, 7*p.CatchUp, tick
 			case "Startup":
-				p.Kind = jobrecord.KindStartup
+				p.Kind = jobstatus.KindStartup
 			}
 		}
-		if (!p.EveryTime || p.CatchUp > 0) && (p.Kind == jobrecord.KindCron || p.Offset+p.CatchUp == 0) {
+		if (!p.EveryTime || p.CatchUp > 0) && (p.Kind == jobstatus.KindCron || p.Offset+p.CatchUp == 0) {
 			name = "with" + name
 			names, sets[name] = append(names, name), p
 		}
@@ -242,7 +243,7 @@ func (w *world) appendKey(key []byte) []byte {
 		}
 	} else if f := r.LastFailure; r.LastRunFailed() {
 		if _, waits := r.TaskFor(f.ScheduledAt); waits || w.options.CatchUp > 0 {
-			add("failure", f.ScheduledAt, f.Version, waits && f.Outcome == jobrecord.Interrupted, r.Private == f.Token)
+			add("failure", f.ScheduledAt, f.Version, waits && f.Outcome == jobstatus.OutcomeInterrupted, r.Private == f.Token)
 		}
 	}
 	return key

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // maxVersions is the number of versions of a start-up task that the record remembers.
@@ -65,7 +66,7 @@ func (c *Change) startupError(version jobrecord.Version) error {
 	}
 	err := fmt.Errorf("start-up task %q, version %q: attempt %d did not succeed", p.Job, p.Version, version.Failures)
 	switch {
-	case canceled && last.Outcome != jobrecord.Canceled:
+	case canceled && last.Outcome != jobstatus.OutcomeCanceled:
 		return fmt.Errorf("%w: an operator canceled the run", err)
 	case c.ownVersionFailedLast():
 		return fmt.Errorf("%w: %s", err, last.Error)
@@ -87,7 +88,7 @@ func (c *Change) endVersion(e ending) {
 		return
 	}
 	v := &c.Record.Versions[i]
-	v.Succeeded = e.Outcome == jobrecord.Succeeded
+	v.Succeeded = e.Outcome == jobstatus.OutcomeSucceeded
 	if v.Succeeded {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // State is where a scheduled time or a trigger stands.
@@ -74,7 +75,9 @@ func (c *Change) hasOutcome(at time.Time) bool {
 }
 
 func hasSucceeded(r *jobrecord.Record, at time.Time) bool {
-	return slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool { return o.Outcome == jobrecord.Succeeded && o.ScheduledAt.Equal(at) })
+	return slices.ContainsFunc(r.Recent, func(o jobrecord.Result) bool {
+		return o.Outcome == jobstatus.OutcomeSucceeded && o.ScheduledAt.Equal(at)
+	})
 }
 
 func isInHistory(r *jobrecord.Record, at time.Time) bool {

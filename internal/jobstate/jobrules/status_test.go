@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -15,11 +16,11 @@ func preciseTime(hour int) time.Time { return clock(hour, 4).Add(5006 * time.Mil
 // leasesOfManyJobs returns the leases of 5,000 cron jobs with full histories.
 func leasesOfManyJobs(t testing.TB) (leases []lease.Record) {
 	mark := strings.Repeat("0", 300)
-	r := jobrecord.Record{Kind: jobrecord.KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: preciseTime(5), Times: mark}
+	r := jobrecord.Record{Kind: jobstatus.KindCron, TTLMillis: 15000, Schedule: "30 2 * * *", Zone: "Europe/Berlin", Next: preciseTime(5), Times: mark}
 	r.DefinedAs = r.Definition()
 	for range jobrecord.MaxRecent {
 		r.Add(jobrecord.Result{
-			Outcome: jobrecord.Succeeded, ScheduledAt: preciseTime(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: preciseTime(1), Ended: preciseTime(2),
+			Outcome: jobstatus.OutcomeSucceeded, ScheduledAt: preciseTime(1), Attempt: 1, Replica: "billing-7d9f8c6b5d-x2x4z", Token: 1e12, Started: preciseTime(1), Ended: preciseTime(2),
 		})
 	}
 	data, err := r.Encode(nil)

@@ -1,10 +1,9 @@
 package jobrules
 
 import (
-	"strings"
-
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/slotmark"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // A run whose function was never called restarts, whatever its options. That cannot call a time twice: only the run's own replica
@@ -25,10 +24,10 @@ func (c *Change) awaitsFirstCall(t jobrecord.Task) bool {
 // restartCrashed restarts an uncalled run that another replica has recorded as crashed, unless a run or a command has followed.
 func (c *Change) restartCrashed(e ending) {
 	r := c.Record
-	isLatest := r.Current == nil && r.LastRunFailed() && r.LastFailure.Token == e.Token && r.LastFailure.Outcome == jobrecord.Crashed
+	isLatest := r.Current == nil && r.LastRunFailed() && r.LastFailure.Token == e.Token && r.LastFailure.Outcome == jobstatus.OutcomeCrashed
 	wasCanceled := r.Control != nil && r.Control.Token == e.Token && r.Control.Canceled
 	next, waits := r.TaskFor(e.ScheduledAt)
-	if r.Kind != jobrecord.KindCron || !isLatest || wasCanceled || waits != c.hasAttemptAfter(e) || next.IsRequest() {
+	if r.Kind != jobstatus.KindCron || !isLatest || wasCanceled || waits != c.hasAttemptAfter(e) || next.IsRequest() {
 		return
 	}
 	e.at = r.LastFailure.Ended
@@ -43,7 +42,7 @@ func (c *Change) restartCrashed(e ending) {
 func (c *Change) retryUncalled(isLate func(jobrecord.Task) bool) {
 	r := c.Record
 	for i, t := range r.Tasks {
-		if t.RetryAt.IsZero() || !isLate(t) || !strings.HasPrefix(r.LastFailure.Error, jobrecord.ReasonUncalled) {
+		if t.RetryAt.IsZero() || !isLate(t) || !jobrecord.WasUncalled(*r.LastFailure) {
 			continue
 		}
 		r.Tasks[i] = jobrecord.Task{Reason: jobrecord.Retried, ScheduledAt: t.ScheduledAt, Manual: t.Manual, Attempt: t.Attempt + 1, At: t.RetryAt}

@@ -5,23 +5,24 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
 // extraEvents are the disturbances that apply only to some jobs.
 var extraEvents = []event{
 	{"the run fails for good", true, func(w *world) bool {
-		return w.isRunning() && (w.options.Attempts > 1 || w.options.Kind != jobrecord.KindCron)
+		return w.isRunning() && (w.options.Attempts > 1 || w.options.Kind != jobstatus.KindCron)
 	}, func(w *world) bool {
 		w.permanent = true
-		return w.end(jobrecord.Failed)
+		return w.end(jobstatus.OutcomeFailed)
 	}},
 	{"the function is never called", true, func(w *world) bool { return w.isRunning() && !w.resumed }, func(w *world) bool {
 		w.uncalled = true
-		return w.end(jobrecord.Interrupted)
+		return w.end(jobstatus.OutcomeInterrupted)
 	}},
 	{"a deployment turns EveryTime on or off", true, func(w *world) bool { return w.options.CatchUp > 0 }, func(w *world) bool {
 		if w.isRunning() {
-			w.end(jobrecord.Interrupted)
+			w.end(jobstatus.OutcomeInterrupted)
 		}
 		options := *w.options
 		options.EveryTime, w.options = !options.EveryTime, &options
@@ -34,7 +35,7 @@ var extraEvents = []event{
 	{"dismiss a later range", true, (*world).isCron, func(w *world) bool { return w.dismissRange(clock(2, 0), clock(2, 0)) }},
 }
 
-func (w *world) isCron() bool { return w.options.Kind == jobrecord.KindCron }
+func (w *world) isCron() bool { return w.options.Kind == jobstatus.KindCron }
 
 func (w *world) backfill(from, through time.Time) bool {
 	w.seeCarriedTimes()

@@ -55,7 +55,7 @@ func ParseTime(input string, job jobs.Status, now time.Time, local *time.Locatio
 		return at, nil
 	}
 	for _, r := range job.Recent { // the table of runs omits the fraction of a second that the time of a trigger has
-		if r.ScheduledAt.Truncate(time.Second).Equal(at) && r.Outcome != jobrecord.Succeeded {
+		if r.ScheduledAt.Truncate(time.Second).Equal(at) && r.Outcome != jobs.OutcomeSucceeded {
 			return r.ScheduledAt, nil
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -35,7 +34,7 @@ func formatTime(t time.Time, layout string, zone, local *time.Location) string {
 
 // zoneOf returns the zone of a job's schedule. It returns nil if the job has no schedule, or if its zone is unknown here.
 func zoneOf(job jobs.Status) *time.Location {
-	if job.Kind != jobrecord.KindCron || job.Zone == "Local" { // the replicas' local zone need not be ours
+	if job.Kind != jobs.KindCron || job.Zone == "Local" { // the replicas' local zone need not be ours
 		return nil
 	}
 	zone, _ := time.LoadLocation(job.Zone) // UTC for @every

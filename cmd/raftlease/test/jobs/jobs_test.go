@@ -81,9 +81,9 @@ func TestJobs_OperatesEachKind(t *testing.T) {
 // BenchmarkJobs_List5000 measures "raftlease jobs" with 5,000 jobs that each have a full history.
 func BenchmarkJobs_List5000(b *testing.B) {
 	now := time.Now().UTC().Truncate(time.Millisecond)
-	record := jobrecord.Record{Kind: jobrecord.KindCron, Schedule: "30 2 * * *", Zone: "UTC", Next: now.Add(time.Hour)}
+	record := jobrecord.Record{Kind: jobs.KindCron, Schedule: "30 2 * * *", Zone: "UTC", Next: now.Add(time.Hour)}
 	for range jobrecord.MaxRecent {
-		record.Add(jobs.Result{Outcome: jobrecord.Succeeded, ScheduledAt: now, Attempt: 1, Replica: "billing-7d9f8b6c5d-x2k4q/1", Token: 1 << 42, Started: now, Ended: now})
+		record.Add(jobs.Result{Outcome: jobs.OutcomeSucceeded, ScheduledAt: now, Attempt: 1, Replica: "billing-7d9f8b6c5d-x2k4q/1", Token: 1 << 42, Started: now, Ended: now})
 	}
 	data, err := record.Encode(nil)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -50,7 +49,7 @@ func (t *timeFlags) check(words []string) error {
 
 // parseBounds returns the range in the zone of job. A job without a schedule gets an open one, which package jobs rejects.
 func (t *timeFlags) parseBounds(job jobs.Status) (span timeSpan, err error) {
-	if job.Kind == jobrecord.KindCron {
+	if job.Kind == jobs.KindCron {
 		span.from, span.through, err = jobview.ParseBounds(t.from, t.through, job, time.Now(), time.Local)
 	}
 	return span, err
@@ -58,7 +57,7 @@ func (t *timeFlags) parseBounds(job jobs.Status) (span timeSpan, err error) {
 
 // parseTimeArgs parses the words of TIME. It returns the zero time if there are none, or if the job has no schedule.
 func parseTimeArgs(words []string, job jobs.Status) (time.Time, error) {
-	if len(words) == 0 || job.Kind != jobrecord.KindCron {
+	if len(words) == 0 || job.Kind != jobs.KindCron {
 		return time.Time{}, nil
 	}
 	return jobview.ParseTime(strings.Join(words, " "), job, time.Now(), time.Local)
