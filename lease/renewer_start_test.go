@@ -11,23 +11,25 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/fastpath"
 	"github.com/raftlease/raftlease/internal/base/renewal"
 	"github.com/raftlease/raftlease/lease"
 )
 
-// starterStore registers a renewal.Starter, as a node and a client do.
+// starterStore offers a renewal.Starter, as a node and a client do.
 type starterStore struct {
 	*faultyStore
+	fastpath.Offer
 	schedule     renewal.Schedule
 	startedCount atomic.Int64
 	// beforeStart runs on the caller's goroutine before a renewal starts. It may be nil.
 	beforeStart func(name string)
 }
 
-func init() {
-	renewal.Register(func(s *starterStore) renewal.Starter[lease.Grant] {
-		return renewal.Starter[lease.Grant]{Start: s.start, Schedule: &s.schedule}
-	})
+func newStarterStore(f *faultyStore) *starterStore {
+	s := &starterStore{faultyStore: f}
+	s.Offer = fastpath.NewOffer(s, renewal.Starter[lease.Grant]{Start: s.start, Schedule: &s.schedule})
+	return s
 }
 
 func (s *starterStore) start(t *async.Task, g lease.Grant, ttl, _ time.Duration, done func(lease.Grant, error)) {
@@ -51,7 +53,7 @@ func TestRun_StartsRenewalsUnlessTheStoreIsWrapped(t *testing.T) {
 	}{"store": {started: true}, "slots": {slots: 2, started: true}, "wrapper": {wrap: true}} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, f *faultyStore) {
-				s := &starterStore{faultyStore: f}
+				s := newStarterStore(f)
 				var store lease.Store = s
 				if c.wrap {
 					store = wrapper{s}
@@ -75,11 +77,12 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 		var blocking atomic.Bool
 		unblock := make(chan struct{})
-		s := &starterStore{faultyStore: f, beforeStart: func(name string) {
+		s := newStarterStore(f)
+		s.beforeStart = func(name string) {
 			if blocking.Load() && name[0] == '1' {
 				<-unblock
 			}
-		}}
+		}
 		ctx, cancel := context.WithCancel(bg)
 		var jobs sync.WaitGroup
 		for i := range 40 {
@@ -121,7 +124,7 @@ func TestRun_BlockedRenewalsDelayNoOtherJob(t *testing.T) {
 func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
 		respond := make(chan struct{})
-		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, g lease.Grant) error {
+		err := lease.Run(bg, newStarterStore(f), lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, g lease.Grant) error {
 			time.Sleep(starterJobTTL)
 			f.configure(func() {
 				f.onRenew = func(_ context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
@@ -144,7 +147,7 @@ func TestRun_StartedRenewalRevivesNoLostGrant(t *testing.T) {
 // Rule 8: a job notices a suspend even while its next renewal is waiting in the store's shared schedule.
 func TestRun_ScheduledRenewalSeesAClockJump(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *faultyStore) {
-		err := lease.Run(bg, &starterStore{faultyStore: f}, lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, _ lease.Grant) error {
+		err := lease.Run(bg, newStarterStore(f), lease.Job{Name: "job", TTL: starterJobTTL}, func(ctx context.Context, _ lease.Grant) error {
 			time.Sleep(starterJobTTL/3 + time.Millisecond)
 			f.clock.jump(time.Hour, 0)
 			jumped := time.Now()
@@ -168,7 +171,7 @@ func TestRun_CancelsStartedRenewalsThatHang(t *testing.T) {
 			return hangCall(ctx, call)
 		}
 		job := lease.Job{Name: "job", TTL: 5 * time.Minute}
-		err := lease.Run(bg, &starterStore{faultyStore: f}, job, func(context.Context, lease.Grant) error {
+		err := lease.Run(bg, newStarterStore(f), job, func(context.Context, lease.Grant) error {
 			time.Sleep(4 * time.Minute)
 			synctest.Wait()
 			if n, all := inFlight.Load(), f.callCount("renew"); n != 3 || all < 10 {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/fastpath"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
@@ -19,7 +20,7 @@ import (
 // records each version of the job record that passes through it. No stored version is missed, because every write is
 // preceded by a read.
 type link struct {
-	rowdata.Offer
+	fastpath.Offer
 	store jobs.Store
 	world *world // nil if the link only injects faults
 
@@ -122,7 +123,7 @@ func (l *link) asStore() jobs.Store {
 		return watchingLink{l, watcher}
 	}
 	if table := rowdata.For(l.store); table != nil {
-		l.Offer = rowdata.NewOffer(l, tableLink{table, l})
+		l.Offer = fastpath.NewOffer(l, tableLink{table, l})
 	}
 	return l
 }

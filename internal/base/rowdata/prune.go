@@ -3,6 +3,8 @@ package rowdata
 import (
 	"context"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/fastpath"
 )
 
 // MinRetention is the shortest time for which a table keeps the row of a free lease. It covers a statement in flight, and
@@ -31,6 +33,6 @@ type Pruner interface {
 
 // PrunerFor returns the Pruner of store, or nil.
 func PrunerFor(store any) Pruner {
-	p, _ := For(store).(Pruner)
+	p, _ := fastpath.For[Pruner](store)
 	return p
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/fastpath"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -27,13 +28,13 @@ func Batching(store Store) Store {
 		return nil
 	}
 	s := &batchingStore{Store: store, renewals: make(chan struct{}, maxRenewals)}
-	s.Offer = rowdata.NewOffer(s, batchingTable{table})
+	s.Offer = fastpath.NewOffer(s, batchingTable{table})
 	return s
 }
 
 type batchingStore struct {
 	Store
-	rowdata.Offer
+	fastpath.Offer
 	renewals chan struct{} // a semaphore
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/fastpath"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/lease"
 	_ "github.com/raftlease/raftlease/test/kit/bubble"
@@ -16,7 +17,7 @@ import (
 // hangingStore is a store with batches that counts its renewals, and never answers them.
 type hangingStore struct {
 	Store
-	rowdata.Offer
+	fastpath.Offer
 	renewals, shared atomic.Int64
 }
 
@@ -37,7 +38,7 @@ func TestBatching_RenewalsWaitForEachOtherOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl, count = 15 * time.Second, 10
 		store := new(hangingStore)
-		store.Offer = rowdata.NewOffer(store, tableWithBatches{})
+		store.Offer = fastpath.NewOffer(store, tableWithBatches{})
 		view := Batching(store)
 		ctx, cancel := context.WithCancel(t.Context())
 		var renewals sync.WaitGroup
