@@ -72,7 +72,7 @@ const (
 	earlyExpiry = "(doneOwn==0)&&(doneTok==h[0].tok)"
 )
 
-// Each mutant leaves out the rule with its number in docs/design/overview.md. README.md describes the numbers above 18.
+// Each mutant leaves out the rule with its number in protocol.md. README.md describes the numbers above 18.
 var mutants = []struct {
 	number int
 	rule   string

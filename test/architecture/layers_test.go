@@ -28,8 +28,8 @@ func TestCheckLayers_FindsViolations(t *testing.T) {
 	}
 }
 
-func TestLayers_MatchTheDesignPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/design/overview.md")
+func TestLayers_MatchTheMapOfPackages(t *testing.T) {
+	page, err := os.ReadFile("../../internal/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

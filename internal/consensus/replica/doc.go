@@ -5,7 +5,7 @@
 // An operation is one lease request, from its start to its result. It consists of one or more attempts, each sent to
 // the leader of that moment. A server serves while it is the Raft leader and its granter is running.
 //
-// The safety of leases depends on three properties of this package. docs/design/overview.md has the numbered
+// The safety of leases depends on three properties of this package. spec/protocol.md has the numbered
 // rules and the proofs.
 //
 //   - A granter serves only after an entry of its own term has been applied (rule 3), and only while

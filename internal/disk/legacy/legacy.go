@@ -11,6 +11,27 @@
 //
 // legacy.go translates the identity and the log, entry.go the commands, and snapshot.go the
 // snapshot. decode.go reads the old encoding. Package raftstore replaces the files atomically.
+//
+// # Upgrading from the first release
+//
+// 91b0821 cannot talk to later releases, so the cluster is unavailable from step 2 until a majority is back, and
+// holders whose TTL is shorter than that outage stop their jobs.
+//
+// There is no way back. On a migrated directory, 91b0821 begins as an empty node and repeats tokens, and the current
+// release then refuses that directory. A copy from before the migration repeats tokens too, so never restore one once
+// the new version has served.
+//
+//  1. Note the addresses of the voters in "raftlease cluster status".
+//  2. Stop all members. They need not stop cleanly, or at the same log position.
+//  3. Give every member "--cluster founders:ADDRESS,…" with these addresses, in place of --peers and --join. A member
+//     whose address is not listed loses its vote. A single node needs "--cluster alone", or raftlease.Alone() as
+//     Config.Cluster in Go.
+//  4. Start the new version on each directory, in any order.
+//
+// Each node logs "migrated the data directory", and the cluster serves when a majority of the voters is up. Leases and
+// their data are kept, tokens keep rising, and every TTL restarts. After a crash or an error, a directory is either
+// unchanged or migrated. "raftlease snapshot restore" reads only migrated directories, so start a node on the directory
+// once, and stop it, before you use that command.
 package legacy
 
 import (

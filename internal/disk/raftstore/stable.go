@@ -33,7 +33,7 @@ type voteState struct {
 //
 // Promised is the highest term in which this node has taken part. It is raised before anything is written and is loaded
 // at startup, so a quorum check never reads an older promise after the node has answered a vote request
-// (docs/design/overview.md, "The quorum check").
+// (spec/protocol.md, "The quorum check").
 //
 // A failure to store a term is not reported to raft, because raft would panic and crash the service that embeds the
 // node. That could even happen after Close, if a hung disk recovers. Continuing is safe, because all later writes fail

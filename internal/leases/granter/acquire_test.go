@@ -28,7 +28,7 @@ func TestGranter_AcquireOfAFreeNameTakesALargerToken(t *testing.T) {
 	})
 }
 
-// The refusal names the holder, and needs a quorum check (section 6, rule 4).
+// The refusal names the holder, and needs a quorum check, like every refusal.
 func TestGranter_RefusalNeedsAQuorumCheck(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))

@@ -6,7 +6,7 @@
 //
 // # Guarantees
 //
-// docs/design/overview.md has the proofs.
+// spec/protocol.md has the proofs.
 //
 //   - A grant lasts at least its TTL from each acquire or renewal (G3). After a leader change, every
 //     grant gets its full TTL again.
@@ -14,6 +14,29 @@
 //     succeeds after a quorum check has shown that no later term has begun.
 //   - A refusal also waits for a quorum check or a commit, so it never rests on stale state.
 //   - A grant expires only when an Expire command is committed, in the term that decided it.
+//
+// # Wait queues
+//
+// A blocking acquire waits in a queue. The next waiter's Acquire goes into the same entry as the release or expiry, so
+// a lease changes hands in one commit. The queues are not replicated, so waiters queue again after a leader change.
+//
+// The response reports the queue time, and the holder counts its TTL from its send time plus the queue time. Nodes
+// measure it on clocks that never run fast, so the holder still stops first. If drift or slew during a long wait has
+// cost a quarter of the TTL, AcquireWait renews the grant before it returns.
+//
+// A cancellation removes the waiter. If its grant is already being committed, the granter ends that grant. If the
+// response is already in flight, the follower or client abandons the call by its ID (abandon.go).
+//
+// AcquireAll never queues: holding some names while waiting for others could deadlock, and waiting in several queues
+// would block the waiters behind.
+//
+// # Batching and paging
+//
+// Every commit costs a flush, so the granter packs all pending commands into one entry, up to 512 commands or 64 KiB.
+// While an entry is in flight, only full entries follow it, up to four in total.
+//
+// Lists are paged at 1,024 leases or 128 KiB, which bounds the delay of a renewal on the same connection. Each page is
+// linearizable on its own.
 //
 // # Files
 //

@@ -26,11 +26,21 @@
 // # JSON
 //
 // [MarshalJSON] and [ErrorJSON] produce the JSON of the HTTP API, which differs from the standard
-// mapping of protobuf: tokens are numbers, and durations are milliseconds.
+// mapping of protobuf: tokens are numbers, and durations are milliseconds. A generated client that
+// requires the standard mapping must therefore use the binary encoding.
 //
 // # Guarantees
 //
 // Both sides limit the size of messages, and detect a dead peer with pings.
+//
+// # A client's connections
+//
+// A Go client stays with one member and keeps a Follow call open there. The member responds when addresses change, so
+// even an idle client follows a rollout that replaces every member. Configured addresses are never removed. A member
+// that reaches no leader for 4 s ends the watches of Go clients, which move to a member that has one.
+//
+// A busy client opens two links: one for acquires and releases, and one for renewals, so that other calls cannot use up
+// their priority. It falls back to HTTP if a proxy refuses the upgrade.
 //
 // [protobuf schema]: https://github.com/raftlease/raftlease/tree/main/proto/raftlease/v1
 package rpc

@@ -8,6 +8,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
+// tenantStore adds a prefix to every name. docs/reference/locks.md tells users to copy it.
 type tenantStore struct {
 	lease.CommonStore        // never a node, a client or lease.FullStore
 	prefix            string // such as "acme/"
