@@ -238,7 +238,12 @@ func TestRunAll_StoreFailsAsTheFunctionReturns(t *testing.T) {
 	}
 }
 
-// A store without Watch, such as a SQL table, gets one release at a time.
+// eventualTable reports the guarantee of a SQL table.
+type eventualTable struct{ lease.CommonStore }
+
+func (eventualTable) Guarantee() lease.Guarantee { return lease.Eventual }
+
+// A SQL table without batches gets one release at a time.
 func TestRunAll_ReleasesInReverseOrder(t *testing.T) {
 	for name, c := range map[string]struct{ releaseTime, atLeast time.Duration }{
 		"longer than ReleaseTimeout in all": {releaseTime: 100 * time.Millisecond},
@@ -253,7 +258,7 @@ func TestRunAll_ReleasesInReverseOrder(t *testing.T) {
 						released = slices.Insert(released, 0, e.Grant.Name)
 					}
 				}}
-				err := lease.RunAll(bg, &distantStore{CommonStore: s.Store, delay: c.releaseTime}, job, names, func(context.Context, []lease.Grant) error { return nil })
+				err := lease.RunAll(bg, &distantStore{CommonStore: eventualTable{s.Store}, delay: c.releaseTime}, job, names, func(context.Context, []lease.Grant) error { return nil })
 				if err != nil || !slices.Equal(released, names) {
 					t.Errorf("error %v; released, from last to first: %v", err, released)
 				}
@@ -278,7 +283,7 @@ func (s stuckStore) Release(ctx context.Context, g lease.Grant) error {
 func TestRunAll_StuckReleasesLeaveNoOtherLease(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		names := lease.Numbered(32)
-		err := lease.RunAll(bg, stuckStore{s.Store, names[12:]}, lease.Job{}, names, func(context.Context, []lease.Grant) error { return nil })
+		err := lease.RunAll(bg, stuckStore{eventualTable{s.Store}, names[12:]}, lease.Job{}, names, func(context.Context, []lease.Grant) error { return nil })
 		if left, _ := s.List(bg, ""); err != nil || len(left) != 20 {
 			t.Errorf("%d leases are still held, want the 20 stuck ones; error: %v", len(left), err)
 		}
@@ -319,18 +324,15 @@ func TestRunAll_ALossEndsTheWaitForAtLeast(t *testing.T) {
 	})
 }
 
-func TestRunAll_ReleasesTogetherOnlyOnAWatcher(t *testing.T) {
-	type sqlLike struct {
-		lease.Store
-		lease.MultiStore
-	}
+func TestRunAll_ReleasesTogetherOnlyOnRaft(t *testing.T) {
+	type wrapper struct{ lease.CommonStore }
 	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
 		const releaseTime = time.Millisecond
 		s.onRelease = func(ctx context.Context, call func(context.Context) error) error {
 			time.Sleep(releaseTime)
 			return call(ctx)
 		}
-		for store, rounds := range map[lease.Store]time.Duration{s: 2, sqlLike{s, s}: lease.MaxNames} {
+		for store, rounds := range map[lease.Store]time.Duration{s: 2, wrapper{s}: 2, eventualTable{s}: lease.MaxNames} {
 			began := time.Now()
 			err := lease.RunAll(bg, store, lease.Job{}, lease.Numbered(lease.MaxNames), func(context.Context, []lease.Grant) error { return nil })
 			if got := time.Since(began) / releaseTime; err != nil || got != rounds {
