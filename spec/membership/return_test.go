@@ -177,19 +177,20 @@ func TestReturn_FormsNoSecondClusterAndLosesNoData(t *testing.T) {
 	}
 }
 
-// Release be943853 starts Raft if it cannot read the record, as a node with a persistent disk does.
+// Without this rule, a node starts Raft if it cannot read the record, as a node with a persistent disk does.
 func TestReturn_NeedsTheRecord(t *testing.T) {
 	m := returnModel{voters: 1, without: "read the record"}
 	search(m, maxStates, m.check).expect(t, secondCluster, 4)
 }
 
-// Release a80d177e starts Raft if the record names an unrelated cluster whose leader does not respond.
+// Without this rule, a node starts Raft if the record names an unrelated cluster whose leader does not respond.
 func TestReturn_NeedsToWaitForAForeignRecord(t *testing.T) {
 	m := returnModel{voters: 1, without: "wait for a foreign record"}
 	search(m, maxStates, m.check).expect(t, secondCluster, 4)
 }
 
-// Release a80d177e discards the directory in each of these states. Each of two voters crashes, returns, advances and stops.
+// Without its rule, a node discards the directory in each of these states. Each of two voters crashes, returns,
+// advances and stops.
 func TestReturn_NeedsToKeepTheDirectoryInEveryWait(t *testing.T) {
 	for step, events := range map[returnStep]int{returnLoad: 6, returnLookUp: 8, returnWrite: 10, returnRunning: 9} {
 		m := returnModel{voters: 3, without: keepRules[step]}
