@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -121,6 +122,54 @@ func acquireConfusablesInTurn(e *env) {
 	}
 }
 
+// defaultVectors holds the defaults that all interfaces share, in milliseconds. TestDefaults in test/external/clients
+// checks each interface against them.
+type defaultVectors struct {
+	Holders []holderVector `json:"holders"`
+	MinTTL  int64          `json:"minTTL"`
+	MaxTTL  int64          `json:"maxTTL"`
+	Renewal renewalVector  `json:"renewal"`
+}
+
+// holderVector is what a job gets that sets no option but its TTL. A TTL of 0 is not set either.
+type holderVector struct {
+	TTL        int64 `json:"ttl"`
+	WantTTL    int64 `json:"wantTTL"`
+	WantMargin int64 `json:"wantMargin"`
+}
+
+// renewalVector is a renewal by hand that starts After the grant, and gets no response. It must give up before the grant
+// ends, which is WantWithin later.
+type renewalVector struct {
+	TTL        int64 `json:"ttl"`
+	After      int64 `json:"after"`
+	WantWithin int64 `json:"wantWithin"`
+}
+
+// recordDefaults returns the defaults of package lease.
+func recordDefaults(t *testing.T) defaultVectors {
+	limits := lease.Limits{}.WithDefaults()
+	defaults := defaultVectors{
+		MinTTL:  limits.MinTTL.Milliseconds(),
+		MaxTTL:  limits.MaxTTL.Milliseconds(),
+		Renewal: renewalVector{TTL: 3000, After: 1000, WantWithin: 2000},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		store := newMemoryStore(t)
+		for _, ttl := range []time.Duration{0, 6 * time.Second, limits.MaxTTL} {
+			err := lease.Run(t.Context(), store, lease.Job{Name: "job", TTL: ttl}, func(_ context.Context, g lease.Grant) error {
+				margin := lease.Shorter(g.TTL) - g.Remaining()
+				defaults.Holders = append(defaults.Holders, holderVector{ttl.Milliseconds(), g.TTL.Milliseconds(), margin.Milliseconds()})
+				return nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	return defaults
+}
+
 // The test vectors for clients in other languages must be up to date. They are recorded from the cases that make no
 // concurrent calls, and test/external/clients replays them.
 func TestVectors(t *testing.T) {
@@ -149,7 +198,11 @@ func TestVectors(t *testing.T) {
 		}
 	}
 	var text bytes.Buffer
-	text.WriteString("[\n")
+	defaults, err := json.Marshal(recordDefaults(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text.WriteString(`{"defaults": ` + string(defaults) + ",\n" + `"cases": [` + "\n")
 	for i, v := range all {
 		name, _ := json.Marshal(v.Case)
 		text.WriteString(`{"case": ` + string(name) + `, "steps": [` + "\n")
@@ -162,7 +215,7 @@ func TestVectors(t *testing.T) {
 		}
 		text.WriteString("]}" + map[bool]string{true: ",\n", false: "\n"}[i < len(all)-1])
 	}
-	text.WriteString("]\n")
+	text.WriteString("]}\n")
 	if *update {
 		if err := os.WriteFile(vectorsFile, text.Bytes(), 0o644); err != nil {
 			t.Fatal(err)

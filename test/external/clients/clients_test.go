@@ -146,6 +146,29 @@ func (c *cluster) killLeader() {
 	c.nodes.Kill(c.killed)
 }
 
+// testVectorFile is the content of vectorsFile. lease/leasetest/vectors_test.go writes it, and explains its fields.
+type testVectorFile struct {
+	Defaults struct {
+		Holders        []struct{ TTL, WantTTL, WantMargin millis }
+		MinTTL, MaxTTL millis
+		Renewal        struct{ TTL, After, WantWithin millis }
+	}
+	Cases []json.RawMessage
+}
+
+// millis is a duration in the JSON of a vector or a client's program.
+type millis float64
+
+func (m millis) duration() time.Duration { return time.Duration(m * millis(time.Millisecond)) }
+
+func readVectors(t *testing.T) (vectors testVectorFile) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(readFile(t, vectorsFile)), &vectors); err != nil {
+		t.Fatal(err)
+	}
+	return vectors
+}
+
 // testVectors runs a client's program on the test vectors. It kills the leader after the first vector has
 // passed. At the program's request it rotates the secret, and later freezes the remaining members.
 func testVectors(t *testing.T, program ...string) {
@@ -187,9 +210,8 @@ func testVectors(t *testing.T, program ...string) {
 			if err := cmd.Wait(); err != nil {
 				t.Errorf("the program: %v", err)
 			}
-			text, err := os.ReadFile(vectorsFile)
-			if want := strings.Count(string(text), `{"case"`); err != nil || passed != want || want < 20 {
-				t.Errorf("%d of %d vectors passed (%v)", passed, want, err)
+			if want := len(readVectors(t).Cases); passed != want || want < 20 {
+				t.Errorf("%d of %d vectors passed", passed, want)
 			}
 			// G4: the client detects the second loss without a response from the cluster.
 			if got := strings.Join(lost, ", "); got != "released, expired" {
@@ -202,13 +224,8 @@ func testVectors(t *testing.T, program ...string) {
 // testVectorsWithoutExpiry runs a client's program on the vectors in which no lease expires. Its result depends neither
 // on real time nor on elections, so the CI group main runs it.
 func testVectorsWithoutExpiry(t *testing.T, program []string) {
-	var vectors []json.RawMessage
-	text, err := os.ReadFile(vectorsFile)
-	if err = errors.Join(err, json.Unmarshal(text, &vectors)); err != nil {
-		t.Fatal(err)
-	}
-	vectors = slices.DeleteFunc(vectors, func(v json.RawMessage) bool { return bytes.Contains(v, []byte(`"after":`)) })
-	text, err = json.Marshal(vectors)
+	vectors := slices.DeleteFunc(readVectors(t).Cases, func(v json.RawMessage) bool { return bytes.Contains(v, []byte(`"after":`)) })
+	text, err := json.Marshal(map[string]any{"cases": vectors})
 	text = bytes.ReplaceAll(text, []byte(`"ttl":3000,`), []byte(`"ttl":50000,`)) // still the shortest TTL
 	path := filepath.Join(t.TempDir(), "vectors.json")
 	if err = errors.Join(err, os.WriteFile(path, text, 0o600)); err != nil {

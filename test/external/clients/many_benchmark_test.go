@@ -3,8 +3,6 @@ package clients
 import (
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,9 +10,9 @@ import (
 	"github.com/raftlease/raftlease/test/kit/process"
 )
 
-var otherCheckout = flag.String("clients.other", "", "the absolute `path` of another checkout, whose clients BenchmarkManyLeases also measures")
+var otherCheckout = flag.String("clients.other", "", "the absolute `path` of another checkout, whose clients the benchmarks also measure")
 
-// BenchmarkManyLeases prints the table of the clients in docs/reference/performance.md. One process acquires all its
+// BenchmarkManyLeases prints the table of the clients in bench/README.md. One process acquires all its
 // leases at once from three nodes with a secret, and then keeps them for 20 s. Run it with -benchtime 1x.
 func BenchmarkManyLeases(b *testing.B) {
 	command := process.Build(b)
@@ -29,11 +27,12 @@ func BenchmarkManyLeases(b *testing.B) {
 	}
 	for _, client := range []struct {
 		name    string
-		prepare func(b *testing.B, checkout string) (program []string)
-	}{{"TypeScript", prepareTypeScriptHolder}, {"Python", preparePythonHolder}} {
+		prepare func(t testing.TB, checkout, file string) (program []string)
+		file    string
+	}{{"TypeScript", prepareNodeProgram, "node/many.mjs"}, {"Python", preparePythonProgram, "python/many.py"}} {
 		for _, label := range labels {
 			b.Run(client.name+label, func(b *testing.B) {
-				program := client.prepare(b, checkouts[label])
+				program := client.prepare(b, checkouts[label], client.file)
 				for _, leases := range []int{200, 1000} {
 					b.Run(fmt.Sprint(leases), func(b *testing.B) {
 						for b.Loop() {
@@ -61,21 +60,4 @@ func measureManyLeases(b *testing.B, command string, program []string, leases in
 	end := h.state()
 	b.ReportMetric(end.CPU-started.CPU, "cpu-s/20s")
 	return fmt.Sprintf("%d | %d | %d | %d | %.1f | %.1f |", leases, end.Held, end.Lost, h.connections.Load(), started.CPU, end.CPU-started.CPU)
-}
-
-// prepareTypeScriptHolder builds a copy of the client. The program is placed inside that package, and so imports it.
-func prepareTypeScriptHolder(b *testing.B, checkout string) []string {
-	requireNode(b)
-	clone := copyOutsideCheckout(b, filepath.Join(checkout, "clients/typescript"))
-	runProgram(b, clone, "npm", "install", "--prefer-offline", "--no-audit")
-	runProgram(b, clone, "npm", "run", "build")
-	program := filepath.Join(clone, "many.mjs")
-	if err := os.WriteFile(program, []byte(readFile(b, "node/many.mjs")), 0o600); err != nil {
-		b.Fatal(err)
-	}
-	return []string{"node", program}
-}
-
-func preparePythonHolder(b *testing.B, checkout string) []string {
-	return []string{"env", "PYTHONPATH=" + filepath.Join(checkout, "clients/python"), requirePython(b, "ssl"), "-B", "python/many.py"}
 }

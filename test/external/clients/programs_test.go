@@ -115,6 +115,25 @@ func runProgram(t testing.TB, dir string, program ...string) {
 	}
 }
 
+// prepareNodeProgram builds a copy of the client in checkout, and returns the command that runs file with it. The file
+// is placed inside that package, and so imports it.
+func prepareNodeProgram(t testing.TB, checkout, file string) []string {
+	requireNode(t)
+	clone := copyOutsideCheckout(t, filepath.Join(checkout, "clients/typescript"))
+	runProgram(t, clone, "npm", "install", "--prefer-offline", "--no-audit")
+	runProgram(t, clone, "npm", "run", "build")
+	program := filepath.Join(clone, filepath.Base(file))
+	if err := os.WriteFile(program, []byte(readFile(t, file)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"node", program}
+}
+
+// preparePythonProgram returns the command that runs file with the client in checkout.
+func preparePythonProgram(t testing.TB, checkout, file string) []string {
+	return []string{"env", "PYTHONPATH=" + filepath.Join(checkout, "clients/python"), requirePython(t, "ssl"), "-B", file}
+}
+
 // copyOutsideCheckout returns a copy of dir outside the checkout, without the files that git ignores.
 func copyOutsideCheckout(t testing.TB, dir string) string {
 	t.Helper()
