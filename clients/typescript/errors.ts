@@ -9,6 +9,7 @@ export interface Detail {
   newOwner?: string; // lost: who holds the name now, where known
   newToken?: number;
   faults?: Fault[]; // invalid, denied, or full
+  starting?: { kind: string; remaining?: number }; // unavailable: a new cluster does not grant yet. Its kind is first, replacement or blocked
 }
 
 export interface Fault {

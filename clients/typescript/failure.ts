@@ -13,7 +13,7 @@ export function isRejection(error: LeaseError): boolean {
 
 /** Reports whether error needs no warning: another owner holds the lease, or a new cluster does not grant yet. */
 export function isRoutineWait(error: LeaseError): boolean {
-  return error.code === "held" || error.message.includes("because this is the cluster's first start");
+  return error.code === "held" || error.detail.starting?.kind === "first";
 }
 
 /**
@@ -42,10 +42,12 @@ export function rejectsCredentials(error: Error & { code?: unknown }, sent: bool
   return !sent && (/CERT|SIGNATURE/.test(String(error.code)) || /wrong version number|alert internal error/.test(error.message));
 }
 
-/** Reports whether a response is that of a node or a proxy to an unauthenticated caller. An access rule has another text. */
-export function demandsCredentials(status: number, text: string): boolean {
+/** Reports whether a response is that of a node or a proxy to an unauthenticated caller, and not of an access rule. */
+export function demandsCredentials(status: number, reason: string | undefined, text: string): boolean {
+  if (status === 401 || reason === "credentials") return true;
+  // Nodes of earlier releases send no reason, and run would wait for ever for them to accept the caller.
   if (status === 400) return text.startsWith("This node requires TLS");
-  return status === 401 || (status === 403 && text.includes('"an unauthenticated peer ('));
+  return status === 403 && text.includes('"an unauthenticated peer (');
 }
 
 /** Describes why a request has no response. */

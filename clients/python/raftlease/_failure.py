@@ -29,7 +29,8 @@ def is_rejection(error: LeaseError) -> bool:
 
 def is_routine_wait(error: LeaseError) -> bool:
     """Reports whether error needs no warning: another owner holds the lease, or a new cluster does not grant yet."""
-    return error.code == "held" or "because this is the cluster's first start" in str(error)
+    starting = error.detail.get("starting")
+    return error.code == "held" or (isinstance(starting, dict) and starting.get("kind") == "first")
 
 
 class Rejections:
@@ -61,11 +62,14 @@ def rejects_credentials(error: Exception, sent: bool) -> bool:
     return isinstance(error, ssl.SSLError) and re.search(pattern, str(error)) is not None
 
 
-def demands_credentials(status: int, text: bytes) -> bool:
-    """Reports whether a response is that of a node or a proxy to an unauthenticated caller. An access rule has another text."""
+def demands_credentials(status: int, reason: object, text: bytes) -> bool:
+    """Reports whether a response is that of a node or a proxy to an unauthenticated caller, and not of an access rule."""
+    if status == HTTPStatus.UNAUTHORIZED or reason == "credentials":
+        return True
+    # Nodes of earlier releases send no reason, and run would wait for ever for them to accept the caller.
     if status == HTTPStatus.BAD_REQUEST:
         return text.startswith(b"This node requires TLS")
-    return status == HTTPStatus.UNAUTHORIZED or (status == HTTPStatus.FORBIDDEN and b'"an unauthenticated peer (' in text)
+    return status == HTTPStatus.FORBIDDEN and b'"an unauthenticated peer (' in text
 
 
 def describe_failure(error: Exception) -> str:

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/raftlease/raftlease/internal/base/wait"
 )
 
 // checkFirstStart checks that a client's program waits without a warning while a new cluster grants nothing. The program
@@ -22,7 +20,8 @@ func checkFirstStart(t *testing.T, interpreter, program string) {
 		body := map[string]any{"token": 1, "ttl": 15_000}
 		if time.Since(firstCall()) < delay {
 			w.WriteHeader(http.StatusServiceUnavailable)
-			body = map[string]any{"message": "no grant yet, " + wait.FirstStart, "error": map[string]any{"code": "unavailable"}}
+			detail := map[string]any{"code": "unavailable", "starting": map[string]any{"kind": "first", "remaining": 9_000}}
+			body = map[string]any{"message": "no grant yet", "error": detail}
 		}
 		_ = json.NewEncoder(w).Encode(body) // the client may have given up
 	}))
