@@ -77,7 +77,7 @@ func TestPython_Installed(t *testing.T) {
 		}
 		for _, version := range supportedPythons {
 			python := requirePythonVersion(t, version)
-			for _, module := range []string{"test_aio.py", "test_cancellation.py", "test_once.py"} {
+			for _, module := range []string{"test_aio.py", "test_cancellation.py", "test_lock.py", "test_once.py"} {
 				all[version+" "+module] = func(t *testing.T) { runProgram(t, tests, python, "-m", "unittest", module) }
 			}
 			for name, r := range pythonRecipes(t, python, tests) {
@@ -93,6 +93,10 @@ func TestPython_Installed(t *testing.T) {
 	t.Run("recipes under gunicorn", func(t *testing.T) { checkRecipesUnderGunicorn(t, c, python, tests) })
 	t.Run("waiting", func(t *testing.T) { checkWaiting(t, c, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("credentials", func(t *testing.T) { checkCredentialErrors(t, c, python, filepath.Join(tests, "waiter.py")) })
+	t.Run("the README's first programs", func(t *testing.T) {
+		lock := "order_id, pay = 7, lambda order, token: print('paid', order)\n" + codeBlock(t, readFile(t, pythonReadme), "order/")
+		checkFirstPrograms(t, c.nodes.Program, pythonReadme, lock, python, filepath.Join(tests, "first.py"))
+	})
 	t.Run("a first start", func(t *testing.T) { checkFirstStart(t, python, filepath.Join(tests, "waiter.py")) })
 	t.Run("gevent", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "early") })
 	t.Run("gevent patches after the import", func(t *testing.T) { runProgram(t, tests, python, "with_gevent.py", "late") })
@@ -141,6 +145,11 @@ func checkInstalledInNode(t *testing.T, c *cluster, project string, more map[str
 	t.Run("recipes and proxies", func(t *testing.T) {
 		all := map[string]func(t *testing.T){
 			"provider loop": func(t *testing.T) { checkProviderLoop(t, c, "node", filepath.Join(project, "provider-loop.mjs")) },
+			"the README's first programs": func(t *testing.T) {
+				readme := typescriptDir + "/README.md"
+				lock := "const orderId = 7, pay = (order) => console.log('paid', order);\n" + codeBlock(t, readFile(t, readme), "order/")
+				checkFirstPrograms(t, c.nodes.Program, readme, lock, "node", filepath.Join(project, "first.mjs"))
+			},
 			"a first start": func(t *testing.T) { checkFirstStart(t, "node", filepath.Join(project, "waiter.mjs")) },
 			"busy":          func(t *testing.T) { checkBusyEventLoop(t, c, project, "node") },
 			"behind nginx":  func(t *testing.T) { checkBehindNginx(t, c, filepath.Join(project, "behind-proxy.mjs")) },

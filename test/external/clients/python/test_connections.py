@@ -1,13 +1,16 @@
 """Which calls reuse a connection, and what happens when that is dead."""
 
 import contextlib
+import ctypes
+import os
 import socket
 import threading
+import time
 import unittest
 from unittest import mock
 
 from raftlease import Client, Grant, NotDoneError, Signal
-from support import ADDRESSES, FakeMember, new_name, wait_for
+from support import ADDRESSES, PATIENCE, FakeMember, holder, new_name, wait_for
 
 
 class Relay:
@@ -46,6 +49,37 @@ class Relay:
 
 
 class Connections(unittest.TestCase):
+    def test_a_short_run_needs_one_connection(self) -> None:
+        relay = Relay(self)
+        client = Client([relay.address])
+        with mock.patch("raftlease._FRESH_CONNECTION_MS", PATIENCE * 1000):  # on a busy machine, no run is short
+            client.run(new_name(), lambda *_: None)
+            with client.lock(new_name()):
+                pass
+        self.assertEqual(len(relay.renewals), 2)
+        wait_for(lambda: not relay.open)
+
+    def test_a_release_avoids_a_connection_that_has_been_idle(self) -> None:
+        relay, name = Relay(self), new_name()
+        with Client([relay.address], timeout_ms=5_000).lock(name, ttl_ms=600_000):  # it has the time for only one attempt
+            time.sleep(1.1)
+            relay.forgotten |= relay.open
+        self.assertFalse(holder(name))
+
+    def test_a_child_that_bypasses_the_hooks_of_fork_leaves_the_connection_alone(self) -> None:  # G1
+        """uWSGI forks its workers in C."""
+        relay, name, parent = Relay(self), new_name(), os.getpid()
+        client = Client([relay.address])
+        try:
+            with client.lock(name, ttl_ms=600_000) as grant:
+                if child := ctypes.PyDLL(None).fork():
+                    os.waitpid(child, 0)
+                    self.assertEqual(holder(name), grant.owner)
+        finally:
+            if os.getpid() != parent:
+                os._exit(0)
+        self.assertFalse(holder(name))
+
     def test_renewals_share_a_connection_that_ends_with_the_run(self) -> None:
         relay = Relay(self)
         Client([relay.address]).run(new_name(), lambda signal, _: relay.await_renewals(3, signal), ttl_ms=4_000)
@@ -80,6 +114,30 @@ class Connections(unittest.TestCase):
         wait_for(lambda: not relay.open)
 
 
+class RenewalByHand(unittest.TestCase):
+    def setUp(self) -> None:
+        self.relay, self.name = Relay(self), new_name()
+
+    def test_it_outlasts_a_balancer_that_forgets_its_connections(self) -> None:
+        client = Client([self.relay.address])
+        token = client.acquire(self.name, "me", 600_000).token
+        self.relay.forgotten |= self.relay.open
+        self.assertTrue(client.renew(self.name, "me", token, 600_000))
+        self.assertEqual(sorted(self.relay.renewals.values()), [0, 1])
+
+    def test_it_has_time_for_another_member_if_one_hangs(self) -> None:
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        token = Client(ADDRESSES).acquire(self.name, "me", 600_000).token
+        client = Client([f"127.0.0.1:{silent.getsockname()[1]}", *ADDRESSES])
+        self.assertTrue(client.renew(self.name, "me", token, 10_000))
+
+    def test_a_slow_member_gets_a_single_request(self) -> None:
+        member = FakeMember(hook=lambda *_: time.sleep(1.2))
+        self.addCleanup(member.stop)
+        self.assertTrue(Client([member.address]).renew(self.name, "me", 1, 60_000))
+        self.assertEqual(len(member.calls), 1)
+
+
 class Rejections(unittest.TestCase):
     def start(self, status: int, body: object) -> str:
         member = FakeMember(hook=lambda *_: (status, body))
@@ -90,7 +148,8 @@ class Rejections(unittest.TestCase):
         faults = [{"field": "caller", "value": "an unauthenticated peer (it presented no certificate)"}]
         with socket.create_server(("127.0.0.1", 0)) as listener:
             down = f"127.0.0.1:{listener.getsockname()[1]}"
-        for rejecting in self.start(401, {}), self.start(403, {"error": {"code": "denied", "faults": faults}}):
+        details = {"code": "denied", "faults": [{"field": "caller"}], "reason": "credentials"}, {"code": "denied", "faults": faults}
+        for rejecting in self.start(401, {}), *(self.start(403, {"error": detail}) for detail in details):
             with self.assertRaises(NotDoneError) as raised:
                 Client([rejecting, down], timeout_ms=600_000).run("x", lambda *_: None)
             self.assertEqual((raised.exception.code, raised.exception.detail["reason"]), ("denied", "credentials"))

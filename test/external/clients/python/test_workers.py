@@ -29,11 +29,11 @@ def run_task(name: str) -> str:
 
 def interrupt_run(client: Client, name: str, step: int) -> bool:
     """Raises an exception at one start or end of a call that the client makes. Returns False if run has fewer steps."""
-    steps = itertools.count()
+    steps, parts_of_run = itertools.count(), ("run", "_run", "_steps", "_hold")
 
     def interrupt(frame: FrameType, event: str, _: object) -> None:
         caller = frame.f_back
-        in_run = caller is not None and caller.f_code.co_filename == raftlease.__file__ and caller.f_code.co_name in ("run", "_hold")
+        in_run = caller is not None and caller.f_code.co_filename == raftlease.__file__ and caller.f_code.co_name in parts_of_run
         if in_run and event in ("call", "return") and next(steps) == step:
             raise TimeLimitError
 

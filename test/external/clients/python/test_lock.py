@@ -1,0 +1,107 @@
+"""Client.lock against a real cluster."""
+
+import gc
+import subprocess
+import sys
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from raftlease import Client, Grant, RefusedError
+from support import ADDRESSES, PATIENCE, call, holder, new_name, outcomes, wait_for
+
+
+def lose(grant: Grant) -> None:
+    """Ends grant in the cluster, and waits until its holder knows."""
+    call("Release", name=grant.name, owner=grant.owner, token=grant.token)
+    wait_for(lambda: grant.remaining() == 0)
+
+
+class Lock(unittest.TestCase):
+    def setUp(self) -> None:
+        self.client, self.name = Client(ADDRESSES), new_name()
+
+    def test_blocks_exclude_each_other(self) -> None:  # G1
+        total = 0
+
+        def add(_: int) -> None:
+            nonlocal total
+            with self.client.lock(self.name):
+                seen = total
+                time.sleep(0.001)
+                total = seen + 1
+
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(add, range(40)))
+        self.assertEqual(total, 40)
+        self.assertFalse(holder(self.name))
+
+    def test_the_lease_is_renewed_until_the_block_ends(self) -> None:
+        with self.client.lock(self.name, ttl_ms=3_000) as grant:
+            time.sleep(3.5)
+            self.assertEqual(holder(self.name), grant.owner)
+        self.assertEqual(grant.remaining(), 0)
+        wait_for(lambda: outcomes(self.name) == ["succeeded"])
+
+    def test_a_loss_is_raised_however_the_block_ends(self) -> None:  # G4
+        def returns() -> int:
+            with self.client.lock(self.name, ttl_ms=3_000) as grant:
+                lose(grant)
+                return 1
+
+        def fails() -> None:
+            with self.client.lock(self.name, ttl_ms=3_000) as grant:
+                lose(grant)
+                raise KeyError
+
+        for block in returns, fails:
+            with self.assertLogs("raftlease", "ERROR"), self.assertRaises(RefusedError) as raised:
+                block()
+            self.assertEqual(raised.exception.code, "lost")
+
+    def test_every_exception_passes_and_releases_the_lease(self) -> None:
+        for kind in KeyError, StopIteration, KeyboardInterrupt, SystemExit, GeneratorExit:
+
+            def job(*_: object, kind: type[BaseException] = kind) -> None:
+                raise kind
+
+            with self.assertRaises(kind), self.client.lock(self.name, wait=False):
+                job()
+            with self.assertRaises(kind):
+                self.client.run(self.name, job, wait=False)
+        self.assertFalse(holder(self.name))
+
+    def test_misuse_is_an_error(self) -> None:
+        block = self.client.lock(self.name)
+        self.assertFalse(callable(block), "as a decorator, it would not protect an async function")
+        with block, self.assertRaisesRegex(RuntimeError, "used twice"), block:
+            pass
+
+    def test_a_dropped_block_keeps_its_lease(self) -> None:
+        code = (
+            "import gc, raftlease, sys\n"
+            "grant = raftlease.Client(sys.argv[2:]).lock(sys.argv[1]).__enter__()\n"
+            "gc.collect()\n"
+            "assert grant.remaining() > 0"
+        )
+        subprocess.run([sys.executable, "-c", code, self.name, *ADDRESSES], timeout=PATIENCE, check=True)
+
+    def test_a_block_in_an_abandoned_generator_is_released(self) -> None:
+        def rows() -> object:
+            with self.client.lock(self.name):
+                yield 1
+
+        next(rows())
+        gc.collect()
+        self.assertFalse(holder(self.name))
+
+    def test_a_block_in_a_suspended_generator_does_not_delay_the_exit(self) -> None:
+        code = (
+            "import raftlease, sys\n"
+            "def rows():\n"
+            "    with raftlease.Client(sys.argv[2:]).lock(sys.argv[1]):\n"
+            "        yield 1\n"
+            "suspended = rows()\n"
+            "next(suspended)"
+        )
+        subprocess.run([sys.executable, "-c", code, self.name, *ADDRESSES], timeout=PATIENCE, check=True)
