@@ -65,7 +65,7 @@ func TestNode_StatusPageListenAddress(t *testing.T) {
 		}
 	}
 	clitest.Run(t, nil, "node", "--dir", t.TempDir(), "--cluster", "alone", "--listen", "0.0.0.0:0", "--http", "0.0.0.0:0").
-		Want(t, cli.ExitUsage, "--listen is", "--insecure")
+		Want(t, cli.ExitUsage, "variable RAFTLEASE_SECRET is not set", "--secret-file", "--insecure")
 }
 
 // The address that Prometheus scrapes shows no lease under a name other than localhost and --page-host.
