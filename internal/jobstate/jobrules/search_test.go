@@ -80,6 +80,7 @@ func (w *world) after(e event) *world {
 		return nil
 	}
 	w.checkList()
+	w.checkAdvice()
 	return w
 }
 
@@ -203,7 +204,7 @@ func (w *world) appendKey(key []byte) []byte {
 			continue
 		}
 		add("work", k.at, k.version, k.owed, k.closed, k.unfinished, k.succeeded, k.restartsFromStep, k.requested, k.marked, k.sawPause, k.backfilled)
-		add(k.periodStart, w.periodStartOf(k), k.ofBackfill)
+		add(k.periodStart, w.periodStartOf(k), k.ofBackfill, k.mayHaveRun)
 		if !k.succeeded {
 			add(string(r.Checkpoint) == k.step(), w.shared == k.step(), k.own == k.step(), k.own == "")
 		}
@@ -230,6 +231,7 @@ func (w *world) appendKey(key []byte) []byte {
 	for _, v := range r.Versions {
 		add(v.Version, v.Failures, v.Succeeded)
 	}
+	add("problem", problemTime(r), r.Restored)
 	if r.Pause != nil {
 		add("pause", r.Pause.Until)
 	}

@@ -35,7 +35,7 @@ func (c *Change) StateOf(at time.Time) State {
 		return Unfinished
 	case hasSucceeded(r, at):
 		return Succeeded
-	case isInHistory(r, at):
+	case isInHistory(r, at), !at.IsZero() && at.Equal(problemTime(r)):
 		return Dismissed
 	case isPastTime && c.isOpen(at):
 		return Waiting

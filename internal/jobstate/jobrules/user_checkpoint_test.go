@@ -10,7 +10,7 @@ func (w *world) settleLastFailure() {
 	if !w.options.EveryTime || w.private || w.lastFailed.IsZero() || w.isRunning() {
 		return
 	}
-	if k := w.work(w.lastFailed, ""); k.unfinished || k.attempt > 0 || k.backfilled {
+	if k := w.work(w.lastFailed, ""); k.unfinished || k.attempt > 0 || k.backfilled || k.requested {
 		k.own, w.shared = cmp.Or(w.shared, k.own), ""
 	}
 }

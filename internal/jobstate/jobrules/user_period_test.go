@@ -41,7 +41,8 @@ func (w *world) checkPeriod(k *work) {
 		k.periodStart = time.Time{}
 	}
 	for _, s := range schedules {
-		if k.periodStart.IsZero() && jobrecord.IsTimeOf(s, k.at) && got.Equal(jobrecord.PreviousTime(s, k.at)) {
+		isForgotten := k.requested && !k.unfinished // its schedule may have been replaced since
+		if k.periodStart.IsZero() && (isForgotten || jobrecord.IsTimeOf(s, k.at)) && got.Equal(jobrecord.PreviousTime(s, k.at)) {
 			k.periodStart = got
 		}
 	}

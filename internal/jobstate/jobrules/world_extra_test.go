@@ -30,6 +30,8 @@ var extraEvents = []event{
 		w.boot(1, w.isChanged(1))
 		return w.seeSwitch()
 	}},
+	{"a backup is restored", true, (*world).isCron, (*world).restore},
+	{"rerun the time of the problem", true, (*world).isCron, (*world).rerunProblem},
 	{"backfill", true, (*world).isCron, func(w *world) bool { return w.backfill(clock(0, 0), earlier(w.now, clock(1, 30))) }},
 	{"dismiss a range", true, (*world).isCron, func(w *world) bool { return w.dismissRange(time.Time{}, clock(1, 30)) }},
 	{"dismiss a later range", true, (*world).isCron, func(w *world) bool { return w.dismissRange(clock(2, 0), clock(2, 0)) }},
@@ -51,7 +53,8 @@ func (w *world) backfill(from, through time.Time) bool {
 		w.expect(err != nil || (n == len(times) && !isOwed), "a backfill does not have the times of its range")
 		w.expect(err == nil || mayBeOwed, "a backfill is refused")
 		for _, at := range times {
-			w.work(at, "").backfilled = true
+			k := w.work(at, "")
+			k.backfilled, k.mayHaveRun = true, false
 		}
 		return err
 	}) || w.violation != ""
