@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -53,4 +54,19 @@ func TestFile_RefusesWhatIsNoSmallFile(t *testing.T) {
 			t.Errorf("%s: got %v, want %q in it", name, err, c.want)
 		}
 	}
+}
+
+// SMB refuses to rename over a file that any process has open.
+func TestFile_KeepsNothingOpenBetweenCalls(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "marks")
+	writer, reader := openFile(t, path), openFile(t, path)
+	assertRaise(t, writer, "x", 7, 7)
+	assertRaise(t, reader, "x", 6, 7)
+	descriptors, _ := filepath.Glob("/proc/self/fd/*") // the pattern is valid
+	for _, link := range descriptors {
+		if target, _ := os.Readlink(link); strings.HasPrefix(target, path) {
+			t.Errorf("%s is still open", target)
+		}
+	}
+	runtime.KeepAlive([]*File{writer, reader}) // the garbage collector would close their files
 }

@@ -35,6 +35,7 @@ type adapter struct{ tx pgx.Tx }
 var (
 	_ driver.ExecerContext  = adapter{}
 	_ driver.QueryerContext = adapter{}
+	_ driver.Pinger         = adapter{}
 )
 
 func (a adapter) Driver() driver.Driver                        { return a }
@@ -44,6 +45,15 @@ func (a adapter) Begin() (driver.Tx, error)                    { return a, nil }
 func (adapter) Commit() error                                  { return nil }
 func (adapter) Rollback() error                                { return nil }
 func (adapter) Close() error                                   { return nil }
+
+// Ping fails only if the connection is closed, and not if it is busy with unread rows.
+func (a adapter) Ping(ctx context.Context) error {
+	conn := a.tx.Conn()
+	if err := conn.Ping(ctx); conn.IsClosed() {
+		return err
+	}
+	return nil
+}
 
 // Prepare is not called, because the adapter has ExecContext and QueryContext.
 func (adapter) Prepare(string) (driver.Stmt, error) { return nil, errors.ErrUnsupported }

@@ -17,7 +17,7 @@ import (
 
 // The parameters that docs/guides/databases.md gives for a DSN end the transaction of a frozen holder, here after 3 s.
 // The module integration/pgx tests the limits for PostgreSQL.
-func TestStallLimits_InTheDSNUnblockTheSuccessor(t *testing.T) {
+func TestStall_LimitsInTheDSNUnblockTheSuccessor(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: starts servers")
 	}
