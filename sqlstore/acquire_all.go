@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/errchain"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -28,7 +29,7 @@ func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, tt
 		return nil, held
 	}
 	if err != nil {
-		return nil, fmt.Errorf("acquire leases %q: %w", names, err)
+		return nil, errchain.In(fmt.Sprintf("acquire leases %q", names), err)
 	}
 	return grants, nil
 }

@@ -106,16 +106,19 @@ func TestBatch_SilentFailoverFailsNoCheckpoint(t *testing.T) {
 }
 
 // A silent failover needs single renewals, which use up the dead connections. Slow commits need shared ones.
-// The slowest case needs the whole TTL, so the runs have no margin.
 func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 	for _, c := range []struct {
 		runs, size, idle int
+		mayLose          int
 		onOld, onNew     time.Duration
 	}{
-		{30, 100, 10, time.Hour, 0},
-		{30, 100, 25, time.Hour, 0},
-		{100, sqlpool.MaxConnections, sqlpool.QuietConnections, 4 * time.Second, 4 * time.Second},
-		{100, 25, 25, 4 * time.Second, 4 * time.Second},
+		{30, 100, 10, 0, time.Hour, 0},
+		{30, 100, 25, 0, time.Hour, 0},
+		{30, 25, 25, 0, time.Hour, 0},
+		{30, 8, 8, 0, time.Hour, 0},
+		{8, 25, 25, 2, time.Hour, 0}, // so few runs need all their attempts to use up the dead connections
+		{100, sqlpool.MaxConnections, sqlpool.QuietConnections, 0, 4 * time.Second, 4 * time.Second},
+		{100, 25, 25, 0, 4 * time.Second, 4 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &degradingDB{faultAt: time.Now().Add(time.Second), onOld: c.onOld, onNew: c.onNew}
@@ -124,7 +127,7 @@ func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 			var runs sync.WaitGroup
 			for i := range c.runs {
 				runs.Go(func() {
-					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Margin: time.Nanosecond, Logger: slog.New(slog.DiscardHandler)}
+					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Logger: slog.New(slog.DiscardHandler)}
 					_ = lease.Run(bg, store, job, func(ctx context.Context, _ lease.Grant) error {
 						if wait.Sleep(ctx, 2*lease.DefaultTTL) {
 							kept.Add(1)
@@ -134,7 +137,7 @@ func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 				})
 			}
 			runs.Wait()
-			if int(kept.Load()) != c.runs {
+			if int(kept.Load()) < c.runs-c.mayLose {
 				t.Errorf("%+v: only %d runs kept their leases", c, kept.Load())
 			}
 		})

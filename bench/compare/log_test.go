@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
-// This file is the evidence for a decision in docs/design/storage.md: the log does not use raft-wal.
+// This file is the evidence for a decision in internal/disk/raftstore/doc.go: the log does not use raft-wal.
 
 func must(tb testing.TB, errs ...error) {
 	tb.Helper()

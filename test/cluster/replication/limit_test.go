@@ -23,7 +23,7 @@ func follows(t *testing.T, l load) (ok bool) {
 	return ok
 }
 
-// A distant and slow member follows at least 5,000 small entries or 2 MB per second. docs/reference/performance.md has
+// A distant and slow member follows at least 5,000 small entries or 2 MB per second. bench/README.md has
 // the limits that -replication.limit finds.
 func TestUnequalMembers_FollowTheLoad(t *testing.T) {
 	if testing.Short() {

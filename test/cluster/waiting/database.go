@@ -63,6 +63,8 @@ func (d *database) execute(text string, args []driver.NamedValue) (result, error
 		return result{{"current", "public", true, int64(1)}, {"default", "public", true, int64(1)}}, nil
 	case has("pg_typeof"): // the columns have the right types
 		return result{{true}}, nil
+	case has("client_encoding"): // the server converts no names
+		return nil, nil
 	case has("row_security_active"): // the role sees all rows
 		return result{{false, false}}, nil
 	case has("pg_index"): // the table has its primary key

@@ -2,6 +2,8 @@ package waiting
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +39,41 @@ func TestRenew_FailsAtTheDeadlineOfItsGrant(t *testing.T) {
 			if _, err := b.stores[0].Renew(ctx, g, lease.DefaultTTL); err == nil || time.Now().After(deadline) {
 				t.Errorf("Renew returned %v after its deadline: %v", time.Since(deadline), err)
 			}
+		}
+	})
+}
+
+// Renewals share their timers, which may expire up to 0.4% early. A Renew that its context limits must still end with that
+// context, and report its cause.
+func TestRenew_EndsWithItsContext(t *testing.T) {
+	onRaft(t, time.Millisecond, func(t *testing.T, b *testbed) {
+		g, err := b.stores[0].Acquire(t.Context(), "order", "a", lease.DefaultTTL)
+		requireNoError(t, err)
+		b.opened[1].Close()
+		b.opened[2].Close()
+		time.Sleep(time.Second)
+		cause := errors.New("the request took too long")
+		var callers sync.WaitGroup
+		for i := range 5 {
+			time.Sleep(time.Millisecond)
+			callers.Go(func() {
+				deadline := time.Now().Add(2 * time.Second)
+				ctx, cancel := context.WithDeadlineCause(t.Context(), deadline, cause)
+				defer cancel()
+				_, err := b.stores[0].Renew(ctx, g, lease.DefaultTTL)
+				if !errors.Is(err, cause) || ctx.Err() == nil || !time.Now().Equal(deadline) {
+					t.Errorf("caller %d returned %v before its deadline: %v", i, time.Until(deadline), err)
+				}
+			})
+		}
+		callers.Wait()
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		_, err = b.stores[0].Renew(ctx, g, lease.DefaultTTL)
+		early := time.Until(g.Deadline())
+		if !errors.Is(err, context.DeadlineExceeded) || early < 0 || early > lease.DefaultTTL/256 {
+			t.Errorf("Renew returned %v before the grant's deadline: %v", early, err)
 		}
 	})
 }

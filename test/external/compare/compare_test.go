@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
-var updateDocument = flag.Bool("write", false, "write what TestCompare measured into docs/reference/fault-experiment.md")
+var updateDocument = flag.Bool("write", false, "write what TestCompare measured into README.md")
 
 // TestTradeOff is the short form of TestCompare. It needs only Go, because SQLite takes the place of PostgreSQL.
 func TestTradeOff(t *testing.T) {
@@ -21,7 +21,7 @@ func TestTradeOff(t *testing.T) {
 	printTable(measureScenarios(t, scenario.scriptsWithoutServer))
 }
 
-// TestCompare runs the same scenarios on both stores. It checks the outcomes that docs/reference/fault-experiment.md states, and prints
+// TestCompare runs the same scenarios on both stores. It checks the outcomes that README.md states, and prints
 // the measurements as that document's table. Holders must overlap exactly where the document says so (G1, G3, G4).
 func TestCompare(t *testing.T) {
 	// These subtests mostly wait, and measure no time, so they run beside the others.

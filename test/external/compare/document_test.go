@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const documentPath = "../../../docs/reference/fault-experiment.md"
+const documentPath = "README.md"
 
 func readDocument(t testing.TB) string {
 	t.Helper()
@@ -16,7 +16,7 @@ func readDocument(t testing.TB) string {
 	return string(b)
 }
 
-// The table in docs/reference/fault-experiment.md lists the scenarios of the code, with the outcome that the tests require of each.
+// The table in README.md lists the scenarios of the code, with the outcome that the tests require of each.
 func TestDocument_TableMatchesScenarios(t *testing.T) {
 	doc := readDocument(t)
 	if text := fmt.Sprintf("TTL of %g s", ttl.Seconds()); !strings.Contains(strings.Join(strings.Fields(doc), " "), text) {

@@ -6,5 +6,5 @@
 // required in CI only where micromamba is available to install it.
 //
 // The SQL Server tests skip unless RAFTLEASE_SQLSERVER_DSN names a server, also in CI.
-// RAFTLEASE_MYSQL_DSN replaces the private MySQL server. docs/design/testing.md has the commands.
+// RAFTLEASE_MYSQL_DSN replaces the private MySQL server. test/README.md has the commands.
 package sqltest

@@ -10,6 +10,7 @@ import (
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -78,7 +79,7 @@ func TestCommit_BothKindsOfWriterShareARecord(t *testing.T) {
 			w := jobstore.Writer{Store: s, Name: "job", TTL: time.Minute, Optimistic: i%2 == 0}
 			commit := func() error {
 				_, err := w.Commit(ctx, func(r *jobrecord.Record) error {
-					r.Kind = jobrecord.KindCron
+					r.Kind = jobstatus.KindCron
 					r.Counts.Succeeded++
 					return nil
 				})
@@ -105,7 +106,7 @@ func TestCommit_WithoutAChangeVoidsAnEarlierRead(t *testing.T) {
 	s := openSQLite(t).newStore(t)
 	w := jobstore.Writer{Store: s, Name: "job", TTL: time.Hour, Optimistic: true}
 	define := func(r *jobrecord.Record) error {
-		r.Kind = jobrecord.KindCron
+		r.Kind = jobstatus.KindCron
 		return nil
 	}
 	_, err := w.Commit(bg, define)

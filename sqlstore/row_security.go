@@ -1,0 +1,57 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// errRowsHidden is the cause of a read that may be empty only because of PostgreSQL's row-level security.
+var errRowsHidden = errors.New("row-level security shows this role no row of the table; give it a policy for all rows, or use the table's owner")
+
+// rowSecurity describes how row-level security applies to the role's reads of the lease table.
+type rowSecurity struct {
+	active    bool
+	hasPolicy bool // a policy lets the role read, although perhaps not every row
+}
+
+// rowSecuritySQL selects a rowSecurity. The role 0 in a policy stands for PUBLIC.
+const rowSecuritySQL = `SELECT row_security_active(t), EXISTS (
+  SELECT FROM pg_policy, unnest(polroles) AS r
+  WHERE polrelid = t AND polpermissive AND polcmd IN ('r', '*') AND CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END
+) FROM to_regclass('{leases}') AS t WHERE t IS NOT NULL`
+
+// readRowSecurity returns the zero value for other databases, and for a role that may not read the catalog.
+func (s *Store) readRowSecurity(ctx context.Context) (r rowSecurity, err error) {
+	if s.dialect.name != Postgres.name {
+		return r, nil
+	}
+	err = s.scanRow(ctx, s.dialect.expandTemplate(rowSecuritySQL, s.table.quoted), &r.active, &r.hasPolicy)
+	if err != nil && !s.isRejected(err) {
+		return r, fmt.Errorf("check for row-level security: %w", err)
+	}
+	return r, nil
+}
+
+// checkEmptyRead is called after a read that has found nothing. It returns errRowsHidden if the role can see no row at all.
+// A Store that writes is spared the query, because the database would reject its writes.
+func (s *Store) checkEmptyRead(ctx context.Context) error {
+	if s.writes.Load() {
+		return nil
+	}
+	r, err := s.readRowSecurity(ctx)
+	if r.active && !r.hasPolicy {
+		return errRowsHidden
+	}
+	return err
+}
+
+// checkEmptyExport is like checkEmptyRead for a table in which Export has seen no row. It does not trust a policy, because an
+// empty backup could replace a good one.
+func (s *Store) checkEmptyExport(ctx context.Context) error {
+	r, err := s.readRowSecurity(ctx)
+	if r.active {
+		return errRowsHidden
+	}
+	return err
+}
