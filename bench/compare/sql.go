@@ -21,20 +21,25 @@ func startPostgres(ctx context.Context, _ string) (instance, error) {
 	if err != nil {
 		return instance{}, err
 	}
-	in, err := startSQLStore(ctx, sqlstore.Postgres, s.Driver, s.DSN, 32, "SELECT 'PostgreSQL ' || split_part(version(), ' ', 2)")
+	in, err := openPostgresStore(ctx, s)
 	in.server = s
 	return in, err
 }
 
-// startSQLite starts a SQLite store with one connection. SQLite allows one writer at a time, and further connections
-// would only poll for its lock.
+// startSQLite starts a SQLite store as the manual does, with its DSN and the pool of Connect.
 func startSQLite(ctx context.Context, dir string) (instance, error) {
-	dsn := filepath.Join(dir, "leases.db") + "?_pragma=journal_mode(wal)&_pragma=synchronous(full)"
-	return startSQLStore(ctx, sqlstore.SQLite, "sqlite", dsn, 1, "SELECT 'SQLite ' || sqlite_version()")
+	dsn := filepath.Join(dir, "leases.db") + "?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)"
+	store, err := sqlstore.Config{Timeout: stepTimeout, CreateTable: true}.Connect(ctx, "sqlite", dsn)
+	if err != nil {
+		return instance{}, err
+	}
+	diagnosis, err := store.Diagnose(ctx)
+	return instance{holder: holderFactory(store), version: diagnosis.Version}, err
 }
 
-func startSQLStore(ctx context.Context, d sqlstore.Dialect, driver, dsn string, connections int, versionQuery string) (in instance, err error) {
-	db, err := sql.Open(driver, dsn)
+func openPostgresStore(ctx context.Context, s *servers.Server) (in instance, err error) {
+	const connections, versionQuery = 32, "SELECT 'PostgreSQL ' || split_part(version(), ' ', 2)"
+	db, err := sql.Open(s.Driver, s.DSN)
 	if err != nil {
 		return in, err
 	}
@@ -43,7 +48,7 @@ func startSQLStore(ctx context.Context, d sqlstore.Dialect, driver, dsn string, 
 	if err := db.QueryRowContext(ctx, versionQuery).Scan(&in.version); err != nil {
 		return in, err
 	}
-	store, err := sqlstore.Config{Timeout: stepTimeout}.Open(db, d)
+	store, err := sqlstore.Config{Timeout: stepTimeout}.Open(db, sqlstore.Postgres)
 	if err != nil {
 		return in, err
 	}
