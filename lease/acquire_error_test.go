@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/errchain"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -23,11 +24,14 @@ func TestRun_ErrorNamesItsOperationOnce(t *testing.T) {
 		"quotes in a name": {lease.Job{Name: `x": y`, NoWait: true}, nil, `acquire lease "x\": y"`, `acquire lease "x\": y"`},
 		"a permit":         {lease.Job{Name: "x", Slots: 2, MaxWait: wait}, nil, `acquire lease "x/slot/1"`, `acquire lease "x": waited 2s`},
 		"RunAll":           {lease.Job{MaxWait: wait}, []string{"x", "y"}, `acquire leases ["x" "y"]`, `acquire leases ["x" "y"]: waited 2s`},
-		"another wording":  {lease.Job{Name: "x", NoWait: true}, nil, `dial "db"`, `acquire lease "x": dial "db"`},
+		"another store":    {lease.Job{Name: "x", NoWait: true}, nil, `dial "db"`, `acquire lease "x": dial "db"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-				storeErr := fmt.Errorf("%s: %w", c.storeSays, lease.ErrUnavailable)
+				storeErr := errchain.In(c.storeSays, lease.ErrUnavailable)
+				if name == "another store" {
+					storeErr = fmt.Errorf("%s: %w", c.storeSays, lease.ErrUnavailable)
+				}
 				s.onAcquire = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
 					return lease.Grant{}, storeErr
 				}
@@ -48,4 +52,21 @@ func TestRun_ErrorNamesItsOperationOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRun_ErrorKeepsTheWaitOfANewCluster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+		want := &lease.StartingError{Kind: lease.StartFirst, Remaining: time.Minute}
+		s.onAcquire = func(context.Context, func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+			return lease.Grant{}, fmt.Errorf("%w: %w", lease.ErrUnavailable, want)
+		}
+		for _, job := range []lease.Job{{Name: "x"}, {Name: "x", NoWait: true}, {Name: "x", MaxWait: time.Second}} {
+			ctx, cancel := context.WithTimeout(bg, 2*time.Second)
+			err := lease.Run(ctx, s, job, failIfCalled(t))
+			cancel()
+			if got, _ := errors.AsType[*lease.StartingError](err); got != want {
+				t.Errorf("%+v: the error %v does not wrap the store's StartingError", job, err)
+			}
+		}
+	})
 }

@@ -2,12 +2,12 @@ package membership
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/lease"
@@ -17,19 +17,40 @@ import (
 // an operator gives that time for a known predecessor. A first start looks like the loss of all disks and the record, so a
 // cluster without a known predecessor waits too; see Config.firstGrantDelay.
 
-// The causes of that wait.
-const (
-	firstStartCause    = wait.FirstStart + ", and it may replace a lost cluster whose leases are still held"
-	missingRecordCause = wait.FirstStart + ", unless a running cluster rewrites its missing record"
-	predecessorCause   = "until the leases of the previous cluster have expired"
+// grantDelayCause says why a new cluster waits.
+type grantDelayCause struct {
+	kind   string // of the lease.StartingError
+	remark string // continues that error's sentence
+	logged string // the cause without the time, for a log line that does not change every second
+}
+
+const firstStartRemark = ", and it may replace a lost cluster whose leases are still held"
+
+var (
+	firstStartCause    = grantDelayCause{lease.StartFirst, firstStartRemark, "because this is the cluster's first start" + firstStartRemark}
+	missingRecordCause = grantDelayCause{kind: lease.StartFirst, remark: ", unless a running cluster rewrites its missing record"}
+	predecessorCause   = grantDelayCause{kind: lease.StartReplacement, logged: "until the leases of the previous cluster have expired"}
 )
 
-// grantDelayCause says why the cluster of id waits before its first grant.
-func grantDelayCause(id raftstore.Identity) string {
+// grantDelayCauseOf says why the cluster of id waits before its first grant.
+func grantDelayCauseOf(id raftstore.Identity) grantDelayCause {
 	if isFirstCluster(id) {
 		return firstStartCause
 	}
 	return predecessorCause
+}
+
+// after returns the error of a cluster that begins to grant after left. It rounds up, so that a caller who returns after
+// that time is not too early.
+func (c grantDelayCause) after(left time.Duration) error {
+	left = max(time.Second, (left + time.Second - 1).Truncate(time.Second))
+	return fmt.Errorf("%w%s", &lease.StartingError{Kind: c.kind, Remaining: left}, c.remark)
+}
+
+// blockedError returns the error of a new cluster that obstacle keeps from its first grant. It does not wrap obstacle, so
+// that the failure of a registry cannot pass for that of the caller's own call.
+func blockedError(obstacle error) error {
+	return fmt.Errorf("%w: %v", &lease.StartingError{Kind: lease.StartBlocked}, obstacle)
 }
 
 // firstGrantDelay returns the wait of a cluster without a known predecessor. A node on loopback starts at once, as a
@@ -78,33 +99,34 @@ func (m *Membership) RemainingGrantDelay(r *replica.Replica) time.Duration {
 	return r.RemainingGrantDelay()
 }
 
-// FirstGrantWait returns why a new cluster grants nothing yet, or "" if it has served or only StallReason can tell.
-func (m *Membership) FirstGrantWait(r *replica.Replica) string {
+// FirstGrantWait returns why a new cluster grants nothing yet, or nil if it has served or only StallReason can tell. The
+// error wraps a lease.StartingError, unless only the leader knows the reason.
+func (m *Membership) FirstGrantWait(r *replica.Replica) error {
 	if r.HasEpoch() {
-		return ""
+		return nil
 	}
 	id := m.ids.identity()
 	left, leads := m.RemainingGrantDelay(r), r.Leader() == id.ServerID
 	if err := m.recordKeeper.checkNoOtherData(); err != nil {
-		return cannotStartReason(err)
+		return blockedError(err)
 	}
-	if reason := m.waitStatus.start.countdown(); reason != "" && !leads { // the leader's time counts
+	if reason := m.waitStatus.start.countdown(); reason != nil && !leads { // the leader's time counts
 		return reason
 	}
 	if left > 0 {
-		return describeGrantDelay(left, grantDelayCause(id))
+		return grantDelayCauseOf(id).after(left)
 	}
 	if r.Leader() != "" && !leads && m.cfg.isUnstarted(id) {
-		return "the leader of the new cluster grants nothing yet: its status gives the reason"
+		return errors.New("the leader of the new cluster grants nothing yet: its status gives the reason")
 	}
-	return ""
+	return nil
 }
 
 // explainNewCluster reports whether this node waits for the first grant of a new cluster, and records that.
 func (m *Membership) explainNewCluster(r *replica.Replica, responses map[string]ProbeResponse) bool {
 	id := m.ids.identity()
 	if err := m.recordKeeper.checkNoOtherData(); err != nil && !r.HasEpoch() {
-		m.waitStatus.start.note(cannotStartReason(err), probeInterval)
+		m.waitStatus.start.note(blockedError(err), probeInterval)
 		return true
 	}
 	left := m.RemainingGrantDelay(r)
@@ -114,16 +136,16 @@ func (m *Membership) explainNewCluster(r *replica.Replica, responses map[string]
 		}
 	}
 	if left > 0 {
-		m.waitStatus.start.countDown(grantDelayCause(id), left)
+		m.waitStatus.start.countDown(grantDelayCauseOf(id), left)
 		if !id.Member { // a founder has logged its wait
-			m.waitStatus.set("the new cluster grants nothing and admits no node yet, " + grantDelayCause(id))
+			m.waitStatus.set("the new cluster grants nothing and admits no node yet, " + grantDelayCauseOf(id).logged)
 		}
 		return true
 	}
-	if m.waitStatus.start.countdown() != "" && !r.HasEpoch() { // the leader is about to serve
+	if m.waitStatus.start.countdown() != nil && !r.HasEpoch() { // the leader is about to serve
 		return true
 	}
-	if reason := m.FirstGrantWait(r); reason != "" {
+	if reason := m.FirstGrantWait(r); reason != nil {
 		m.waitStatus.start.note(reason, probeInterval)
 		return true
 	}
@@ -137,7 +159,7 @@ func (m *Membership) explainNewCluster(r *replica.Replica, responses map[string]
 		if resp.Cluster == id.Cluster && leadsAlone && !resp.IsLeader && m.local.timeWithoutLeader() >= electionTime {
 			reason := fmt.Sprintf("node %q leads the cluster but grants nothing yet: "+
 				"its status gives the reason, and this node joins afterwards", resp.From.Node)
-			m.waitStatus.start.note(reason, probeInterval)
+			m.waitStatus.start.note(errors.New(reason), probeInterval)
 			m.waitStatus.warn(reason)
 			return true
 		}

@@ -100,7 +100,7 @@ func (k *recordKeeper) predecessor() replica.Predecessor {
 		if err == nil {
 			return first, nil
 		}
-		reason := cannotStartReason(err)
+		reason := blockedError(err)
 		k.waitStatus.setAndLog(reason, !k.cfg.hasRegistry()) // only a registry's failures end without an operator
 		k.waitStatus.start.note(reason, registryInterval)
 		if isFatal(err) {
@@ -112,10 +112,6 @@ func (k *recordKeeper) predecessor() replica.Predecessor {
 		return 0, err
 	}
 	return replica.Predecessor{Index: id.StartIndex, Wait: id.GrantDelay, FirstToken: firstToken, RaisedToken: k.raisedToken}
-}
-
-func cannotStartReason(err error) string {
-	return wait.CannotStart + ": " + err.Error()
 }
 
 // fatalError returns the error from reserveFirstToken that means that this server must stop, or nil.

@@ -6,27 +6,39 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
 func TestReasonNotToRestore(t *testing.T) {
 	id := NewSuccessorIdentity(Ancestry{Clusters: []string{"x"}}, 1, 0)
 	for _, c := range []struct {
-		name   string
-		resp   ProbeResponse
-		uptime time.Duration
-		want   string
+		name string
+		resp ProbeResponse
+		want string
 	}{
-		{"an empty node", ProbeResponse{}, restoreElectionWait, ""},
-		{"the previous cluster has no leader", ProbeResponse{Cluster: "x"}, restoreElectionWait, ""},
-		{"it may still elect one", ProbeResponse{Cluster: "x"}, restoreElectionWait - 1, "checking whether"},
-		{"it has a leader", ProbeResponse{Cluster: "x", KnowsLeader: true}, restoreElectionWait, "still in cluster x"},
-		{"an unrelated cluster", ProbeResponse{Cluster: "y"}, restoreElectionWait, "still in cluster y"},
+		{"an empty node", ProbeResponse{}, ""},
+		{"the previous cluster has no leader", ProbeResponse{Cluster: "x"}, ""},
+		{"it has a leader", ProbeResponse{Cluster: "x", KnowsLeader: true}, "still in cluster x"},
+		{"an unrelated cluster", ProbeResponse{Cluster: "y"}, "still in cluster y"},
 	} {
-		if got := reasonNotToRestore(id, fakePeers{"b:7400": c.resp}, c.uptime); !containsOrBothEmpty(got, c.want) {
+		if got := reasonNotToRestore(id, fakePeers{"b:7400": c.resp}); !containsOrBothEmpty(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
+}
+
+// The previous cluster may still elect a leader. Only one job logs that wait.
+func TestResolveCluster_RestoredStateWaitsForAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newTestMembership(t, threeFounders, fakePeers{"b:7400": {From: runningServer("b"), Cluster: "x"}})
+		m.ids.id = NewSuccessorIdentity(Ancestry{Clusters: []string{"x"}}, 1, 0)
+		time.Sleep(restoreElectionWait - 1)
+		assertWaits(t, m, "checking whether")
+		if !wait.FirstToLog(m.WaitError()) || wait.FirstToLog(m.WaitError()) {
+			t.Error("want the first job to log the wait, and no other")
+		}
+	})
 }
 
 func TestResolveCluster_RestoredStateKeepsItsOrigin(t *testing.T) {

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"fmt"
 	"sync"
 	"time"
 
@@ -17,13 +16,14 @@ type startWait struct {
 	notices wait.Notices
 
 	mu       sync.Mutex
-	reason   string
-	until    time.Time // when the reason lapses
-	grantsAt time.Time // when a new cluster begins to grant; zero unless the reason is a cause for describeGrantDelay
+	reason   error // of a wait without a countdown
+	cause    grantDelayCause
+	until    time.Time // when the reason or cause lapses
+	grantsAt time.Time // when a new cluster begins to grant; zero unless the wait is a countdown
 }
 
 // note records a wait that lasts for at least d more.
-func (w *startWait) note(reason string, d time.Duration) {
+func (w *startWait) note(reason error, d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reason, w.until, w.grantsAt = reason, time.Now().Add(d+electionTime), time.Time{}
@@ -31,11 +31,11 @@ func (w *startWait) note(reason string, d time.Duration) {
 
 // countDown records that a new cluster grants nothing for another left. The next round of probes must confirm that,
 // so that a long wait does not hide the failure of its leader.
-func (w *startWait) countDown(cause string, left time.Duration) {
+func (w *startWait) countDown(cause grantDelayCause, left time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	w.reason, w.until, w.grantsAt = cause, now.Add(min(left, probeInterval)+electionTime), now.Add(left)
+	w.cause, w.until, w.grantsAt = cause, now.Add(min(left, probeInterval)+electionTime), now.Add(left)
 }
 
 // cancelCountdown drops a countdown that has not ended, because the cluster has turned out to serve already.
@@ -47,35 +47,28 @@ func (w *startWait) cancelCountdown() {
 	}
 }
 
-// current returns the reason for the wait, or "" if there is none.
-func (w *startWait) current() string {
-	reason, _ := w.describe()
+// current returns the reason for the wait, or nil if there is none.
+func (w *startWait) current() error {
+	_, reason := w.describe()
 	return reason
 }
 
 // countdown is like current, but returns only a reason from countDown.
-func (w *startWait) countdown() string {
-	if reason, counts := w.describe(); counts {
+func (w *startWait) countdown() error {
+	if counts, reason := w.describe(); counts {
 		return reason
 	}
-	return ""
+	return nil
 }
 
-func (w *startWait) describe() (reason string, counts bool) {
+func (w *startWait) describe() (counts bool, reason error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case !time.Now().Before(w.until):
-		return "", false
+		return false, nil
 	case w.grantsAt.IsZero():
-		return w.reason, false
+		return false, w.reason
 	}
-	return describeGrantDelay(time.Until(w.grantsAt), w.reason), true
-}
-
-// describeGrantDelay explains the wait of a new cluster. It rounds up, so that a caller who returns after that time is
-// not too early.
-func describeGrantDelay(left time.Duration, cause string) string {
-	left = max(time.Second, (left + time.Second - 1).Truncate(time.Second))
-	return fmt.Sprintf("%s %v, %s", wait.GrantDelay, left, cause)
+	return true, w.cause.after(time.Until(w.grantsAt))
 }

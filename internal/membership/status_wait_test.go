@@ -172,7 +172,7 @@ func TestUnreachable_ChangingErrors(t *testing.T) {
 				t.Errorf("%d warnings in 3 minutes, want 3", got)
 			}
 			probe(last)
-			if got := w.currentReason(); strings.Contains(got, "cannot reach") {
+			if got := fmt.Sprint(w.currentReason()); strings.Contains(got, "cannot reach") {
 				t.Errorf("after the result %v, the reason is %q", last, got)
 			}
 		})

@@ -1,11 +1,15 @@
 package membership
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
@@ -138,4 +142,56 @@ func TestRestoredNode_KeepsWaitingAfterARestart(t *testing.T) {
 	}
 	// The operator meant the restore, and had forgotten to stop the others.
 	playAll(t, []lifeCase{{"the others are emptied", beside + "stop abc;wipe ab;start cab;wait 60", ""}})
+}
+
+// A program tells the wait before the first grant from an outage by a value, in the status and in errors, at a node and
+// through a client.
+func TestFirstWait_IsAValue(t *testing.T) {
+	check := func(l *life, kind string) {
+		l.T.Helper()
+		for id, n := range l.Nodes {
+			cl := l.Client(client.Config{Addrs: []string{id + ":7400"}})
+			remote, err := cl.Status(nodetest.Context(l.T), id+":7400")
+			l.must(err)
+			got := map[string]*lease.StartingError{"Node.Status": n.Status().Starting, "Client.Status": remote.Starting}
+			for name, call := range map[string]func(context.Context) error{
+				"Node.Ready":          n.Ready,
+				"Node.Acquire":        func(ctx context.Context) error { return acquireAt(ctx, n) },
+				"Client.Acquire":      func(ctx context.Context) error { return acquireAt(ctx, cl) },
+				"Client.SaveSnapshot": func(ctx context.Context) error { return cl.SaveSnapshot(ctx, io.Discard) },
+				"lease.Lock": func(ctx context.Context) error {
+					_, err := lease.Lock(ctx, cl, lease.Job{Name: "job"})
+					return err
+				},
+			} {
+				ctx, cancel := nodetest.WithTimeout(300 * time.Millisecond)
+				err := call(ctx)
+				cancel()
+				got[name], _ = errors.AsType[*lease.StartingError](err)
+				if name == "Client.Acquire" && (!errors.Is(err, lease.ErrUnavailable) || strings.Count(err.Error(), "acquire lease") != 1) {
+					l.T.Errorf("node %s: got %v, want ErrUnavailable and the operation named once", id, err)
+				}
+			}
+			cl.Close()
+			for name, s := range got {
+				if (s == nil) != (kind == "") || (s != nil && (s.Kind != kind || s.Remaining <= 0)) {
+					l.T.Errorf("%s at node %s: got %#v, want the kind %q", name, id, s, kind)
+				}
+			}
+		}
+	}
+	fresh(t, func(l *life) {
+		l.play("list abc abc;start abc;wait 4")
+		check(l, lease.StartFirst)
+		l.Ready()
+		l.play("write;stop abc;start a;wait 10")
+		check(l, "")
+		l.play("stop a;wipe a;restore a;start a;wait 15")
+		check(l, lease.StartReplacement)
+	})
+}
+
+func acquireAt(ctx context.Context, s lease.Store) error {
+	_, err := s.Acquire(ctx, "job", "owner", time.Minute)
+	return err
 }

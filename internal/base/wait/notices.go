@@ -14,27 +14,30 @@ type Notices struct {
 	logged []string // the causes that a job has logged; see causeOf
 }
 
-// New returns an error with this text.
-func (n *Notices) New(text string) error { return &notice{text, n} }
+// ErrRoutine is matched by the errors of a wait that no job logs, because it is routine and the nodes log it.
+var ErrRoutine = errors.New("routine wait")
+
+// New returns an error that wraps cause, and has its text.
+func (n *Notices) New(cause error) error { return &notice{cause, n} }
 
 type notice struct {
-	text   string
+	error
 	source *Notices
 }
 
-func (e *notice) Error() string { return e.text }
+func (e *notice) Unwrap() error { return e.error }
 
 // FirstToLog reports whether the caller should log err. It returns false if err wraps an error of a [Notices] for whose
-// cause it has already returned true, and during a cluster's first start, which its nodes log.
+// cause it has already returned true, or if err matches [ErrRoutine].
 func FirstToLog(err error) bool {
-	if IsFirstStart(err) {
+	if errors.Is(err, ErrRoutine) {
 		return false
 	}
 	e, is := errors.AsType[*notice](err)
 	if !is {
 		return true
 	}
-	n, cause := e.source, causeOf(e.text)
+	n, cause := e.source, causeOf(e.Error())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.Contains(n.logged, cause) {

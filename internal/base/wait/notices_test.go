@@ -13,13 +13,12 @@ func TestFirstToLog_OncePerSourceAndCause(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{fmt.Errorf("job a: %w", node.New("waiting for 30s")), true},
-		{fmt.Errorf("job b: %w", node.New("waiting for 20s")), false},
-		{node.New("the clock is behind"), true},
-		{other.New("waiting for 30s"), true},
-		{node.New(GrantDelay + " 9s, " + FirstStart), false},
-		{errors.New("member a: " + GrantDelay + " 9s, " + FirstStart), false},
-		{node.New(GrantDelay + " 9s, after a restore"), true},
+		{fmt.Errorf("job a: %w", node.New(errors.New("waiting for 30s"))), true},
+		{fmt.Errorf("job b: %w", node.New(errors.New("waiting for 20s"))), false},
+		{node.New(errors.New("the clock is behind")), true},
+		{other.New(errors.New("waiting for 30s")), true},
+		{node.New(ErrRoutine), false},
+		{fmt.Errorf("member a: %w", ErrRoutine), false},
 		{plain, true},
 		{plain, true},
 	} {

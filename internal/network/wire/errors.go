@@ -53,12 +53,33 @@ func Detail(err error) *pb.ErrorDetail {
 	case errors.As(err, &invalid):
 		return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_INVALID, Faults: faultsToProto(invalid.Faults...)}
 	}
+	starting, _ := errors.AsType[*lease.StartingError](err)
 	for _, s := range sentinels {
 		if errors.Is(err, s.err) {
-			return &pb.ErrorDetail{Code: s.code}
+			return &pb.ErrorDetail{Code: s.code, Starting: StartingMessage(starting)}
 		}
 	}
 	return &pb.ErrorDetail{Code: pb.ErrorCode_ERROR_CODE_UNKNOWN_OUTCOME}
+}
+
+// StartingMessage converts e into its protobuf message. It returns nil for nil.
+func StartingMessage(e *lease.StartingError) *pb.Starting {
+	if e == nil {
+		return nil
+	}
+	m := &pb.Starting{Kind: e.Kind}
+	if e.Remaining > 0 {
+		m.Remaining = durationpb.New(e.Remaining)
+	}
+	return m
+}
+
+// Starting reverses StartingMessage.
+func Starting(m *pb.Starting) *lease.StartingError {
+	if m == nil {
+		return nil
+	}
+	return &lease.StartingError{Kind: m.Kind, Remaining: m.Remaining.AsDuration()}
 }
 
 func faultsToProto(fs ...lease.Fault) (all []*pb.Fault) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/errchain"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/node/access"
@@ -51,7 +52,7 @@ func (s *guardedBackend) getStale(ctx context.Context, name string) (lease.Recor
 		return lease.Record{}, 0, err
 	}
 	if err := s.Calls.CheckLocalRead(); err != nil {
-		return lease.Record{}, 0, fmt.Errorf("get lease %q: %w", name, err)
+		return lease.Record{}, 0, errchain.In(fmt.Sprintf("get lease %q", name), err)
 	}
 	return s.Node.GetStale(ctx, name)
 }

@@ -1718,16 +1718,22 @@ func (*PutResponse) Descriptor() ([]byte, []int) {
 type ErrorDetail struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Code      ErrorCode              `protobuf:"varint,1,opt,name=code,proto3,enum=raftlease.v1.ErrorCode" json:"code,omitempty"`
-	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                          // for held and lost: the name of the lease
-	Owner     string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`                        // for held: the holder; for lost: the owner of the lost grant
-	Token     uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`                       // for held: the holder's token; for lost: the token of the lost grant
-	Remaining *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"`                // for held: time until the grant expires unless it is renewed
-	Reason    string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                      // for lost: expired, taken, released, broken or gone
-	NewOwner  string                 `protobuf:"bytes,7,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"`  // for lost: the current holder, if known
-	NewToken  uint64                 `protobuf:"varint,8,opt,name=new_token,json=newToken,proto3" json:"new_token,omitempty"` // for lost: the current holder's token, if known
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`           // for held and lost: the name of the lease
+	Owner     string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`         // for held: the holder; for lost: the owner of the lost grant
+	Token     uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`        // for held: the holder's token; for lost: the token of the lost grant
+	Remaining *durationpb.Duration   `protobuf:"bytes,5,opt,name=remaining,proto3" json:"remaining,omitempty"` // for held: time until the grant expires unless it is renewed
+	// Refines the code; later versions may add values. For lost: expired, taken, released, broken or gone.
+	// For denied: credentials if the caller is not authenticated, role if it is not an operator or member,
+	// and empty for an access rule. For closed: other_cluster or no_cluster, if the node is not in the
+	// caller's cluster. For unavailable: no_leader, if a watch ends because the member reaches no leader.
+	Reason   string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	NewOwner string `protobuf:"bytes,7,opt,name=new_owner,json=newOwner,proto3" json:"new_owner,omitempty"`  // for lost: the current holder, if known
+	NewToken uint64 `protobuf:"varint,8,opt,name=new_token,json=newToken,proto3" json:"new_token,omitempty"` // for lost: the current holder's token, if known
 	// For invalid: the invalid fields. For denied: the caller and the required permission. For
 	// unavailable: the limit that was reached, if that is the cause.
-	Faults        []*Fault `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
+	Faults        []*Fault  `protobuf:"bytes,9,rep,name=faults,proto3" json:"faults,omitempty"`
+	Starting      *Starting `protobuf:"bytes,10,opt,name=starting,proto3" json:"starting,omitempty"` // for unavailable and unknown outcome: set if a new cluster has not begun to grant
+	Cause         string    `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`       // for unavailable, unknown outcome and closed: the message without the operation, if it names one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1825,6 +1831,75 @@ func (x *ErrorDetail) GetFaults() []*Fault {
 	return nil
 }
 
+func (x *ErrorDetail) GetStarting() *Starting {
+	if x != nil {
+		return x.Starting
+	}
+	return nil
+}
+
+func (x *ErrorDetail) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+// Starting is the wait of a new cluster before its first grant.
+type Starting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// first if the cluster knows of no predecessor, replacement if it replaces another, or blocked if
+	// something other than time holds it back. Later versions may add kinds.
+	Kind          string               `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Remaining     *durationpb.Duration `protobuf:"bytes,2,opt,name=remaining,proto3" json:"remaining,omitempty"` // how much of the wait is left; absent for blocked
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Starting) Reset() {
+	*x = Starting{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Starting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Starting) ProtoMessage() {}
+
+func (x *Starting) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Starting.ProtoReflect.Descriptor instead.
+func (*Starting) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *Starting) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Starting) GetRemaining() *durationpb.Duration {
+	if x != nil {
+		return x.Remaining
+	}
+	return nil
+}
+
 // Fault is one validation error.
 type Fault struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1837,7 +1912,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1924,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1937,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{27}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Fault) GetField() string {
@@ -1996,7 +2071,7 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x16\n" +
 	"\x06writer\x18\x05 \x01(\x06R\x06writer\x12\x16\n" +
 	"\x06number\x18\x06 \x01(\x04R\x06number\"\r\n" +
-	"\vPutResponse\"\xb2\x02\n" +
+	"\vPutResponse\"\xfc\x02\n" +
 	"\vErrorDetail\x12+\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x17.raftlease.v1.ErrorCodeR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2006,7 +2081,13 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1b\n" +
 	"\tnew_owner\x18\a \x01(\tR\bnewOwner\x12\x1b\n" +
 	"\tnew_token\x18\b \x01(\x04R\bnewToken\x12+\n" +
-	"\x06faults\x18\t \x03(\v2\x13.raftlease.v1.FaultR\x06faults\"M\n" +
+	"\x06faults\x18\t \x03(\v2\x13.raftlease.v1.FaultR\x06faults\x122\n" +
+	"\bstarting\x18\n" +
+	" \x01(\v2\x16.raftlease.v1.StartingR\bstarting\x12\x14\n" +
+	"\x05cause\x18\v \x01(\tR\x05cause\"W\n" +
+	"\bStarting\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x127\n" +
+	"\tremaining\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tremaining\"M\n" +
 	"\x05Fault\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x18\n" +
@@ -2058,7 +2139,7 @@ func file_raftlease_v1_lease_proto_rawDescGZIP() []byte {
 }
 
 var file_raftlease_v1_lease_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_raftlease_v1_lease_proto_goTypes = []any{
 	(EventKind)(0),              // 0: raftlease.v1.EventKind
 	(ErrorCode)(0),              // 1: raftlease.v1.ErrorCode
@@ -2089,18 +2170,19 @@ var file_raftlease_v1_lease_proto_goTypes = []any{
 	(*PutRequest)(nil),          // 26: raftlease.v1.PutRequest
 	(*PutResponse)(nil),         // 27: raftlease.v1.PutResponse
 	(*ErrorDetail)(nil),         // 28: raftlease.v1.ErrorDetail
-	(*Fault)(nil),               // 29: raftlease.v1.Fault
-	(*durationpb.Duration)(nil), // 30: google.protobuf.Duration
+	(*Starting)(nil),            // 29: raftlease.v1.Starting
+	(*Fault)(nil),               // 30: raftlease.v1.Fault
+	(*durationpb.Duration)(nil), // 31: google.protobuf.Duration
 }
 var file_raftlease_v1_lease_proto_depIdxs = []int32{
-	30, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
-	30, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
-	30, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
-	30, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
-	30, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
-	30, // 5: raftlease.v1.AcquireAllRequest.ttl:type_name -> google.protobuf.Duration
-	30, // 6: raftlease.v1.AcquireAllResponse.ttl:type_name -> google.protobuf.Duration
-	30, // 7: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
+	31, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
+	31, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
+	31, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
+	31, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
+	31, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
+	31, // 5: raftlease.v1.AcquireAllRequest.ttl:type_name -> google.protobuf.Duration
+	31, // 6: raftlease.v1.AcquireAllResponse.ttl:type_name -> google.protobuf.Duration
+	31, // 7: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
 	7,  // 8: raftlease.v1.RenewManyRequest.renewals:type_name -> raftlease.v1.RenewRequest
 	11, // 9: raftlease.v1.RenewManyResponse.results:type_name -> raftlease.v1.RenewResult
 	28, // 10: raftlease.v1.RenewResult.error:type_name -> raftlease.v1.ErrorDetail
@@ -2108,43 +2190,45 @@ var file_raftlease_v1_lease_proto_depIdxs = []int32{
 	2,  // 12: raftlease.v1.GetResponse.lease:type_name -> raftlease.v1.Lease
 	2,  // 13: raftlease.v1.ListResponse.leases:type_name -> raftlease.v1.Lease
 	20, // 14: raftlease.v1.WaitersResponse.waiting:type_name -> raftlease.v1.Waiting
-	30, // 15: raftlease.v1.Waiting.waited:type_name -> google.protobuf.Duration
-	30, // 16: raftlease.v1.HistoryRequest.within:type_name -> google.protobuf.Duration
+	31, // 15: raftlease.v1.Waiting.waited:type_name -> google.protobuf.Duration
+	31, // 16: raftlease.v1.HistoryRequest.within:type_name -> google.protobuf.Duration
 	23, // 17: raftlease.v1.HistoryResponse.holdings:type_name -> raftlease.v1.Holding
-	30, // 18: raftlease.v1.Holding.ttl:type_name -> google.protobuf.Duration
-	30, // 19: raftlease.v1.Holding.waited:type_name -> google.protobuf.Duration
+	31, // 18: raftlease.v1.Holding.ttl:type_name -> google.protobuf.Duration
+	31, // 19: raftlease.v1.Holding.waited:type_name -> google.protobuf.Duration
 	0,  // 20: raftlease.v1.WatchResponse.kind:type_name -> raftlease.v1.EventKind
 	2,  // 21: raftlease.v1.WatchResponse.lease:type_name -> raftlease.v1.Lease
 	1,  // 22: raftlease.v1.ErrorDetail.code:type_name -> raftlease.v1.ErrorCode
-	30, // 23: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
-	29, // 24: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
-	3,  // 25: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
-	5,  // 26: raftlease.v1.LeaseService.AcquireAll:input_type -> raftlease.v1.AcquireAllRequest
-	7,  // 27: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
-	9,  // 28: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
-	12, // 29: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
-	14, // 30: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
-	16, // 31: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
-	18, // 32: raftlease.v1.LeaseService.Waiters:input_type -> raftlease.v1.WaitersRequest
-	21, // 33: raftlease.v1.LeaseService.History:input_type -> raftlease.v1.HistoryRequest
-	24, // 34: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
-	26, // 35: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
-	4,  // 36: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
-	6,  // 37: raftlease.v1.LeaseService.AcquireAll:output_type -> raftlease.v1.AcquireAllResponse
-	8,  // 38: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
-	10, // 39: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
-	13, // 40: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
-	15, // 41: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
-	17, // 42: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
-	19, // 43: raftlease.v1.LeaseService.Waiters:output_type -> raftlease.v1.WaitersResponse
-	22, // 44: raftlease.v1.LeaseService.History:output_type -> raftlease.v1.HistoryResponse
-	25, // 45: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
-	27, // 46: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
-	36, // [36:47] is the sub-list for method output_type
-	25, // [25:36] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	31, // 23: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
+	30, // 24: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
+	29, // 25: raftlease.v1.ErrorDetail.starting:type_name -> raftlease.v1.Starting
+	31, // 26: raftlease.v1.Starting.remaining:type_name -> google.protobuf.Duration
+	3,  // 27: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
+	5,  // 28: raftlease.v1.LeaseService.AcquireAll:input_type -> raftlease.v1.AcquireAllRequest
+	7,  // 29: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
+	9,  // 30: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
+	12, // 31: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
+	14, // 32: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
+	16, // 33: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
+	18, // 34: raftlease.v1.LeaseService.Waiters:input_type -> raftlease.v1.WaitersRequest
+	21, // 35: raftlease.v1.LeaseService.History:input_type -> raftlease.v1.HistoryRequest
+	24, // 36: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
+	26, // 37: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
+	4,  // 38: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
+	6,  // 39: raftlease.v1.LeaseService.AcquireAll:output_type -> raftlease.v1.AcquireAllResponse
+	8,  // 40: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
+	10, // 41: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
+	13, // 42: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
+	15, // 43: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
+	17, // 44: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
+	19, // 45: raftlease.v1.LeaseService.Waiters:output_type -> raftlease.v1.WaitersResponse
+	22, // 46: raftlease.v1.LeaseService.History:output_type -> raftlease.v1.HistoryResponse
+	25, // 47: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
+	27, // 48: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
+	38, // [38:49] is the sub-list for method output_type
+	27, // [27:38] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_lease_proto_init() }
@@ -2158,7 +2242,7 @@ func file_raftlease_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_lease_proto_rawDesc), len(file_raftlease_v1_lease_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
