@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 	_ "github.com/raftlease/raftlease/test/kit/bubble"
@@ -51,7 +52,7 @@ func (s *testStore) Put(ctx context.Context, g lease.Grant, data []byte) error {
 // addJob stores the record of a cron job.
 func (s *testStore) addJob(t testing.TB, name string, record jobrecord.Record) {
 	t.Helper()
-	record.Kind, record.TTLMillis = jobrecord.KindCron, 15_000
+	record.Kind, record.TTLMillis = jobstatus.KindCron, 15_000
 	data, err := record.Encode(nil)
 	check(t, err)
 	g, err := s.Acquire(t.Context(), name+jobrecord.Suffix, "test", time.Minute)

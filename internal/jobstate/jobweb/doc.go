@@ -1,5 +1,5 @@
 // Package jobweb holds what a node's status page and the page of package jobspage share: the style, the scripts that draw
-// jobs on a timeline (page.go), and the list of jobs that those scripts poll (list.go).
+// jobs on a timeline (page.go), and the list of jobs that those scripts poll (list.go, query.go).
 //
 // A page is one self-contained HTML file. Its own scripts follow the shared ones in one JavaScript module, and must define:
 //

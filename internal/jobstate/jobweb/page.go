@@ -16,7 +16,7 @@ import (
 var sharedFiles embed.FS
 
 // sharedScripts names the JavaScript files that begin the script of every page, in this order.
-var sharedScripts = []string{"words", "address", "frame", "axis", "pointer", "jobs", "jobpanel"}
+var sharedScripts = []string{"words", "address", "frame", "axis", "pointer", "jobs", "advice", "jobpanel"}
 
 // Page is an http.Handler that serves one HTML file. Its Content-Security-Policy allows only the page's own script, so that
 // markup in a name or an error cannot run.

@@ -56,8 +56,7 @@ type jobList struct {
 	NamesID string   `json:"namesId"`
 }
 
-// serveJobs serves the jobs that match the query parameter q. It also serves the details of the job
-// that the parameter open names.
+// serveJobs serves the jobs that the query parameters select, as jobweb.Select describes.
 func (h *handler) serveJobs(w http.ResponseWriter, r *http.Request) {
 	params := r.URL.Query()
 	all, namesID := h.jobCache.get(h.node)

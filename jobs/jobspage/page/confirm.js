@@ -2,28 +2,35 @@
 const dialog = $('#ask')
 const OUTCOMES = { // title, colour, advice
   done: ['Done', 'ok', ''],
+  waiting: ['Requested', 'warn', 'No replica has started it yet. If that lasts, check that one has this job and room for a run.'],
+  queued: ['Requested', 'warn', 'It waits for the run in progress.'],
   refused: ['Not done', 'bad', 'Nothing has changed.'],
   unknown: ['Outcome unknown', 'warn', 'The action may have taken effect, or may still do so. Check the job before you repeat it.'],
 }
 const CSRF_REMEDY = ' If the login requires a CSRF token, exempt this path from that check: the page sends no token, and refuses other origins by itself.'
 let pending = null // the request that waits for confirmation
 let sending = false
+let awaited = null // {job, token}: the dialog follows a request until a manual run of that job has a higher token
 let restoreFocus = () => {} // the browser cannot do that if a poll has replaced the button that opened the dialog
 
 // ask fixes the request now, so that later polls cannot change what the user confirms.
-function ask(job, { title, times, covers, effect, request }) {
+function ask(job, { title, times, covers, effect, warning, instead, request }) {
   if (sending) return dialog.showModal()
-  restoreFocus = rememberFocus($('#side'))
+  if (!dialog.open) restoreFocus = rememberFocus($('#side'))
+  awaited = null
   pending = { id: crypto.getRandomValues(new Uint32Array(4)).join('-'), job, ...request }
   put($('#question'), `${title} ${plain(job)}?`)
   put($('#subject'), `<dt>Action<dd>${request.action}<dt>Job<dd>${plain(job)}<dt>Time<dd>${times}${covers ? '<dt>Period<dd>' + covers : ''}`)
   put($('#effect'), effect)
+  put($('#caution'), warning || '')
   put($('#reply'), '')
   $('#length').hidden = request.action !== 'pause'
   $('#seconds').value = 0
   $('#back').textContent = 'Back'
   Object.assign($('#confirm'), { hidden: false, textContent: 'Yes, ' + request.action })
+  Object.assign($('#instead'), { hidden: !instead, textContent: `${instead?.title} instead`, onclick: () => ask(job, instead) })
   dialog.showModal()
+  $('#back').focus()
 }
 
 // send returns {outcome, message}. Unless the handler itself has responded, only a status below 500 proves that the request
@@ -43,20 +50,39 @@ async function send(request) {
   }
 }
 
+function showOutcome(outcome) {
+  const [title, colour, advice] = OUTCOMES[outcome]
+  put($('#question'), `<span class=${colour}>${title}</span>`)
+  put($('#effect'), advice)
+}
+
+const knownRuns = j => [j?.current, j?.lastSuccess, j?.lastFailure, ...j?.recent || []].filter(Boolean)
+
+// followRequest shows whether a trigger or a rerun has started. The store accepts them even if no replica has the job.
+function followRequest() {
+  if (!awaited) return
+  const j = jobList.open?.name === awaited.job ? jobList.open : undefined
+  if (knownRuns(j).some(r => r.manual && r.token > awaited.token)) awaited = null
+  showOutcome(!awaited ? 'done' : j?.current ? 'queued' : 'waiting')
+}
+
 $('#confirm').onclick = async () => {
   const request = pending
   if (!request) return
   pending = null
   if (request.action === 'pause') request.seconds = +$('#seconds').value
-  const busy = yes => { sending = $('#confirm').disabled = $('#back').disabled = yes }
+  const busy = yes => { sending = $('#confirm').disabled = $('#instead').disabled = $('#back').disabled = yes }
+  const token = max(0, ...knownRuns(jobList.open).map(r => r.token || 0))
   busy(true)
   put($('#reply'), 'Sending…')
-  const { outcome, message } = await send(request), [title, colour, advice] = OUTCOMES[outcome]
+  const { outcome, message } = await send(request)
   busy(false)
-  put($('#question'), `<span class=${colour}>${title}</span>`)
-  put($('#effect'), advice)
+  showOutcome(outcome)
+  if (outcome === 'done' && ['trigger', 'rerun'].includes(request.action)) awaited = { job: request.job, token }
+  followRequest()
+  put($('#caution'), '')
   put($('#reply'), plain(message))
-  $('#confirm').hidden = $('#length').hidden = true
+  $('#confirm').hidden = $('#instead').hidden = $('#length').hidden = true
   $('#back').textContent = 'Close'
   if (!dialog.open) dialog.showModal() // Escape has closed it
   $('#back').focus()

@@ -18,7 +18,8 @@ function verdict() {
 }
 
 function filters() {
-  put($('#sets'), [['', 'All', jobList.total], ['failed', 'Need attention', jobList.troubled]].map(([set, name, n]) => {
+  const sets = [['', 'All', jobList.total], ['failed', 'Need attention', jobList.troubled], ['unfinished', 'Unfinished', jobList.unfinished ?? 0]]
+  put($('#sets'), sets.map(([set, name, n]) => {
     const part = query && only === set ? count(countMatchingJobs()) + ' of ' : ''
     return n || set && only === set ? `<button data-k="${set}" aria-pressed=${only === set}>${name} <span class=m>${part}${count(n)}</span></button>` : ''
   }).join(''))

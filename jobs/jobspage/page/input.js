@@ -3,7 +3,7 @@
 const openPanel = () => ({ job: openJob })
 
 function showAddress(param) {
-  only = param('only') === 'failed' ? 'failed' : ''
+  only = Object.hasOwn(JOB_FILTERS, param('only')) ? param('only') : ''
   dialog.close() // its question is about the panel that was open
   pick('', param('job'))
   if (!openJob) loadJobs()
@@ -29,6 +29,7 @@ $('#q').oninput = e => {
 }
 $('#sets').onclick = e => {
   only = e.target.closest('button')?.dataset.k ?? only
+  loadJobs()
   wake()
   saveAddress()
 }

@@ -19,7 +19,7 @@ const shardsHeldSince = new Map
 
 async function fetchJobs() {
   try {
-    const response = await fetch(endpoint + '?' + new URLSearchParams({ list: '', q: query, open: openJob }), { signal: AbortSignal.timeout(6e4) })
+    const response = await fetch(endpoint + '?' + new URLSearchParams({ list: '', q: query, only, open: openJob }), { signal: AbortSignal.timeout(6e4) })
     const body = await response.json().catch(() => null)
     return body?.jobs || body?.storeError ? body : { serverError: `It has responded with status ${response.status} and no jobs. If your login has expired, reload the page.` }
   } catch {
@@ -38,6 +38,7 @@ async function loadJobs() {
   if (list.jobs) {
     jobList = list
     missingJob = list.open ? '' : open
+    followRequest()
     S.heard = performance.now()
     S.offset = list.now - S.heard
     for (const j of list.jobs) {

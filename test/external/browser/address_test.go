@@ -109,22 +109,37 @@ func TestPage_ALeaseAndTheEventsHaveAnAddress(t *testing.T) {
 
 func TestPages_ASearchIgnoresAccents(t *testing.T) {
 	onBothPages(t, func(runner *jobs.Runner) {
-		for _, name := range []string{"Zürich/café", "zurich/tea", "bern"} {
+		for _, name := range []string{"Zürich/café", "zurich/tea", "bern", "Łódź", "Straße"} {
 			runner.Cron(name, "@yearly", succeed)
 		}
 	}, func(t *testing.T, _ jobs.Store, url string) {
-		for query, want := range map[string]string{"zurich": "Zürich/café\nzurich/tea", "ZÜRICH/T": "zurich/tea", "cafe\u0301": "Zürich/café"} {
+		for query, want := range map[string]string{
+			"zurich": "Zürich/café\nzurich/tea", "ZÜRICH/T": "zurich/tea", "cafe\u0301": "Zürich/café", "lodz": "Łódź", "strasse": "Straße",
+		} {
 			b := openTab(t, url+"#q="+query, 1280, 800)
 			eventually(t, query+" finds "+want, func() bool { return b.text("#jobs .jn") == want })
 		}
 	})
 	t.Run("leases", func(t *testing.T) {
 		n, url := openSingleNode(t)
-		acquire(t, n, "Genève", "Jose\u0301/1")
+		acquire(t, n, "Genève/Łódź/Straße", "Jose\u0301/1")
 		acquire(t, n, "bern", "worker/1")
-		for _, query := range []string{"geneve", "josé"} {
+		for _, query := range []string{"geneve", "josé", "lodz", "strasse"} {
 			openTab(t, url+"#q="+query, 1280, 800).awaitText("#rows .row:only-child", "Genève")
 		}
+	})
+}
+
+func TestPages_ASearchFindsAState(t *testing.T) {
+	onBothPages(t, func(runner *jobs.Runner) {
+		runner.Cron("invoices", "@yearly", fail)
+		runner.Cron("report", "@yearly", succeed)
+	}, func(t *testing.T, store jobs.Store, url string) {
+		b := openTab(t, url, 1280, 800)
+		b.awaitText("#jobs", "invoices", "report")
+		check(t, jobs.Trigger(t.Context(), store, "invoices"))
+		b.pressKeys("/Failed")
+		b.awaitText("#jobs .row:only-child", "invoices failed")
 	})
 }
 

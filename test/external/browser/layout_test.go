@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -92,4 +93,30 @@ func TestPage_Layout(t *testing.T) {
 	}
 	b.eval(`document.querySelector('[data-k=internal]').click()`)
 	b.awaitText("#rows .row", "orders/replica/")
+}
+
+// A reader's minimum font size enlarges the text, but no length that the style gives in pixels.
+func TestPage_LargeTextDoesNotOverlap(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	runJobs(t, n)
+	startRunner(t, n, pods[0], func(runner *jobs.Runner) { runner.Loop("poller", idle) })
+	b := openTab(t, url, 1280, 1200, chromedp.Flag("blink-settings", "minimumFontSize=24"))
+	b.awaitText("#jobs, #rows", "poller running", "/4711", "/4712")
+	for _, width := range []int64{1280, 390} {
+		b.resize(width, 1200)
+		b.saveScreenshot(fmt.Sprint("large-text-", width))
+		overlapping := b.eval(`[...document.querySelectorAll('#table .row > :not(.lane, :empty)')].filter(e => {
+			const style = getComputedStyle(e), cell = e.getBoundingClientRect(), row = e.parentNode.getBoundingClientRect()
+			const overlaps = box => Math.min(box.right, cell.right) - Math.max(box.left, cell.left) > 1 &&
+				Math.min(box.bottom, cell.bottom) - Math.max(box.top, cell.top) > 1
+			return parseFloat(style.lineHeight) < parseFloat(style.fontSize) || cell.top < row.top - 1 || cell.bottom > row.bottom + 1 ||
+				[...e.parentNode.children].some(other => other !== e && overlaps(other.getBoundingClientRect()))
+		}).map(e => e.className + ': ' + e.innerText)`)
+		if overlapping != "" {
+			t.Errorf("at %d px these cells overlap their own lines, their neighbors or the next row: %s", width, overlapping)
+		}
+	}
 }

@@ -28,24 +28,30 @@ var (
 	stopBrowser   = func() {}
 )
 
-// startBrowser starts the one Chromium that all tests share.
-var startBrowser = sync.OnceValues(func() (context.Context, error) {
+// startBrowser starts the one Chromium that the tests share.
+var startBrowser = sync.OnceValues(func() (browser context.Context, err error) {
+	browser, stopBrowser, err = launchChromium()
+	return browser, err
+})
+
+// launchChromium starts a browser with additional options. The caller must call stop, even after an error.
+func launchChromium(more ...chromedp.ExecAllocatorOption) (browser context.Context, stop func(), err error) {
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
-		return nil, errNoChromium
+		return nil, func() {}, errNoChromium
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(chromium),
 		// The proxies need a host name that the browser does not trust as it trusts localhost.
 		chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"), chromedp.Flag("no-proxy-server", true), chromedp.IgnoreCertErrors,
 		chromedp.Flag("no-sandbox", true), chromedp.Flag("hide-scrollbars", true), chromedp.WSURLReadTimeout(hangTimeout))
-	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
+	ctx, exit := chromedp.NewExecAllocator(context.Background(), append(options, more...)...)
 	ctx, closeTab := chromedp.NewContext(ctx)
-	stopBrowser = func() {
+	stop = func() {
 		closeTab()
-		stop()
+		exit()
 	}
-	return ctx, chromedp.Do(ctx, chromedp.Navigate("about:blank"))
-})
+	return ctx, stop, chromedp.Do(ctx, chromedp.Navigate("about:blank"))
+}
 
 // buildCommand builds the command raftlease once, and returns its path.
 var buildCommand func() (string, error)
@@ -74,10 +80,15 @@ type tab struct {
 	ctx context.Context
 }
 
-// openTab opens url in a window of the given size.
-func openTab(t testing.TB, url string, width, height int) tab {
+// openTab opens url in a window of the given size. With options, the window belongs to a browser of its own.
+func openTab(t testing.TB, url string, width, height int, options ...chromedp.ExecAllocatorOption) tab {
 	t.Helper()
 	browser, err := startBrowser()
+	if err == nil && len(options) > 0 {
+		var stop func()
+		browser, stop, err = launchChromium(options...)
+		t.Cleanup(stop)
+	}
 	if errors.Is(err, errNoChromium) && os.Getenv("CI") == "" {
 		t.Skip(err)
 	} else if err != nil {

@@ -7,11 +7,12 @@ function draw() {
   const t = performance.now()
   // Read first, then write: one layout a frame.
   const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top
+  const height = round(parseFloat(getComputedStyle(list).lineHeight) * (narrow.matches ? 3.2 : 1.8)) // rows grow with the reader's text
   S.live = S.heard > 0 && t - S.heard < 3500
   frame()
-  const height = narrow.matches ? 64 : 36
   if (height !== rowHeight) {
     rowHeight = height
+    list.style.setProperty('--rh', height + 'px')
     stirred = true
     for (const e of pool) e.$row = -1
     wake() // box was measured with the old height

@@ -47,6 +47,7 @@ $('#sets').onclick = e => {
   const b = e.target.closest('button')
   if (!b) return
   only = b.dataset.k
+  loadJobs()
   refilter()
   wake()
   saveAddress()
