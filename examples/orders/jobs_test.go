@@ -44,7 +44,7 @@ func TestInvoices_AreWrittenOnceThroughAShutdownAndAnOutage(t *testing.T) {
 			}
 			w := &worker{
 				log: slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: checkInvoice})), metrics: exporter.NewJobs(),
-				interval: time.Hour, schema: "v1", invoiceSchedule: "1 0 * * *",
+				interval: time.Hour, webhooks: "v1", invoiceSchedule: "1 0 * * *",
 			}
 			if err := w.newRunner(store).Run(ctx); err != nil {
 				t.Error(err)

@@ -40,7 +40,7 @@ func runLocal(ctx context.Context) error {
 		name := fmt.Sprint("orders-", i+1)
 		cmd := exec.CommandContext(ctx, program, "-id", name, "-dir", filepath.Join(root, name), "-listen", peers[i], "-http", web[i],
 			"-founders", strings.Join(peers, ","), "-ttl", ttl.String(), "-interval", interval.String(),
-			"-schema", *schema, "-invoices", *invoiceSchedule)
+			"-webhooks", *webhooks, "-invoices", *invoiceSchedule)
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 		cmd.WaitDelay = shutdownTimeout + 30*time.Second

@@ -1,5 +1,5 @@
 // Orders is a complete service that embeds raftlease. Every replica serves HTTP and metrics. Together
-// the replicas run a migration, a poller, a nightly job and four shard workers, and hand them over
+// the replicas run a start-up task, a poller, a nightly job and four shard workers, and hand them over
 // on SIGTERM.
 //
 // To run three replicas on this machine:
@@ -40,7 +40,7 @@ var (
 	founders        = flag.String("founders", "", "comma-separated -listen addresses of all replicas (default: discover them through Kubernetes)")
 	ttl             = flag.Duration("ttl", lease.DefaultTTL, "lease TTL: how long the jobs of a crashed replica wait before another takes over")
 	interval        = flag.Duration("interval", 5*time.Second, "time between polls")
-	schema          = flag.String("schema", "v1", `version of the database schema to migrate to; the migration to "`+brokenSchema+`" fails`)
+	webhooks        = flag.String("webhooks", "v1", `version of the webhooks that the start-up task subscribes to; "`+brokenWebhooks+`" fails`)
 	invoiceSchedule = flag.String("invoices", "0 3 * * *", "cron expression for the invoices, in UTC")
 	keepServing     = flag.Bool("keep-serving", false, "keep serving HTTP if the node stops, and leave the restart to a liveness probe")
 )
@@ -86,7 +86,7 @@ func runReplica(ctx context.Context) (err error) {
 	}
 	worker := &worker{
 		log: slog.With("replica", node.ID()), metrics: exporter.NewJobs(),
-		ttl: *ttl, interval: *interval, schema: *schema, invoiceSchedule: *invoiceSchedule,
+		ttl: *ttl, interval: *interval, webhooks: *webhooks, invoiceSchedule: *invoiceSchedule,
 	}
 	runner := worker.newRunner(node)
 	group, ctx := errgroup.WithContext(ctx)

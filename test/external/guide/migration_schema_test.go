@@ -1,22 +1,18 @@
 package guide
 
-// These tests check the schema that the recipes in docs/guides/migrations.md leave in the database.
+// These tests check the schema that the recipe in docs/guides/migrations.md leaves in the database.
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
-	"log/slog"
 	"os"
 	"regexp"
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/pressly/goose/v3"
-
-	"github.com/raftlease/raftlease/jobs"
 )
 
 // newRelease returns the goose of a release with these migrations. Each creates one table, such as t10.
@@ -47,18 +43,16 @@ func (d *migratedDatabase) hasTable(name string) (found bool) {
 
 // A branch that began earlier is merged later, so the new migration is not the newest. goose must apply it or refuse.
 func TestMigration_WithALowerNumberIsNotSkipped(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		for _, allowed := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, "/allowed=", allowed), func(t *testing.T) {
-				withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-					check(t, migrate(t.Context(), d.store, d.newRelease(allowed, 10, 30)))
-					err := migrate(t.Context(), d.store, d.newRelease(allowed, 10, 20, 30))
-					if (err == nil) != allowed || d.hasTable("t20") != allowed {
-						t.Errorf("the start has the error %v, and the table exists: %v", err, d.hasTable("t20"))
-					}
-				})
+	for _, allowed := range []bool{false, true} {
+		t.Run(fmt.Sprint("allowed=", allowed), func(t *testing.T) {
+			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+				check(t, migrate(t.Context(), d.store, d.newRelease(allowed, 10, 30)))
+				err := migrate(t.Context(), d.store, d.newRelease(allowed, 10, 20, 30))
+				if (err == nil) != allowed || d.hasTable("t20") != allowed {
+					t.Errorf("the start has the error %v, and the table exists: %v", err, d.hasTable("t20"))
+				}
 			})
-		}
+		})
 	}
 }
 
@@ -69,10 +63,10 @@ func TestMigration_RunsAgainOnADatabaseThatWentBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				check(t, migrateInRun(t.Context(), d.store, d.newRelease(false, 10, 20)))
+				check(t, migrate(t.Context(), d.store, d.newRelease(false, 10, 20)))
 				_, err := d.db.Exec(statements)
 				check(t, err)
-				check(t, migrateInRun(t.Context(), d.store, d.newRelease(false, 10, 20)))
+				check(t, migrate(t.Context(), d.store, d.newRelease(false, 10, 20)))
 				if !d.hasTable("t10") || !d.hasTable("t20") {
 					t.Error("the replica serves without its tables")
 				}
@@ -81,69 +75,37 @@ func TestMigration_RunsAgainOnADatabaseThatWentBack(t *testing.T) {
 	}
 }
 
-// The guide says to forget the start-up task after "goose down". That works while replicas of both releases run.
-func TestMigration_RunsAgainAfterItsTaskIsForgotten(t *testing.T) {
-	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-		ctx, stop := context.WithCancel(t.Context())
-		var replicas sync.WaitGroup
-		defer replicas.Wait()
-		defer stop()
-		for _, versions := range [][]int64{{10}, {10, 20}} {
-			r := jobs.New(d.store, jobs.Config{Replica: fmt.Sprint(versions), Logger: slog.New(slog.DiscardHandler)})
-			registerMigration(r, d.newRelease(false, versions...))
-			replicas.Go(func() { _ = r.Run(ctx) }) // an error leaves Ready open, which fails the test
-			<-r.Ready()
-		}
-		time.Sleep(time.Minute)
-		_, err := d.newRelease(false, 10, 20).Down(ctx)
-		check(t, err)
-		check(t, jobs.Forget(ctx, d.store, "billing/migrate"))
-		time.Sleep(time.Hour)
-		if d.hasTable("t20") {
-			t.Error("a running replica has repeated the migration")
-		}
-		check(t, migrateInStartup(ctx, d.store, d.newRelease(false, 10, 20)))
-		if !d.hasTable("t20") {
-			t.Error("the replica serves without its table")
-		}
-	})
-}
-
 // A replica freezes inside the transaction of a migration and loses its lease. It wakes after its successor has applied
 // that migration, and commits before it notices the loss. Only the guide's index stops it.
 func TestMigration_OfAFrozenReplicaIsAppliedOnce(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/guides/migrations.md")
 	check(t, err)
 	index := regexp.MustCompile(`(?m)^CREATE UNIQUE INDEX .*;`).Find(page)
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				newRelease := func(duringUpdate func()) *goose.Provider {
-					provider, err := goose.NewProvider(goose.DialectSQLite3, d.db, nil, goose.WithGoMigrations(
-						goose.NewGoMigration(1, migrationStep(string(index)+"CREATE TABLE prices AS SELECT 5 AS amount", func() {}), nil),
-						goose.NewGoMigration(2, migrationStep("UPDATE prices SET amount = amount * 100", duringUpdate), nil),
-					))
-					check(t, err)
-					return provider
-				}
-				thaw := make(chan struct{})
-				frozen := newRelease(func() { <-thaw })
-				var replica sync.WaitGroup
-				replica.Go(func() { _ = migrate(t.Context(), d.store, frozen) }) // it may fail, or learn of the other's success
-				synctest.Wait()
-				_, breakErr := d.store.Break(t.Context(), "billing/migrate")
-				successorErr := migrate(t.Context(), d.store, newRelease(func() {}))
-				close(thaw)
-				replica.Wait()
-				check(t, breakErr)
-				check(t, successorErr)
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		newRelease := func(duringUpdate func()) *goose.Provider {
+			provider, err := goose.NewProvider(goose.DialectSQLite3, d.db, nil, goose.WithGoMigrations(
+				goose.NewGoMigration(1, migrationStep(string(index)+"CREATE TABLE prices AS SELECT 5 AS amount", func() {}), nil),
+				goose.NewGoMigration(2, migrationStep("UPDATE prices SET amount = amount * 100", duringUpdate), nil),
+			))
+			check(t, err)
+			return provider
+		}
+		thaw := make(chan struct{})
+		frozen := newRelease(func() { <-thaw })
+		var replica sync.WaitGroup
+		replica.Go(func() { _ = migrate(t.Context(), d.store, frozen) }) // it fails, or has lost its lease
+		synctest.Wait()
+		_, breakErr := d.store.Break(t.Context(), "billing/migrate")
+		successorErr := migrate(t.Context(), d.store, newRelease(func() {}))
+		close(thaw)
+		replica.Wait()
+		check(t, breakErr)
+		check(t, successorErr)
 
-				var amount int
-				check(t, d.db.QueryRow("SELECT amount FROM prices").Scan(&amount))
-				if amount != 500 {
-					t.Errorf("5 euros have become %d cents", amount)
-				}
-			})
-		})
-	}
+		var amount int
+		check(t, d.db.QueryRow("SELECT amount FROM prices").Scan(&amount))
+		if amount != 500 {
+			t.Errorf("5 euros have become %d cents", amount)
+		}
+	})
 }

@@ -1,15 +1,11 @@
 package guide
 
-// This file has the code of the recipes in docs/guides/migrations.md.
+// This file has the code of the recipe in docs/guides/migrations.md.
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +22,7 @@ import (
 	"github.com/raftlease/raftlease/memstore"
 )
 
-func migrateInRun(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
+func migrate(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
 	pending, err := provider.HasPending(ctx)
 	if err != nil || !pending {
 		return err
@@ -36,39 +32,6 @@ func migrateInRun(ctx context.Context, store jobs.Store, provider *goose.Provide
 		_, err := provider.Up(ctx) // ctx ends if the lease is lost
 		return err
 	})
-}
-
-func registerMigration(r *jobs.Runner, provider *goose.Provider) {
-	sum := crc32.NewIEEE()
-	for _, source := range provider.ListSources() {
-		fmt.Fprintln(sum, source.Version) // all, because a new one can have a lower number
-	}
-	version := fmt.Sprintf("%08x", sum.Sum32())
-	r.Startup("billing/migrate", version, func(ctx context.Context, _ *jobs.Run) error {
-		_, err := provider.Up(ctx)
-		return err
-	}, jobs.Options{Attempts: 3, Restartable: true})
-}
-
-// migrateInStartup returns nil when the replica would begin to serve.
-func migrateInStartup(ctx context.Context, store jobs.Store, provider *goose.Provider) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	r := jobs.New(store, jobs.Config{Replica: fmt.Sprintf("%p", provider), Logger: slog.New(slog.DiscardHandler)})
-	registerMigration(r, provider)
-	ended := make(chan error, 1)
-	go func() { ended <- r.Run(ctx) }()
-	select {
-	case <-r.Ready():
-		stop()
-		return <-ended
-	case err := <-ended:
-		return cmp.Or(err, ctx.Err())
-	}
-}
-
-var migrationRecipes = map[string]func(context.Context, jobs.Store, *goose.Provider) error{
-	"Run": migrateInRun, "Startup": migrateInStartup,
 }
 
 // migratedDatabase is a SQLite database that records the migrations which have run to their end.
@@ -144,25 +107,21 @@ func (d *migratedDatabase) wantFinished(want ...int64) {
 func proceed(int64) error { return nil }
 
 func TestMigration_RunsOnceBeforeAnyReplicaServes(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				for _, want := range [][]int64{{1, 2, 3}, {1, 2, 3}, {1, 2, 3, 4, 5}} { // a first start, a restart and a new release
-					var replicas sync.WaitGroup
-					for range 3 {
-						provider := d.newProvider(int64(len(want)), proceed)
-						replicas.Go(func() {
-							if err := migrate(t.Context(), d.store, provider); err != nil {
-								t.Error(err)
-							}
-							d.wantFinished(want...)
-						})
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		for _, want := range [][]int64{{1, 2, 3}, {1, 2, 3}, {1, 2, 3, 4, 5}} { // a first start, a restart and a new release
+			var replicas sync.WaitGroup
+			for range 3 {
+				provider := d.newProvider(int64(len(want)), proceed)
+				replicas.Go(func() {
+					if err := migrate(t.Context(), d.store, provider); err != nil {
+						t.Error(err)
 					}
-					replicas.Wait()
-				}
-			})
-		})
-	}
+					d.wantFinished(want...)
+				})
+			}
+			replicas.Wait()
+		}
+	})
 }
 
 // partitionedStore is a store that grants and renews nothing while its replica is cut off.
@@ -186,104 +145,81 @@ func (s *partitionedStore) Acquire(ctx context.Context, name, owner string, ttl 
 }
 
 func TestMigration_StopsWhenItsLeaseIsLost(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				store := &partitionedStore{Store: d.store}
-				first := d.newProvider(5, func(version int64) error {
-					if version == 3 {
-						store.cutOff.Store(true)
-						time.AfterFunc(10*time.Minute, func() { store.cutOff.Store(false) })
-					}
-					return nil
-				})
-				var replica sync.WaitGroup
-				replica.Go(func() {
-					// A runner waits until another replica has finished the task.
-					if err := migrate(t.Context(), store, first); errors.Is(err, lease.ErrLost) != (name == "Run") {
-						t.Errorf("the replica that was cut off got the error %v", err)
-					}
-				})
-				time.Sleep(time.Minute)
-				if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
-					t.Error(err)
-				}
-				replica.Wait()
-				d.wantFinished(1, 2, 3, 4, 5)
-			})
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		store := &partitionedStore{Store: d.store}
+		first := d.newProvider(5, func(version int64) error {
+			if version == 3 {
+				store.cutOff.Store(true)
+				time.AfterFunc(10*time.Minute, func() { store.cutOff.Store(false) })
+			}
+			return nil
 		})
-	}
+		var replica sync.WaitGroup
+		replica.Go(func() {
+			if err := migrate(t.Context(), store, first); !errors.Is(err, lease.ErrLost) {
+				t.Errorf("the replica that was cut off got the error %v", err)
+			}
+		})
+		time.Sleep(time.Minute)
+		if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
+			t.Error(err)
+		}
+		replica.Wait()
+		d.wantFinished(1, 2, 3, 4, 5)
+	})
 }
 
 func TestMigration_ContinuesAfterItsReplicaStops(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				ctx, stop := context.WithTimeout(t.Context(), 90*time.Second) // during the second migration
-				defer stop()
-				if migrate(ctx, d.store, d.newProvider(3, proceed)) == nil {
-					t.Error("the replica serves without two of its migrations")
-				}
-				check(t, migrate(t.Context(), d.store, d.newProvider(3, proceed)))
-				d.wantFinished(1, 2, 3)
-			})
-		})
-	}
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		ctx, stop := context.WithTimeout(t.Context(), 90*time.Second) // during the second migration
+		defer stop()
+		if migrate(ctx, d.store, d.newProvider(3, proceed)) == nil {
+			t.Error("the replica serves without two of its migrations")
+		}
+		check(t, migrate(t.Context(), d.store, d.newProvider(3, proceed)))
+		d.wantFinished(1, 2, 3)
+	})
 }
 
 func TestMigration_OfANewReleaseDoesNotDelayAnOldReplica(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
-				var newReplica sync.WaitGroup
-				defer newReplica.Wait()
-				newReplica.Go(func() {
-					if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
-						t.Error(err)
-					}
-				})
-				time.Sleep(90 * time.Second)
-				began := time.Now()
-				if err := migrate(t.Context(), d.store, d.newProvider(1, proceed)); err != nil || time.Since(began) > time.Second {
-					t.Errorf("the old replica serves after %v, with the error %v", time.Since(began), err)
-				}
-			})
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+		var newReplica sync.WaitGroup
+		defer newReplica.Wait()
+		newReplica.Go(func() {
+			if err := migrate(t.Context(), d.store, d.newProvider(5, proceed)); err != nil {
+				t.Error(err)
+			}
 		})
-	}
+		time.Sleep(90 * time.Second)
+		began := time.Now()
+		if err := migrate(t.Context(), d.store, d.newProvider(1, proceed)); err != nil || time.Since(began) > time.Second {
+			t.Errorf("the old replica serves after %v, with the error %v", time.Since(began), err)
+		}
+	})
 }
 
-// Three replicas of a new release fail to migrate, and an old one still starts. The start-up task has three attempts in
-// all, and lease.Run has one on each replica.
+// Three replicas of a new release fail to migrate, and an old one still starts. Each has one attempt.
 func TestMigration_ThatFailsKeepsOnlyItsReleaseFromServing(t *testing.T) {
-	for name, migrate := range migrationRecipes {
-		t.Run(name, func(t *testing.T) {
-			withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
-				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
-				var attempts atomic.Int64
-				var replicas sync.WaitGroup
-				for range 3 {
-					provider := d.newProvider(2, func(int64) error {
-						attempts.Add(1)
-						return errors.New("syntax error")
-					})
-					replicas.Go(func() {
-						if err := migrate(t.Context(), d.store, provider); err == nil || !strings.Contains(err.Error(), "syntax error") {
-							t.Errorf("a new replica got the error %v, want the syntax error", err)
-						}
-					})
-				}
-				replicas.Wait()
-				if attempts.Load() != 3 {
-					t.Errorf("%d attempts, want 3", attempts.Load())
-				}
-				check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
-				if name == "Startup" {
-					if status, err := jobs.Get(t.Context(), d.store, "billing/migrate"); err != nil || status.State != "failed" {
-						t.Errorf("the task has the state %q and the error %v, want failed", status.State, err)
-					}
+	withMigratedDatabase(t, func(t *testing.T, d *migratedDatabase) {
+		check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+		var attempts atomic.Int64
+		var replicas sync.WaitGroup
+		for range 3 {
+			provider := d.newProvider(2, func(int64) error {
+				attempts.Add(1)
+				return errors.New("syntax error")
+			})
+			replicas.Go(func() {
+				if err := migrate(t.Context(), d.store, provider); err == nil || !strings.Contains(err.Error(), "syntax error") {
+					t.Errorf("a new replica got the error %v, want the syntax error", err)
 				}
 			})
-		})
-	}
+		}
+		replicas.Wait()
+		if attempts.Load() != 3 {
+			t.Errorf("%d attempts, want 3", attempts.Load())
+		}
+		check(t, migrate(t.Context(), d.store, d.newProvider(1, proceed)))
+	})
 }
