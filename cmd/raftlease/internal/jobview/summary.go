@@ -21,7 +21,7 @@ func WriteSummary(w io.Writer, all []jobs.Status, limit int, now time.Time) (lin
 	shown := sorted[:min(len(sorted), limit)]
 	text.WriteRow(w, "JOB", "STATE", "NEXT RUN", "LAST ERROR")
 	for _, job := range shown {
-		state := describeState(job)
+		state := describeListedState(job)
 		if job.Conflict != "" {
 			state += ", " + jobs.ProblemConflict
 		}

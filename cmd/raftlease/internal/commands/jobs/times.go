@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -85,9 +86,9 @@ func (s timeSpan) selectFrom(ranges []jobs.Range, job jobs.Status) []jobs.Range 
 	return jobview.WithoutRunning(jobview.Between(ranges, s.from, s.through), job)
 }
 
-// unfinishedAndOwed returns both kinds of time and the expired ones, the oldest range first.
-func unfinishedAndOwed(job jobs.Status) []jobs.Range {
-	ranges := slices.Concat(job.Unfinished, job.Expired, job.Owed)
-	slices.SortStableFunc(ranges, func(a, b jobs.Range) int { return a.From.Compare(b.From) })
+// dismissableTimes returns the times that every dismissal can take together with the further ones, the oldest range first.
+func dismissableTimes(job jobs.Status, further ...[]jobs.Range) []jobs.Range {
+	ranges := slices.Concat(job.Unfinished, jobview.UnlistedProblem(job), slices.Concat(further...))
+	slices.SortStableFunc(ranges, jobrecord.CompareRanges)
 	return ranges
 }

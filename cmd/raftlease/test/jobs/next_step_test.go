@@ -1,0 +1,148 @@
+package jobs_test
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs"
+)
+
+func TestJobs_SaysWhatAPauseHasSkipped(t *testing.T) {
+	withTenant(t, "@yearly", billAtOnce, func(t *testing.T, tenant tenant) {
+		if err := tenant.SetCron("report", "*/10 * * * *", billAtOnce); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		wantJobsOutput(t, "pause report", "Paused")
+		time.Sleep(10 * time.Minute)
+		wantJobsOutput(t, "resume report", "The pause has skipped times of 1 job", "raftlease jobs dismiss")
+		wantJobsOutput(t, "trigger report", "00:10:00 UTC still needs that")
+		time.Sleep(time.Minute)
+		wantJobsOutput(t, "show report", "State: skipped", "a trigger does not replace")
+		time.Sleep(10 * time.Minute)
+		wantJobsOutput(t, "list", "idle, 1 unfinished")
+		wantJobsOutput(t, "list --state unfinished", "report idle, 1 unfinished")
+		wantJobsOutput(t, "pause report", "Paused")
+		time.Sleep(time.Minute)
+		wantJobsOutput(t, "resume report -o json", `Resumed job \"report\"."`)
+	})
+}
+
+// hourlyJob is the job bill/a in the minutes after its first success, at 10:00.
+type hourlyJob struct {
+	*testing.T
+	cluster *virtualCluster
+	fails   atomic.Bool
+	stop    func()
+}
+
+func withHourlyJob(t *testing.T, test func(*hourlyJob)) {
+	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+		c.open("a", raftlease.Alone())
+		j := &hourlyJob{T: t, cluster: c}
+		j.start()
+		defer func() { j.stop() }()
+		time.Sleep(time.Hour + 1234*time.Millisecond)
+		test(j)
+	})
+}
+
+func (j *hourlyJob) start() {
+	j.stop = startHourlyJob(j.T, j.cluster, jobs.Options{}, func(context.Context, *jobs.Run) error {
+		if j.fails.Load() {
+			return errors.New("the provider is down")
+		}
+		return nil
+	})
+}
+
+// do runs the jobs commands in order.
+func (j *hourlyJob) do(lines ...string) {
+	j.Helper()
+	for _, line := range lines {
+		wantJobsOutput(j.T, line)
+	}
+}
+
+// restoreAfter stops the replica for d, and then gives the record the mark that a restore leaves.
+func (j *hourlyJob) restoreAfter(d time.Duration, meanwhile ...string) {
+	j.stop()
+	j.do(meanwhile...)
+	time.Sleep(d)
+	ctx, node, name := j.Context(), j.cluster.node, "bill/a"+jobrecord.Suffix
+	record, errGet := node.Get(ctx, name)
+	g, errAcquire := node.Acquire(ctx, name, "test", time.Minute)
+	errPut := node.Put(ctx, g, jobrecord.RestoreMode{}.Apply(name, record.Data, time.Now()))
+	if err := errors.Join(errGet, errAcquire, errPut, node.Release(ctx, g)); err != nil {
+		j.Fatal(err)
+	}
+	j.start()
+}
+
+// Each case leaves one problem. "jobs show" must name a time for which both advised commands end it.
+func TestJobs_TheNextStepEndsEachProblem(t *testing.T) {
+	advice := regexp.MustCompile(`Next step: "raftlease jobs rerun".*"raftlease jobs dismiss",? with the time (\S+ \S+ JST)`)
+	for name, cause := range map[string]func(*hourlyJob){
+		"a failed time":    func(*hourlyJob) { time.Sleep(time.Hour) },
+		"a failed trigger": func(j *hourlyJob) { j.do("trigger bill/a") },
+		"a failed rerun":   func(j *hourlyJob) { j.do("rerun bill/a 10:00") },
+		"a pause": func(j *hourlyJob) {
+			j.do("pause bill/a")
+			time.Sleep(time.Hour)
+			j.do("resume bill/a")
+		},
+		"a failed rerun of an older time": func(j *hourlyJob) {
+			time.Sleep(2 * time.Hour)
+			j.fails.Store(false)
+			time.Sleep(time.Hour)
+			j.fails.Store(true)
+			j.do("rerun bill/a 11:00")
+		},
+		"a restore":              func(j *hourlyJob) { j.restoreAfter(time.Hour) },
+		"a trigger in a backup":  func(j *hourlyJob) { j.restoreAfter(time.Minute, "trigger bill/a") },
+		"a backfill in a backup": func(j *hourlyJob) { j.restoreAfter(time.Minute, "rerun bill/a --from 08:00 --through 10:00") },
+	} {
+		for _, command := range []string{"rerun bill/a TIME", "dismiss bill/a TIME", "dismiss --prefix bill/ TIME", "dismiss bill/a --unfinished"} {
+			t.Run(name+"/"+command, func(t *testing.T) {
+				withHourlyJob(t, func(j *hourlyJob) {
+					j.fails.Store(true)
+					cause(j)
+					j.fails.Store(false)
+					shown := clitest.RunJobs(j.T, nil, "show", "bill/a").Want(j.T, cli.ExitOK).Out
+					match := advice.FindStringSubmatch(strings.Join(strings.Fields(shown), " "))
+					if match == nil {
+						j.Fatalf("no next step in:\n%s", shown)
+					}
+					wantJobsOutput(j.T, strings.Replace(command, "TIME", match[1], 1)+" --dry-run", "would")
+					j.do(strings.Replace(command, "TIME", match[1], 1))
+					wantJobsOutput(j.T, "list --state failed,skipped", "but none")
+				})
+			})
+		}
+	}
+}
+
+// This is "After a bad night" of the manual, after a restore.
+func TestJobs_ARepairLeavesOutWhatMayHaveRun(t *testing.T) {
+	withHourlyJob(t, func(j *hourlyJob) {
+		const reason = "may have run before the store was restored"
+		j.restoreAfter(time.Hour)
+		wantJobsOutput(j.T, "list bill/ --state failed,skipped,unfinished,owed", reason)
+		wantJobsOutput(j.T, "show bill/a", reason, "if it has not run")
+		wantJobsOutput(j.T, "rerun --prefix bill/ --unfinished --dry-run", "Nothing was changed", "leaves out 1 time that "+reason)
+		wantJobsOutput(j.T, "rerun --prefix bill/ --unfinished", "Nothing was changed")
+		clitest.RunJobs(j.T, nil, "rerun", "bill/a").Want(j.T, cli.ExitUsage, "name it")
+		wantJobsOutput(j.T, "show bill/a", "Totals: 1 succeeded")
+		wantJobsOutput(j.T, "rerun --prefix bill/ 11:00", "Warning: 1 time "+reason)
+		wantJobsOutput(j.T, "show bill/a", "Totals: 2 succeeded")
+	})
+}
