@@ -11,7 +11,7 @@ import (
 // State is where a scheduled time or a trigger stands.
 type State string
 
-// The states of the table in docs/design/jobs.md. If several apply, a time has the first.
+// The states of the table in the package comment. If several apply, a time has the first.
 const (
 	Running    State = "running"
 	Waiting    State = "waiting"    // a run of it will start, unless another event comes first
