@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -57,4 +58,35 @@ func TestForget_ThatFailsHalfwayHasAnUnknownOutcome(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A stopping replica holds the lease JOB/.end beside the job's own. It is no job, and it does not outlast the run.
+func TestForget_WhileARunOutlastsAShutdown(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("report", "@hourly", runUntilCanceled) })
+		sleepUntil(61 * time.Minute)
+		ending, err := s.store.Acquire(t.Context(), "report"+leasename.EndingSuffix, "r0", time.Hour)
+		s.must(err)
+		wantJobs := func(want int) {
+			t.Helper()
+			if all, err := jobs.List(t.Context(), s.store, ""); err != nil || len(all) != want {
+				t.Errorf("got the jobs %+v and the error %v, want %d", all, err, want)
+			}
+		}
+		wantJobs(1)
+		if err := jobs.Forget(t.Context(), s.store, "report"); !errors.Is(err, lease.ErrHeld) {
+			t.Errorf("Forget of the job: %v", err)
+		}
+		if err := jobs.Forget(t.Context(), s.store, ending.Name); !errors.Is(err, lease.ErrNotFound) {
+			t.Errorf("Forget of %s: %v", ending.Name, err)
+		}
+
+		s.stopAll() // the lease stays, as if its replica had been killed before the release
+		s.must(jobs.Forget(t.Context(), s.store, "report"))
+		wantJobs(0)
+		time.Sleep(2 * time.Hour)
+		if left, err := s.store.List(t.Context(), ""); err != nil || len(left) > 0 {
+			t.Errorf("the job has left %v, %v", left, err)
+		}
+	})
 }

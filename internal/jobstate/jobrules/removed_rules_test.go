@@ -35,6 +35,9 @@ func TestRemovedRules(t *testing.T) {
 		{"the first period covers the registration", "period.go", "first = earlier(first, s(at))", "", "Attempts", "a run has the wrong period"},
 		{"a cancellation ends the attempts of a backfill", "commands.go", `c.dropTasks("", c.continuesBackfill)`, "", "Attempts", "a run starts unasked"},
 		{"a due time goes before a backfill", "order.go", " && len(r.Backfill) == 0", "", "Attempts", "a backfill goes before a due time"},
+		{"a failed trigger can be dismissed", "repair.go", "at = unlistedProblemTime(c.Record)\n", "", "Jitter", "a dismissal without a time is refused"},
+		{"a restore protects the times that may have run", "repair.go", "!named && at.Before(r.MayHaveRunBefore())", "!named && false", "Jitter", "a rerun takes a time that may have run"},
+		{"a trigger that a restore skips hides nothing", "restored.go", "c.keepPeriod(t)", "", "Jitter", "a trigger hides the problem"},
 		{"a permanent error ends the attempts", "run.go", "case e.canceled, e.permanent:", "case e.canceled:", "Attempts", "an attempt follows a permanent error"},
 	} {
 		t.Run(c.rule, func(t *testing.T) {
