@@ -20,12 +20,14 @@ func TestRunner_ReportsEveryMistakeAtOnce(t *testing.T) {
 	r.Loop("poller", runUntilCanceled, jobs.Options{Zone: time.UTC, Attempts: -1})
 	r.Loop("poller", nil)
 	r.Shards("mail/.job", 0, runUntilCanceled)
+	r.Loop("mail/.end", runUntilCanceled)
 	r.Cron("nightly", "2:30", runUntilCanceled, jobs.Options{CatchUp: time.Millisecond}, jobs.Options{})
 	r.Startup("migrate", "", runUntilCanceled)
 	err := r.Run(t.Context())
 	for _, want := range []string{
 		`URL is "10.0.0.7:8080"`, "Margin is 1h", "Zone is UTC", "Attempts is -1", "no other job has", "function is <nil>",
-		"do not end in /.job", "shards is 0", `expression is "2:30"`, "CatchUp is 1ms", "at most one Options", `version is ""`,
+		`name is "mail/.job"`, `name is "mail/.end"`, "end in neither /.job nor /.end",
+		"shards is 0", `expression is "2:30"`, "CatchUp is 1ms", "at most one Options", `version is ""`,
 	} {
 		if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error lacks %q: %v", want, err)

@@ -60,10 +60,14 @@ func compareViews(t *testing.T, h http.Handler, step int, want map[string]jobSte
 		if w.state == "running" && w.problem == "overdue" {
 			label += ", blocks later times"
 		}
-		check("jobs", list.Out, "^"+name+" +"+label+" ", true)
+		listed := label
+		if job.RecentUnfinished > 0 && w.problem != "unfinished" {
+			listed += fmt.Sprintf(", %d unfinished", job.RecentUnfinished)
+		}
+		check("jobs", list.Out, "^"+name+" +"+listed+" ", true)
 		check("jobs show", show, "^State: +"+label+"$", true)
 		check("why", why, "in the state "+w.state+":", true)
-		check("top", top, "^"+name+" +"+label+`\b`, true)
+		check("top", top, "^"+name+" +"+listed+`\b`, true)
 		check("the metrics", own, `^raftlease_job_state.*state="`+w.state+`"} 1`, true)
 		check("the metrics", own, `^raftlease_job_problem.*problem="`+cmp.Or(w.problem, ".*")+`"} 1`, w.problem != "")
 		if w.problem != "" {

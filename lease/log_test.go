@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Spread discards the errors of its function, so only its log has them.
+// The caller of Run gets the error, and knows whether it is routine. Spread discards the errors of its function, so only its log has them.
 func TestJob_AnErrorThatRunReturnsIsNotLoggedAsOne(t *testing.T) {
 	for name, level := range map[string]string{"Run": "INFO", "RunAll": "INFO", "Spread": "ERROR"} {
 		t.Run(name, func(t *testing.T) {
