@@ -152,7 +152,8 @@ func closeAll(nodes []*raftlease.Node) {
 func (t *target) openTable() *sqlstore.Store {
 	table := "t_" + strings.ToLower(rand.Text())
 	if t.via == viaSQLite {
-		t.driver, t.dsn, table = "sqlite", filepath.Join(t.TempDir(), "leases.db"), "raftlease"
+		const parameters = "?_pragma=busy_timeout(5000)&_pragma=journal_mode(wal)" // those of the manual
+		t.driver, t.dsn, table = "sqlite", filepath.Join(t.TempDir(), "leases.db")+parameters, "raftlease"
 	} else {
 		if databases[t.via] == nil {
 			start := servers.MariaDB
