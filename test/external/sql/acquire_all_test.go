@@ -1,6 +1,7 @@
 package sqltest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -37,4 +38,18 @@ func TestStore_AcquireAllIsUndoneWhenOneNameIsTaken(t *testing.T) {
 		}
 		acquire(t, s, "a", "next", time.Minute)
 	})
+}
+
+// The last name is released alone, because that wakes the next caller.
+func TestRunAll_ReleasesShareStatements(t *testing.T) {
+	d := openPostgres(t)
+	s, log := d.newStore(t), d.table+"_log"
+	d.exec(t, "CREATE TABLE "+log+" (tx bigint)")
+	d.addTrigger(t, "IF NEW.owner = '' THEN INSERT INTO "+log+" VALUES (txid_current()); END IF")
+	job := lease.Job{ReleaseTimeout: waitTimeout}
+	must(t, lease.RunAll(bg, s, job, lease.Numbered(lease.MaxNames), func(context.Context, []lease.Grant) error { return nil }))
+	releases, commits := d.queryCount(t, "SELECT count(*) FROM "+log), d.queryCount(t, "SELECT count(DISTINCT tx) FROM "+log)
+	if releases != lease.MaxNames || commits > releases/2 {
+		t.Errorf("%d releases in %d commits, want %d in at most half as many", releases, commits, lease.MaxNames)
+	}
 }
