@@ -58,3 +58,14 @@ func TestParse_RejectsOtherNames(t *testing.T) {
 		}
 	}
 }
+
+func TestIsInternal(t *testing.T) {
+	for name, want := range map[string]bool{
+		"a/.job": true, "a/.end": true, "a/replica/00000000000000ff/1/A": true,
+		"a": false, "a.end": false, "a/.end/x": false, "a/shard/1": false, "a/slot/1": false,
+	} {
+		if IsInternal(name) != want {
+			t.Errorf("%q: got %t", name, !want)
+		}
+	}
+}

@@ -14,11 +14,7 @@ import (
 )
 
 // isInternalLease reports whether raftlease uses the named lease for its own bookkeeping.
-func isInternalLease(name string) bool {
-	_, isRecord := leasename.ParseRecord(name)
-	_, isPresence := leasename.ParsePresence(name)
-	return isRecord || isPresence
-}
+func isInternalLease(name string) bool { return leasename.IsInternal(name) }
 
 // isShardOf reports whether the named lease is a shard of job. Unless the shards are known to be numbered, they can have any names.
 func isShardOf(job, name string, numbered bool) bool {
