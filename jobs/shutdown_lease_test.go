@@ -17,11 +17,12 @@ import (
 // withStoppingRun calls f while the only runner of a cluster is shutting down, and its run of "report" holds the lease
 // report/.end. finish lets the run succeed, and waits for the runner.
 func withStoppingRun(t *testing.T, f func(t *testing.T, node *raftlease.Node, finish func())) {
-	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		node := c.Leader()
+	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
+		node := c.Start("a")
+		c.Ready()
 		r := jobs.New(node, jobs.Config{Replica: "r0", ShutdownTimeout: time.Minute, Logger: slog.New(slog.DiscardHandler)})
 		started := make(chan struct{})
-		r.Cron("report", "@hourly", func(ctx context.Context, run *jobs.Run) error {
+		r.Cron("report", "* * * * *", func(ctx context.Context, run *jobs.Run) error {
 			close(started)
 			return workFor(30*time.Second)(ctx, run)
 		})
@@ -43,7 +44,7 @@ func withStoppingRun(t *testing.T, f func(t *testing.T, node *raftlease.Node, fi
 
 func wantLeaseNames(t *testing.T, store jobs.Store, want ...string) {
 	t.Helper()
-	records, err := store.List(t.Context(), "")
+	records, err := store.List(nodetest.Context(t), "")
 	var got []string
 	for _, r := range records {
 		got = append(got, r.Name)
@@ -76,7 +77,7 @@ func TestEndingLease_IsNotRestoredFromABackup(t *testing.T) {
 		}
 	})
 	nodetest.InMemory(t, nodetest.ABC[:1], func(t *testing.T, c *nodetest.Cluster) {
-		time.Sleep(day) // virtual time has started again, and must pass the backup
+		sleepUntil(30 * 365 * day) // a restored cluster takes its tokens from the clock, and 2000 is too early for that
 		if _, err := raftlease.RestoreSnapshot(c.Config("a").Dir, &backup, time.Minute); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -45,9 +46,10 @@ type stopResult struct {
 
 func (s clusterStop) play(t *testing.T) (result stopResult) {
 	t.Helper()
-	if s.name == "" {
-		s.name = "job"
+	if testing.Short() {
+		t.Skip("runs a cluster for minutes of virtual time")
 	}
+	s.name = cmp.Or(s.name, "job")
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		if s.leader != "" && c.Leader() != c.Nodes[s.leader] {
 			if _, err := c.Leader().Transfer(t.Context(), s.leader); err != nil {
@@ -202,6 +204,9 @@ func TestShutdown_OneReplicaDoesNotWaitForARunThatGoesOn(t *testing.T) {
 // A service allows its nightly run ten minutes at a shutdown, and replicas are restarted while "c" needs five more. The idle
 // ones must come back and run the other jobs meanwhile.
 func TestShutdown_AnIdleReplicaRestartsWhileALongRunEnds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a cluster for minutes of virtual time")
+	}
 	for _, restarted := range [][]string{{"a", "b", "c"}, {"a", "c"}} {
 		t.Run(strings.Join(restarted, ""), func(t *testing.T) {
 			nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
