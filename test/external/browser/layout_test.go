@@ -112,7 +112,8 @@ func TestPage_LargeTextDoesNotOverlap(t *testing.T) {
 			const style = getComputedStyle(e), cell = e.getBoundingClientRect(), row = e.parentNode.getBoundingClientRect()
 			const overlaps = box => Math.min(box.right, cell.right) - Math.max(box.left, cell.left) > 1 &&
 				Math.min(box.bottom, cell.bottom) - Math.max(box.top, cell.top) > 1
-			return parseFloat(style.lineHeight) < parseFloat(style.fontSize) || cell.top < row.top - 1 || cell.bottom > row.bottom + 1 ||
+			const leavesRow = cell.top < row.top - 1 || cell.bottom > row.bottom + 1 || cell.right > row.right
+			return parseFloat(style.lineHeight) < parseFloat(style.fontSize) || leavesRow ||
 				[...e.parentNode.children].some(other => other !== e && overlaps(other.getBoundingClientRect()))
 		}).map(e => e.className + ': ' + e.innerText)`)
 		if overlapping != "" {
