@@ -2,6 +2,7 @@
 const dialog = $('#ask')
 const OUTCOMES = { // title, colour, advice
   done: ['Done', 'ok', ''],
+  started: ['Done', 'ok', 'A replica has started the run. The panel shows its outcome.'],
   waiting: ['Requested', 'warn', 'No replica has started it yet. If that lasts, check that one has this job and room for a run.'],
   queued: ['Requested', 'warn', 'It waits for the run in progress.'],
   refused: ['Not done', 'bad', 'Nothing has changed.'],
@@ -63,7 +64,7 @@ function followRequest() {
   if (!awaited) return
   const j = jobList.open?.name === awaited.job ? jobList.open : undefined
   if (knownRuns(j).some(r => r.manual && r.token > awaited.token)) awaited = null
-  showOutcome(!awaited ? 'done' : j?.current ? 'queued' : 'waiting')
+  showOutcome(!awaited ? 'started' : j?.current ? 'queued' : 'waiting')
 }
 
 $('#confirm').onclick = async () => {
