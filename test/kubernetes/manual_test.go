@@ -26,6 +26,7 @@ func TestManual_WorksAsPrinted(t *testing.T) {
 	t.Parallel()
 	page := manual.Read(t, operationsDir+"kubernetes.md")
 	page.Skip(page.Section(t, "Running the command", 3)[2], "kubectl exec needs a real kubelet")
+	page.Skip(page.Section(t, "A backup every night", 1)[0], "the lab has no addresses for Services; test/external/manifests checks the manifest")
 	page.Skip(page.Section(t, "Fetching kept backups", 1)[0], "kubectl debug and kubectl exec need a real kubelet")
 	scenarios := []struct {
 		name, kind string

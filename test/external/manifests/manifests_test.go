@@ -17,6 +17,8 @@ import (
 // apiTypes are the kinds that the manifests may use.
 var apiTypes = map[string]func() any{
 	"v1 Pod":                                   func() any { return &core.Pod{} },
+	"v1 PersistentVolumeClaim":                 func() any { return &core.PersistentVolumeClaim{} },
+	"v1 Service":                               func() any { return &core.Service{} },
 	"v1 ServiceAccount":                        func() any { return &core.ServiceAccount{} },
 	"rbac.authorization.k8s.io/v1 Role":        func() any { return &rbac.Role{} },
 	"rbac.authorization.k8s.io/v1 RoleBinding": func() any { return &rbac.RoleBinding{} },

@@ -7,8 +7,8 @@
 // /usr/local start empty, so it neither sees nor changes the machine's users, units or data. The hosts of one page share
 // a bridge, and reach nothing else.
 //
-// The command, the unit and PostgreSQL are real. Only systemctl and journalctl are stand-ins, in testdata. The first
-// starts the unit's command under the unit's user, but has no sandbox and no watchdog.
+// The command, the units and PostgreSQL are real. Only systemctl and journalctl are stand-ins, in testdata. The first
+// starts a unit's command under the unit's user, but has no sandbox and no watchdog.
 //
 // The rehearsal runs only on request, as root on Linux. It needs ip, setpriv, useradd, curl, openssl and PostgreSQL.
 //
