@@ -38,7 +38,7 @@ func TestJobs_SurviveDeployments(t *testing.T) {
 	}{
 		{"Rollout", 3, 3, rollOutDuringARun},
 		{"Rollback", 3, 3, rollBackDuringARun},
-		{"FailingMigration", 3, 3, failMigrationDuringARun},
+		{"FailingStartupTask", 3, 3, failStartupTaskDuringARun},
 		{"Recreate", 3, 3, stopAllDuringARun(recreate)},
 		{"ScaleToZero", 3, 3, stopAllDuringARun(scaleToZeroAndBack)},
 		{"DrainTheOnlyMachine", 1, 1, stopAllDuringARun(drainTheOnlyMachine)},
@@ -54,10 +54,10 @@ func TestJobs_SurviveDeployments(t *testing.T) {
 	}
 }
 
-// release starts the rollout of a release that needs this schema version, and that writes invoices every three minutes.
-func (s *site) release(schema string) {
+// release starts the rollout of a release that needs this version of the webhooks, and that writes invoices every three minutes.
+func (s *site) release(webhooks string) {
 	s.t.Helper()
-	args := fmt.Sprintf(`["-schema=%s", "-invoices=*/3 * * * *"]`, schema)
+	args := fmt.Sprintf(`["-webhooks=%s", "-invoices=*/3 * * * *"]`, webhooks)
 	s.kubectl("patch", s.workload(), "--patch", `{"spec": {"template": {"spec": {"containers": [{"name": "orders", "args": `+args+`}]}}}}`)
 }
 
@@ -153,17 +153,17 @@ func rollBackDuringARun(s *site, before clusterView) {
 	s.release("v2")
 	s.settle()
 	night := s.awaitRun()
-	_, migrations := s.oracle.work()
+	_, subscriptions := s.oracle.work()
 	s.kubectl("rollout", "undo", s.workload())
 	s.assertSameCluster(before, s.settle())
 	s.checkRun(night, true)
-	if _, now := s.oracle.work(); now != migrations {
-		s.t.Error("the rollback has repeated a migration")
+	if _, now := s.oracle.work(); now != subscriptions {
+		s.t.Error("the rollback has repeated a start-up task")
 	}
 }
 
 // The rollout must stop with all old replicas at work, and the failure must end with the rollback.
-func failMigrationDuringARun(s *site, before clusterView) {
+func failStartupTaskDuringARun(s *site, before clusterView) {
 	old := s.runningPods()
 	night := s.awaitRun()
 	s.release("broken")
@@ -175,13 +175,13 @@ func failMigrationDuringARun(s *site, before clusterView) {
 	}
 	metrics, err := httpGet("http://"+net.JoinHostPort(s.awaitPoller().Status.PodIP, httpPort)+"/metrics", waitLimit)
 	s.must(err)
-	const failures = `raftlease_job_runs_total{name="migrate",outcome="failed"} `
+	const failures = `raftlease_job_runs_total{name="subscribe",outcome="failed"} `
 	if !strings.Contains(string(metrics), failures) || strings.Contains(string(metrics), failures+"0\n") {
-		s.t.Errorf("the metrics show no failed migration:\n%s", metrics)
+		s.t.Errorf("the metrics show no failed start-up task:\n%s", metrics)
 	}
 	s.kubectl("rollout", "undo", s.workload())
 	s.assertSameCluster(before, s.settle())
-	s.awaitJobState("migrate", "done")
+	s.awaitJobState("subscribe", "done")
 }
 
 // stopAllDuringARun returns a scenario in which stopAll ends every replica before it starts the next.
@@ -217,20 +217,20 @@ func drainTheOnlyMachine(s *site) {
 
 func isDataLoss(w cluster.Warning) bool { return w.Kind == cluster.WarningDataLost }
 
-// markState pauses a job. It returns a function which checks that the job is still paused, that the migration has not
+// markState pauses a job. It returns a function which checks that the job is still paused, that the start-up task has not
 // run again, and that no replica reports a loss.
 func (s *site) markState() (checkKept func()) {
 	s.t.Helper()
 	s.withCluster(func(ctx context.Context, store *client.Client) error { return jobs.Pause(ctx, store, "shipping", 0) })
 	pausedSince := s.job("shipping").PausedSince
-	_, migrations := s.oracle.work()
+	_, subscriptions := s.oracle.work()
 	return func() {
 		s.t.Helper()
 		if status := s.job("shipping"); status.State != "paused" || !status.PausedSince.Equal(pausedSince) {
 			s.t.Errorf("the paused job is %s, and paused since %v", status.State, status.PausedSince)
 		}
-		if _, now := s.oracle.work(); now != migrations {
-			s.t.Error("the migration has run again")
+		if _, now := s.oracle.work(); now != subscriptions {
+			s.t.Error("the start-up task has run again")
 		}
 		for _, p := range s.runningPods() {
 			if st, err := fetchStatus(p); err != nil || slices.ContainsFunc(st.Warnings, isDataLoss) {

@@ -38,7 +38,7 @@ type oracle struct {
 	lastPollAt      time.Time // when the example's poller job last did work
 	lastPollProcess string    // the process in which the poller last did work
 	invoices        []logLine
-	migrations      int
+	subscriptions   int
 }
 
 // recordLine updates the tenures from one log line of a process. It reports whether the line merely continues a known
@@ -61,8 +61,8 @@ func (o *oracle) recordLine(process string, l logLine) (continues bool) {
 		}
 	case l.Msg == "invoice written":
 		o.invoices = append(o.invoices, l)
-	case l.Msg == "migrating":
-		o.migrations++
+	case l.Msg == "subscribing":
+		o.subscriptions++
 	case l.Msg == "stopped" && t != nil && l.Time.Before(t.until):
 		t.until = l.Time
 	}
@@ -89,11 +89,11 @@ func (o *oracle) grantedSince(lease string, since time.Time) error {
 	return fmt.Errorf("no tenure has begun since %s", since.Format(timeOfDayLayout))
 }
 
-// work returns the invoices that the pods have written, and the number of their migrations.
-func (o *oracle) work() (invoices []logLine, migrations int) {
+// work returns the invoices that the pods have written, and the number of their subscriptions.
+func (o *oracle) work() (invoices []logLine, subscriptions int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.Clone(o.invoices), o.migrations
+	return slices.Clone(o.invoices), o.subscriptions
 }
 
 // verdict returns the number of tenures and the violations: overlapping tenures, and tokens that do not increase.

@@ -207,7 +207,7 @@ func describeVerifyError(err error) string {
 			bad.Cert.NotBefore.Format(time.RFC3339), bad.Cert.NotAfter.Format(time.RFC3339))
 	}
 	// x509 drops the error of revocations.check if it has tried another chain after that.
-	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok && !strings.Contains(err.Error(), "revoked") {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return err.Error() + ", or revoked"
 	}
 	return err.Error()

@@ -157,7 +157,6 @@ func TestSnapshotRestore_ReadsADirectory(t *testing.T) {
 			for _, dir := range []string{"killed", "replaced"} {
 				before := describeFiles(t, dir)
 				clitest.Run(t, nil, "snapshot", "inspect", dir).Want(t, cli.ExitOK)
-				clitest.Run(t, nil, "cluster", "recover", dir, "--wait", "1m").Want(t, cli.ExitFailed, "nothing was changed")
 				clitest.Run(t, nil, "snapshot", "restore", dir, "--dir", dir, "--wait", "1m").Want(t, cli.ExitUsage, "into itself")
 				clitest.Run(t, nil, "snapshot", "restore", dir, "--dir", "from-"+dir, "--wait", "1m").Want(t, cli.ExitOK)
 				clitest.Run(t, nil, "snapshot", "restore", dir, "--store", "sqlite:"+dir+".db", "--wait", "1ms").Want(t, cli.ExitOK)

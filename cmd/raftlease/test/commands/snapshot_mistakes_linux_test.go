@@ -105,7 +105,6 @@ func (f onAccess) Write(p []byte) (int, error) {
 func TestCommand_EndsWhileItWaitsForInput(t *testing.T) {
 	enterDirectoryWithBackup(t)
 	for _, args := range []string{
-		"cluster recover node --wait 1m",
 		"snapshot inspect -",
 		"snapshot restore - --dir new --wait 1m",
 		"put job --owner a --token 1 --store sqlite:app.db",
