@@ -70,7 +70,7 @@ func TestRollback_KeepsShowingAVersionThatIsStillTried(t *testing.T) {
 	})
 }
 
-// A replica of fafea46 never writes its definition again, so nothing may replace it while that replica may be running.
+// A record of fafea46 has no DefinedAs. Its writer would not restore the definition, so no other replica may replace it.
 func TestRollback_LeavesTheDefinitionOfAnEarlierRelease(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
 		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Shards("job", 8, runUntilCanceled) })
