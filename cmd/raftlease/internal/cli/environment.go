@@ -83,13 +83,11 @@ func (c *Invocation) translateFieldNames(cmd *cobra.Command, err error) error {
 	}
 	translated := &lease.InvalidError{}
 	for _, f := range invalid.Faults {
-		f.Field, f.Allowed = c.describeField(cmd, f.Field), fieldToFlagReplacer.Replace(f.Allowed)
+		f.Field = c.describeField(cmd, f.Field)
 		translated.Faults = append(translated.Faults, f)
 	}
 	return translated
 }
-
-var fieldToFlagReplacer = strings.NewReplacer("set Secret ", "use --secret-file with a secret ", "or Insecure ", "or --insecure ")
 
 // describeField returns the flag, variable or argument through which the user set a configuration field.
 func (c *Invocation) describeField(cmd *cobra.Command, field string) string {

@@ -46,7 +46,11 @@ func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
 	if p.Table != "" {
 		return c.workOnTable(ctx, p)
 	}
-	return c.workOnNode(ctx, p, log)
+	err := c.workOnNode(ctx, p, log)
+	if errors.Is(err, raftlease.ErrDirectory) {
+		c.report(report{Kind: reportRefused})
+	}
+	return err
 }
 
 func (c *child) workOnNode(ctx context.Context, p childConfig, log io.Writer) error {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 )
 
 // maxRestores limits how often the database is restored. Holders overlap only until the first one renews, and on a
@@ -80,7 +79,7 @@ func (d *director) rollBackNode(ctx context.Context, id string, token uint64) er
 
 // rejectedItsBackup reports whether a node has exited because rollBackNode gave it an outdated data directory.
 func (c *process) rejectedItsBackup() bool {
-	return c.rolledBack && c.exited && strings.Contains(c.log.String(), "outdated copy")
+	return c.rolledBack && c.exited && c.refused
 }
 
 // rollBackDatabase restores the database's backup, and waits until the holder has noticed that its grant is gone.

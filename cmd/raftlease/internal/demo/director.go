@@ -160,6 +160,8 @@ func (d *director) handleReport(ctx context.Context, s childReport) {
 		} else if led && !leads {
 			announce("state", "is no longer the leader")
 		}
+	case reportRefused:
+		p.refused = true
 	case reportExited:
 		p.exited = true
 		if !p.killed && !p.rejectedItsBackup() {

@@ -51,5 +51,6 @@ const (
 	reportJeopardy = "jeopardy" // a renewal failed
 	reportEnded    = "ended"    // the worker stopped
 	reportWrite    = "write"    // the worker writes to the resource
+	reportRefused  = "refused"  // the node refuses its data directory, and is about to exit
 	reportExited   = "exited"   // the child exited; the director generates this report
 )

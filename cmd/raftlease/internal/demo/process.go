@@ -23,6 +23,7 @@ type process struct {
 	killed bool            // the demo killed it on purpose
 	state  report          // the last reportState of its node
 
+	refused    bool // the director has handled its reportRefused
 	exited     bool // the director has handled its reportExited
 	rolledBack bool // it started from a backup of its data directory
 }
