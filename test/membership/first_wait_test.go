@@ -168,8 +168,10 @@ func TestFirstWait_IsAValue(t *testing.T) {
 				err := call(ctx)
 				cancel()
 				got[name], _ = errors.AsType[*lease.StartingError](err)
-				if name == "Client.Acquire" && (!errors.Is(err, lease.ErrUnavailable) || strings.Count(err.Error(), "acquire lease") != 1) {
-					l.T.Errorf("node %s: got %v, want ErrUnavailable and the operation named once", id, err)
+				// The outcome is unknown if the deadline passes while a follower forwards the call.
+				mayRetry := errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome)
+				if name == "Client.Acquire" && (!mayRetry || strings.Count(err.Error(), "acquire lease") != 1) {
+					l.T.Errorf("node %s: got %v, want an error that allows a retry, and names the operation once", id, err)
 				}
 			}
 			cl.Close()
