@@ -92,7 +92,8 @@ func TestSnapshotSave_DeletesOnlyWithKeep(t *testing.T) {
 		clitest.Run(t, table, "snapshot", "save", "nightly", "--keep", keep).Want(t, cli.ExitUsage, "1 or more")
 	}
 	clitest.Run(t, table, "snapshot", "save", "missing", "--keep", "2").Want(t, cli.ExitUsage, "directory that exists")
-	clitest.Run(t, map[string]string{"RAFTLEASE_STORE": "sqlite:missing.db"}, "snapshot", "save", "nightly", "--keep", "1")
+	noError(t, os.WriteFile("empty.db", nil, 0o600))
+	clitest.Run(t, nil, "snapshot", "save", "nightly", "--keep", "1", "--store", "sqlite:empty.db").Want(t, cli.ExitUnavailable)
 	d.wantNights(1, 2, 3, 4)
 	d.writeAndSave(table, 1, "--keep", "3")
 	d.wantNights(3, 4, 5)
