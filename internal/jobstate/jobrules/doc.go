@@ -37,6 +37,8 @@
 //  5. A canceled run that still succeeds counts as a success.
 //  6. Both also apply to a time that is unfinished, has succeeded or was dismissed.
 //
+// The script first-period.txt shows where the first period of a job starts.
+//
 // # Why every scheduled time gets an outcome
 //
 //  1. Changes are atomic. A writer of package jobstore acquires the record's lease, reads, changes, writes and releases. The
