@@ -65,8 +65,9 @@ func TestPage_Layout(t *testing.T) {
 	}
 	n, url := openSingleNode(t)
 	runJobs(t, n)
+	acquire(t, n, "reports/daily/.end", "web-1/101")
 	b := openTab(t, url, 1920, 900)
-	b.awaitText("#sets", "All 8", "Need attention 1", "Internal 1")
+	b.awaitText("#sets", "All 8", "Need attention 1", "Internal 2")
 	b.awaitText("h1", "reports/export has failed")
 	rows := b.awaitText("#rows .row", "last run succeeded", "last run failed", "last run interrupted", "/4711", "/4712")
 	if strings.Contains(rows, "/replica/") {
@@ -92,7 +93,7 @@ func TestPage_Layout(t *testing.T) {
 		b.saveScreenshot(fmt.Sprint("page-", c.width))
 	}
 	b.eval(`document.querySelector('[data-k=internal]').click()`)
-	b.awaitText("#rows .row", "orders/replica/")
+	b.awaitText("#rows .row", "orders/replica/", "reports/daily/.end")
 }
 
 // A reader's minimum font size enlarges the text, but no length that the style gives in pixels.
