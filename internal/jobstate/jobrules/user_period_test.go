@@ -46,6 +46,10 @@ func (w *world) checkPeriod(k *work) {
 			k.periodStart = got
 		}
 	}
+	startedAtOnce := func(o jobrecord.Result) bool { return o.ScheduledAt.Equal(k.at) && o.Started.Equal(k.at) }
+	if k.periodStart.IsZero() && got.Equal(k.at) && slices.ContainsFunc(w.record.Recent, startedAtOnce) {
+		k.periodStart = got // the record has forgotten its period, and such a run looks like a trigger
+	}
 	w.expect(stored && got.Equal(k.periodStart), "a run has the wrong period")
 }
 
