@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrules"
@@ -35,7 +34,7 @@ func (j *job) competeForShards(ctx context.Context, failures []int) error {
 	if j.runner.shardWatch != nil {
 		shards.Watcher = j.runner.shardWatch
 	}
-	if node, ok := j.store.(interface{ Status() cluster.Status }); ok && len(node.Status().Members) == 1 {
+	if node, ok := j.store.(embeddedNode); ok && len(node.Status().Members) == 1 {
 		shards.StartDelay = soleNodeStartDelay
 	}
 	s := &shardRunner{job: j, failures: failures, gaveUpAt: make([]time.Time, j.rules.Shards)}
