@@ -9,12 +9,10 @@ import (
 	"github.com/raftlease/raftlease/transport"
 )
 
-// A simulation must run the same code as production, and tests in other packages and modules must be able to start it.
-// So Open is only one case of OpenOn, which is exported.
+func init() { host.OpenNode = openOn }
 
-// OpenOn is [Open] with a replaceable network, disk and clocks. It exists for this module's simulation, and its second
-// argument has an internal type. Other programs call Open.
-func OpenOn(cfg Config, on host.Host) (*Node, error) {
+// openOn is Open with a replaceable network, disk and clocks, so that a simulation runs the same code as production.
+func openOn(cfg Config, on host.Host) (*Node, error) {
 	if on.Network != transport.TCP() { // a simulated network has no untrusted peers
 		cfg.Insecure = true
 	} else if on.Lookup == nil {

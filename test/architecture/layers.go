@@ -8,7 +8,7 @@ import (
 
 // Layers lists the folders of internal/, from the top down. A package in one of them may import only from its own and from
 // later ones. internal/README.md describes them in this order.
-var Layers = []string{"nodeconfig", "node", "membership", "consensus", "disk", "leases", "jobstate", "network", "base"}
+var Layers = []string{"hosted", "nodeconfig", "node", "membership", "consensus", "disk", "leases", "jobstate", "network", "base"}
 
 // CheckLayers returns the rules for internal packages that are outside Layers, or that allow an upward import.
 func CheckLayers(rules []ImportRule) (violations []string) {

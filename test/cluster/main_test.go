@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/boltstore"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/kit/process"
@@ -72,7 +73,7 @@ func runNode(p nodeSpec) error {
 	if p.Bolt {
 		cfg.LogStore = boltstore.New()
 	}
-	n, err := raftlease.OpenOn(cfg, machine)
+	n, err := hosted.Open(cfg, machine)
 	if err != nil {
 		return err
 	}

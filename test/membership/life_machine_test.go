@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/transport"
 )
 
@@ -49,7 +50,7 @@ func (l *life) OpenConfig(cfg raftlease.Config) (*raftlease.Node, error) {
 	if list := cfg.Cluster.Founders(); m.named && len(list) > 0 {
 		cfg.Cluster = raftlease.Founders(strings.ReplaceAll(strings.Join(list, ","), ":", ".svc:"))
 	}
-	return raftlease.OpenOn(cfg, on)
+	return hosted.Open(cfg, on)
 }
 
 type machineNetwork struct {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport"
 )
@@ -42,7 +43,7 @@ func natConfig(c *nodetest.Cluster, id string) raftlease.Config {
 func openBehindNAT(c *nodetest.Cluster, cfg raftlease.Config, host string) (*raftlease.Node, error) {
 	on := c.Host(cfg)
 	on.Network = natNetwork{on.Network, host}
-	return raftlease.OpenOn(cfg, on)
+	return hosted.Open(cfg, on)
 }
 
 func startBehindNAT(c *nodetest.Cluster, ids ...string) {

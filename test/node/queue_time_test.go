@@ -9,6 +9,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
@@ -68,7 +69,7 @@ func TestNode_QueueTimeIsAtMostTheTimeInFlight(t *testing.T) {
 		cfg := c.Config("a")
 		on, began := c.Host(cfg), time.Now()
 		on.Granter = func() time.Duration { return 2 * time.Since(began) }
-		n, err := raftlease.OpenOn(cfg, on)
+		n, err := hosted.Open(cfg, on)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
@@ -40,7 +41,7 @@ func inStallCluster(t *testing.T, ids []string, configure func(*raftlease.Config
 			c.disks[id] = &faultyDisk{Directory: raftstore.Directory(cfg.Dir)}
 			on := c.Host(cfg)
 			on.Disk = c.disks[id]
-			n, err := raftlease.OpenOn(cfg, on)
+			n, err := hosted.Open(cfg, on)
 			if err != nil {
 				t.Fatal(err)
 			}

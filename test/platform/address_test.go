@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/transport"
 )
 
@@ -111,7 +112,7 @@ func TestFounders_SharedAddress(t *testing.T) {
 				shared := func(one *pod) { one.cfg.Cluster = raftlease.Founders("orders:7400") }
 				p.addPods(1, shared, route)
 				second := p.createPod(shared, route)
-				n, err := raftlease.OpenOn(second.cfg, second.host)
+				n, err := hosted.Open(second.cfg, second.host)
 				if err == nil {
 					defer n.Close()
 					time.Sleep(10 * time.Second)

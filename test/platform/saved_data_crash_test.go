@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
+	"github.com/raftlease/raftlease/internal/hosted"
 )
 
 var errCrashed = errors.New("the process has crashed")
@@ -164,7 +164,7 @@ func (p *platform) crashWhileStarting(one *pod, steps int) (crashed bool) {
 	var point crashPoint
 	defer point.attach(one)()
 	point.arm(steps)
-	n, err := raftlease.OpenOn(one.cfg, one.host)
+	n, err := hosted.Open(one.cfg, one.host)
 	if err != nil {
 		return point.disarm()
 	}

@@ -50,3 +50,7 @@ func Machine(dir string) Host {
 		Granter: clock.Monotonic(),
 	}
 }
+
+// OpenNode is the root package's function that opens a node on a Host. It is kept here so that it stays out of the public
+// API, and has no type because this package cannot import the root package. Call it through package hosted.
+var OpenNode any

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -90,7 +91,7 @@ func (r *run) startCluster(ctx context.Context) error {
 			cfg.Timing = raftlease.TimingFast
 		}
 		on := NewHost(name, r.network.Network, &Disk{WriteTime: r.writeTimes[i]}, &r.network.crashed[i])
-		node, err := raftlease.OpenOn(cfg, on)
+		node, err := hosted.Open(cfg, on)
 		if err != nil {
 			return err
 		}

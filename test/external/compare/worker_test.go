@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
@@ -156,7 +157,7 @@ func (c *child) runNode(ctx context.Context) error {
 	if c.Exposed {
 		machine.Network, cfg.Advertise, cfg.Insecure = exposedNetwork{c.network}, c.Listen, true
 	}
-	n, err := raftlease.OpenOn(cfg, machine)
+	n, err := hosted.Open(cfg, machine)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
@@ -56,7 +57,7 @@ func Child(ctx context.Context, in io.Reader, out, log io.Writer) error {
 func (c *child) workOnNode(ctx context.Context, p childConfig, log io.Writer) error {
 	machine := host.Machine(p.Dir)
 	c.network.machine, machine.Network = machine.Network, &c.network
-	n, err := raftlease.OpenOn(raftlease.Config{
+	n, err := hosted.Open(raftlease.Config{
 		ID: p.ID, Dir: p.Dir, Listen: p.Peers[p.ID], Cluster: raftlease.Founders(slices.Collect(maps.Values(p.Peers))...),
 		Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Warn}),
 	}, machine)
