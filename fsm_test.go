@@ -17,8 +17,8 @@ import (
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/internal/leases/state"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 const ttl = 10 * time.Second

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // BenchmarkNode_HandOver passes a lease to the first of 50 waiters, which are spread over all nodes. For

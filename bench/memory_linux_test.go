@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // BenchmarkDueMemory reports the peak anonymous memory of a process whose only node runs 5,000 empty jobs with full histories, all due

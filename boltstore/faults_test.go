@@ -18,7 +18,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 var flipCount = flag.Int("flips", 200, "number of single-bit errors to try")

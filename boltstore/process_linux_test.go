@@ -19,7 +19,7 @@ import (
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/leases/state"
 	"github.com/raftlease/raftlease/internal/node/backup"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 const (

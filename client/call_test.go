@@ -13,8 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // clientCall is one method call of the client. Its name is the verb that a fake member passes to its hooks.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/lease/leasetest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // contractPatience is long because all cases run at once, in real time, and may share the machine with other work.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // startThreeNodes opens a cluster and returns the addresses of its members.

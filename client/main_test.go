@@ -8,6 +8,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "2") // these tests mostly wait, but package test/kit/bubble can lower the default to 1
+	_ = flag.Set("test.parallel", "2") // these tests mostly wait, but package internal/testkit/bubble can lower the default to 1
 	goleak.VerifyTestMain(m)
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/network/wire"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 )
 

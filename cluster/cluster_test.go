@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/borrow"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 )
 
 func TestFounders_SplitsAndSortsLists(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/seed"
 	"pgregory.net/rapid"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // startGuardedServer runs a resource that is guarded by the lease "x/ü y".

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/borrow"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 )
 
 // G7: a mark survives the reuse of its name's memory, whether the call has created, raised or only read it.

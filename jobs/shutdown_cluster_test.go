@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

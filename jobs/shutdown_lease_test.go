@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // withStoppingRun calls f while the only runner of a cluster is shutting down, and its run of "report" holds the lease

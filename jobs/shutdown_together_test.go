@@ -15,9 +15,9 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // clusterStop stops three founders during a run on "c", as a service does: the context ends, Run returns, and the node closes.

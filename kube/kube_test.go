@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/kube/internal/apitest"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 type object = apitest.Object

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // echoingStore puts its caller's own strings into a grant, so that no copy by the store hides a missing one.

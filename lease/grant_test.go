@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"pgregory.net/rapid"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 func TestPoll_ABriefHolderFailsNoCall(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // distantStore is one replica's connection to a store that must be polled. It counts and delays the requests.

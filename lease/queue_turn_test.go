@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // startWorkers starts n workers that run job without a break, for meanWork on average. stop returns the sum of their work.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // An unavailable store delays a call for at most MaxWait, however long the TTL is.

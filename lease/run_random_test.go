@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
+	"github.com/raftlease/raftlease/internal/testkit/goroutines"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/goroutines"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // randomLatency returns an interceptor that delays the request and the response by up to maxDelay each. The call is

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // heldSingleton returns a singleton on s through which "a" holds "x" for ttl.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // faultsOf returns the validation errors in err, each as "field: allowed".

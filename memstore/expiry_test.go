@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/seed"
 	"pgregory.net/rapid"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 func TestStore_CloseEndsEveryCall(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // callsWithAName lists the calls that take a name, by the operation that their errors state. Each uses it as the owner too.

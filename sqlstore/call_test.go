@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // G6: the error shows whether a statement may have been executed.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/poll"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // stallingDB is a database whose driver ignores its context in the step that is named at.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // contendOnAdvisoryLock measures a lock that PostgreSQL keeps only in memory. Each caller needs its own connection.

@@ -8,8 +8,8 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // driver "pgx"
 	_ "modernc.org/sqlite"             // driver "sqlite"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 func startPostgresServer() (*servers.Server, error) {

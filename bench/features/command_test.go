@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 var buildCommand = sync.OnceValues(func() (string, error) { return process.BuildIn(sharedDir) })

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // A unit test needs no cluster and no database: memstore is a store too, and time is virtual.

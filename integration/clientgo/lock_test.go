@@ -13,10 +13,10 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/borrow"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // election tracks the leaders among several replicas of a controller.

@@ -11,10 +11,10 @@ import (
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/borrow"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // candidates are replicas that compete for one lease, each with its own scheduler.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/go-co-op/gocron/v2"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // Each first time matches the expression, as Nearest asks, and nothing interrupts a run.

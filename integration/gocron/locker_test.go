@@ -11,9 +11,9 @@ import (
 	"github.com/go-co-op/gocron/v2"
 	"github.com/jonboulle/clockwork"
 
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // The classic cause of a double run: the job finishes before the next replica's clock reaches the tick.

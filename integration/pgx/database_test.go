@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 var (

@@ -15,9 +15,9 @@ import (
 
 	"github.com/prometheus/common/model"
 
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // startAlertmanager runs Alertmanager with the shipped route and a webhook as its receiver, and returns the URL of its API.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/borrow"
 )
 
 // storeWithFailedJob returns a store whose job "report" has failed one scheduled time, and reports that run to metrics.

@@ -14,9 +14,9 @@ import (
 	upstream "github.com/prometheus/client_golang/prometheus"
 
 	"github.com/raftlease/raftlease/integration/prometheus"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // scrape returns the samples of c by name and label values, such as "raftlease_job_paused hourly".

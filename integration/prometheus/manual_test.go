@@ -19,9 +19,9 @@ import (
 	upstream "github.com/prometheus/client_golang/prometheus"
 
 	"github.com/raftlease/raftlease/integration/prometheus"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/manual"
 )
 
 const operationsDir = "../../docs/operations/"

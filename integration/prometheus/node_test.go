@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/integration/prometheus"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 // A registry identifies a collector by the metrics that it describes, so they must not change when the node joins.

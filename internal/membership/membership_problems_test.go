@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // A replica that starts right after most voters have crashed chooses their cluster, but never receives its log. It must

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs/jobstatus"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // testStore counts the reads of all jobs and the writes, and lets a test delay or fail them.

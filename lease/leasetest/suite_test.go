@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // mutant is a store with one deliberate bug.

@@ -2,6 +2,7 @@ package architecture
 
 import (
 	"io/fs"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,6 +34,23 @@ func TestImports_FollowTheRules(t *testing.T) {
 	}
 }
 
+// Only what users import is a public package of the library. A suite has nothing but test files, and a helper is internal.
+func TestPackages_ScaffoldingIsNotPublic(t *testing.T) {
+	invalidateCacheOnChange(t, repoRoot)
+	out, err := exec.Command("go", "-C", repoRoot, "list", "-f", "{{if .GoFiles}}{{.ImportPath}}{{end}}", "./...").Output()
+	packages := strings.Fields(string(out))
+	if err != nil || !slices.Contains(packages, module) {
+		t.Fatalf("list the packages: %q, %v", packages, err)
+	}
+	for _, pkg := range packages {
+		path := relativePath(pkg)
+		top, _, _ := strings.Cut(path, "/")
+		if slices.Contains(unpublishedDirs, top) && !strings.Contains(path, "/internal/") {
+			t.Errorf("%s is public: end the names of its files in _test.go, or move it to internal/testkit", path)
+		}
+	}
+}
+
 // The rules describe layers only if they have no cycle.
 func TestImportRules_HaveNoCycle(t *testing.T) {
 	may, paths := Graph{}, map[string]bool{}
@@ -55,18 +73,18 @@ func TestImportRules_HaveNoCycle(t *testing.T) {
 	}
 }
 
-// Without test/kit/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
+// Without internal/testkit/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
 func TestImports_SynctestRequiresBubble(t *testing.T) {
 	inBubbles, imported := map[string]bool{}, map[string]bool{}
 	for path, source := range readRepoFiles(t, "_test.go") {
 		dir := filepath.Dir(path)
 		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
-		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/test/kit/bubble\"\n") ||
-			strings.Contains(source, "\t\""+module+"/test/kit/nodetest\"\n") // nodetest imports test/kit/bubble
+		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/internal/testkit/bubble\"\n") ||
+			strings.Contains(source, "\t\""+module+"/internal/testkit/nodetest\"\n") // nodetest imports internal/testkit/bubble
 	}
 	for dir, in := range inBubbles {
 		if in && !imported[dir] && filepath.Base(dir) != "bubble" {
-			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/test/kit/bubble")
+			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/internal/testkit/bubble")
 		}
 	}
 	if len(imported) == 0 {

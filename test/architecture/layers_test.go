@@ -21,7 +21,7 @@ func TestCheckLayers_FindsViolations(t *testing.T) {
 	})
 	want := []string{
 		"internal/disk/a may not import internal/consensus/d, which is in a higher layer",
-		"internal/util is in no layer: move it into one of [nodeconfig node membership consensus disk leases jobstate network base]",
+		"internal/util is in no layer: move it into one of [testkit hosted nodeconfig node membership consensus disk leases jobstate network base]",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

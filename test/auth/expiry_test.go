@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // A node warns before and after its certificate expires, until it is renewed. The other members relay the warning,

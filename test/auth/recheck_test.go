@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // recheckLimit is the time within which the manual promises to close the connections of an untrusted certificate.

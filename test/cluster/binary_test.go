@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // binaryCluster is a cluster of processes of the raftlease command, with a client.

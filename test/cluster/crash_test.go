@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // renewer renews grants through a client until it is stopped, and fails the test if one is lost before its deadline.

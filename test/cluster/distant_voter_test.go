@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // G9 with real processes: the third voter is 100 ms away, on a path that loses packets if the machine has network

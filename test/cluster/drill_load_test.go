@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/oracle"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/cluster/oracle"
 )
 
 // load is a set of holders that compete for a few names through a client. They keep running, and keep relying on

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // Thousands of connections send garbage to the leader. It must remain the leader, and free the connections' resources

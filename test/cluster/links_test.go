@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/cluster/netns"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/relay"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/relay"
+	"github.com/raftlease/raftlease/test/cluster/internal/netns"
 	"github.com/raftlease/raftlease/transport"
 )
 

@@ -19,8 +19,8 @@ import (
 	"github.com/raftlease/raftlease/boltstore"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // nodeEnv is the environment variable that makes this test binary run as a node. Its value is a nodeSpec in JSON.
@@ -55,7 +55,7 @@ type report struct {
 
 func TestMain(m *testing.M) {
 	process.RunIfChild(nodeEnv, runNode)
-	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes; with package test/kit/bubble the default may be 1
+	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes; with package internal/testkit/bubble the default may be 1
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	goleak.VerifyTestMain(m)
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/cluster/netns"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/test/cluster/internal/netns"
 )
 
 // serviceHosts names the network namespaces. Six are enough for a rolling update of five nodes.

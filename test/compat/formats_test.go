@@ -5,7 +5,7 @@ import (
 	"time"
 
 	records "github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/test/kit/golden"
+	"github.com/raftlease/raftlease/internal/testkit/golden"
 )
 
 // The JSON of a cluster record must not change: the SQL and Kubernetes registries store it, and members relay it to

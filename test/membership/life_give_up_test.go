@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // put writes data through the cluster that serves, and returns the token of its grant, or 0 if none serves.

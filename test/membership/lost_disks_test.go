@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/network/rpc"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // wantInOrder checks that text contains parts in this order.

@@ -3,7 +3,7 @@ package membership
 import (
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 func TestMain(m *testing.M) { nodetest.Main(m) }

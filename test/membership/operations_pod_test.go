@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // pod is a replica that its platform keeps running: when its node stops, the platform reopens it a second later.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // replaceAllReplicas destroys every replica with its disk, and starts three new ones.

@@ -14,8 +14,8 @@ import (
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // G1: replicas that start at the same time, with the same configuration, form one cluster.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/borrow"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/borrow"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // acquireCalls are the ways to acquire the name "lock" for the owner "b", with strings in the memory of a request.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // The members' idle connections must not keep a node waiting as those of clients do, which may still read a response.

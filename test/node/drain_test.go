@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/leases/granter"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // Case 17: Close waits for jobs, and their leases are released only after they have returned.

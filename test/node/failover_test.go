@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // G3, G5: a leader that closes transfers leadership. Calls in flight at the other nodes succeed, and no grant is

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 const handoverTTL = 3 * time.Second // the holder learns of a handover at its next renewal, within TTL/3

@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // historyOf returns the history of the lease "job" as n reports it.

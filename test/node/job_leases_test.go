@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/internal/node/monitor"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // The status page and each scrape of the command read these leases, so their cost must not follow the number of locks.

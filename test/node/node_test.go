@@ -7,9 +7,9 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/lease/leasetest"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // reopen closes a node, and opens it again with the same data directory.

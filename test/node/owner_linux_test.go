@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/boltstore"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 const serviceUser, newServiceUser, serviceGroup = 61001, 61002, 61003

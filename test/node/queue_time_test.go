@@ -11,7 +11,7 @@ import (
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/leases/granter"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // startRemoteWait starts a blocking acquire of "job" at n, as a remote client would. The returned function waits for

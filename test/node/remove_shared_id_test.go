@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // A machine that removes a dead one with the same host name must not remove itself.

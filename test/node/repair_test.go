@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 func serverID(n *raftlease.Node) string { return nodetest.Parts(n).Store.Identity().ServerID }

@@ -12,7 +12,7 @@ import (
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // readKeptBackup returns the only backup in the directory of node id, and checks that it has today's data.

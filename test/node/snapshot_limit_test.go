@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // Each runner of package jobs keeps a watch, so a large fleet takes all watches of all members. A backup must still work.

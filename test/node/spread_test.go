@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // shardTracker records which replica works on each shard, and checks that no two do so at once.

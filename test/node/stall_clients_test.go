@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // localReads are the calls that a member serves from its own state. Each returns the latest owner of the lease "job".

@@ -16,8 +16,8 @@ import (
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/hosted"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // withdrawalTime is the 4 s after which a node with a stalled disk withdraws, and the time for a few messages.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // silentMembers returns the IDs of the members that do not respond to n.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // Every node lists all waiters, including those that wait through another node, and also after a leader change.

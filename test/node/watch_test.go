@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // A replacement cluster starts a new log. A watch that resumes from an index of the old cluster must get the current

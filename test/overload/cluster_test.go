@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // waitTimeout limits the wait for an expected event. It is long enough for a slow machine.

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/holder"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/holder"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // holderSpecEnv names the environment variable that makes this test binary run the holders' jobs instead of tests. Its

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 var fullSize = flag.Bool("overload.full", false, "run every load at full size, and check the latency of renewals")

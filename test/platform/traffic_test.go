@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 	"github.com/raftlease/raftlease/transport"
 )
 

@@ -96,7 +96,7 @@ var mutants = []mutant{
 	{rule: 18, test: "TestRun_LateReleaseSparesTheNextCall", pkg: "lease", patches: []overlay.Patch{
 		patch("lease/job.go", "return name + \"/\" + rand.Text()[:8]", "return name + rand.Text()[:0]"),
 	}},
-	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 19, test: "TestSuccessor_BeginsWhenTheOldProcessHasEnded", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/disk/raftstore/claim.go", "if time.Now().Before(s.claim.notBefore) {", "if false {"),
 	}},
 	{rule: 20, test: "TestTransport_SkipsOnlyAppendsWithoutEntries", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
@@ -105,19 +105,19 @@ var mutants = []mutant{
 	{rule: 21, test: "TestTransport_ForgettingTheLeaderCommitsNothing", pkg: "internal/consensus/raftshim", patches: []overlay.Patch{
 		patch("internal/consensus/raftshim/election.go", "anonymousHeader, Term: term}", "anonymousHeader, Term: term, LeaderCommitIndex: t.raft.LastIndex()}"),
 	}},
-	{rule: 22, test: "TestAvailability_AfterAStall", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 22, test: "TestAvailability_AfterAStall", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/silence.go", "d.cfg.Lag.Allowance(timerDelay)", "max(d.cfg.Lag.OwnExtra(), d.cfg.Lag.Allowance(timerDelay))"),
 	}},
 	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/campaign.go", "if !wait.Sleep(ctx, pause) {", "if !wait.Sleep(ctx, pause) || !granted {"),
 	}},
-	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
 	}},
-	{rule: 25, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 25, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
 	}},
-	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/consensus/failover/probe.go", "d.setUnreachable(id, term, true)", "continue"),
 	}},
 	{rule: 27, test: "TestDetector_FollowsTheRoundTripTime", pkg: "internal/consensus/failover", patches: []overlay.Patch{
@@ -129,7 +129,7 @@ var mutants = []mutant{
 	{rule: 29, test: "TestDetector_CampaignsAfterTheTimeoutAndRetriesAtRandom", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/silence.go", "d.backOffCampaign()", ""),
 	}},
-	{rule: 30, test: "TestAvailability_AfterALongLossOfLargePackets", pkg: "test/cluster/sim", patches: []overlay.Patch{
+	{rule: 30, test: "TestAvailability_AfterALongLossOfLargePackets", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
 		patch("internal/consensus/raftshim/append.go", "failures.Add(1) <= maxReportedFailures", "true"),
 	}},
 	{rule: 31, faults: "slew", patches: []overlay.Patch{

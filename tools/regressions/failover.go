@@ -7,7 +7,7 @@ import (
 )
 
 var failover = &suite{
-	name: "failover", pkg: "test/cluster/scenario", scenarios: 500,
+	name: "failover", pkg: "test/cluster/internal/scenario", scenarios: 500,
 	measures:       []measure{{"lost leases", compareLosses}, {"outage", compareOutages}},
 	screeningPairs: 5, confirmationRounds: 5, confirmationPairs: 20,
 	describe: func(r result) string {

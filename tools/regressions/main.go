@@ -1,9 +1,9 @@
 // Command regressions compares the working tree with the latest release. It runs the same seeded scenarios on both, in
 // virtual time, and fails if the working tree is significantly worse: over all scenarios, or in a single one. It has two suites:
 //
-//   - failover: lost leases, and outages that are over a second longer, under network faults (package test/cluster/scenario);
+//   - failover: lost leases, and outages that are over a second longer, under network faults (package test/cluster/internal/scenario);
 //   - waiting: the requests served, and the longest wait of each replica and each worker, on a lock or permits (package
-//     test/cluster/waiting). It takes two to three minutes of CPU.
+//     test/cluster/internal/waiting). It takes two to three minutes of CPU.
 //
 // The judge is a paired permutation test. Equal builds fail a suite at most 1% of the time.
 // TestJudge_FailureRates simulates a rise in lost leases from 0 to 30% of the runs. The failover suite finds that 81% of
@@ -18,8 +18,8 @@
 //
 // To read the log of a scenario:
 //
-//	go test ./test/cluster/scenario -run TestRun_PrintsAResult -v -scenario.seed=51 -scenario.log
-//	go test ./test/cluster/waiting -run TestRun_PrintsAResult -v -waiting.seed=51 -waiting.log
+//	go test ./test/cluster/internal/scenario -run TestRun_PrintsAResult -v -scenario.seed=51 -scenario.log
+//	go test ./test/cluster/internal/waiting -run TestRun_PrintsAResult -v -waiting.seed=51 -waiting.log
 package main
 
 import (

@@ -9,7 +9,7 @@ import (
 
 // A run of this suite is expensive and its results vary little, so it spends its runs on many scenarios, and drops a suspect early.
 var waiting = &suite{
-	name: "waiting", pkg: "test/cluster/waiting", scenarios: 80,
+	name: "waiting", pkg: "test/cluster/internal/waiting", scenarios: 80,
 	measures:       []measure{{"requests served", compareServed}, {"longest wait", compareWaits}, {"wait of a worker", compareWorkerWaits}},
 	screeningPairs: 1, confirmationRounds: 8, confirmationPairs: 3,
 	describe: describeWaiting,

@@ -33,7 +33,7 @@ var (
 	twice  = flag.Bool("twice", false, "run each seed twice, and fail unless both runs are identical")
 	faults = flag.String("faults", "", "kinds of faults, as for -sim.faults")
 
-	scripts = flag.String("scripts", "", "instead of seeds, run the tests of test/cluster/sim that match this regular expression")
+	scripts = flag.String("scripts", "", "instead of seeds, run the tests of test/cluster/internal/sim that match this regular expression")
 )
 
 func main() {
@@ -65,7 +65,7 @@ func replay() error {
 
 // replayScripts runs each scripted simulation in its own process, so that its events do not depend on the others.
 func replayScripts(dir string) error {
-	binary, err := build(dir, "test/cluster/sim")
+	binary, err := build(dir, "test/cluster/internal/sim")
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func replayScripts(dir string) error {
 	}
 	tests := strings.Fields(string(list))
 	if len(tests) == 0 {
-		return fmt.Errorf("-scripts is %q, and matches no test of test/cluster/sim; try TestElection", *scripts)
+		return fmt.Errorf("-scripts is %q, and matches no test of test/cluster/internal/sim; try TestElection", *scripts)
 	}
 	return runAll(uint64(len(tests)), func(i uint64) error {
 		if _, err := execute(binary, "-test.run=^"+tests[i]+"$"); err != nil {
@@ -192,7 +192,7 @@ func run(binary string, seed uint64) (string, error) {
 	return string(line), nil
 }
 
-// execute runs the test binary in a fixed environment, and returns its output. The limits of test/kit/timing apply, because
+// execute runs the test binary in a fixed environment, and returns its output. The limits of internal/testkit/timing apply, because
 // no run can miss them by chance.
 func execute(binary string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), runLimit)

@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/poll"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // registerInvoices is the job for a single customer in docs/guides/billing.md.

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 func TestTimeouts_CancelOnTimeUnlessStopped(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestSchedule_CallsOnceAndNeverEarly(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 var bg = context.Background()

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestSleepOrWake_ReturnsAtTheFirstEvent(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/internal/consensus/raftshim"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/leases/granter"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 type noopFSM struct{}

@@ -16,7 +16,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // A path through a regular file stands in for a read-only file system, because even root cannot create it.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // G5: the power fails during a write, and any subset of its sectors reaches the disk. All earlier writes survive, and

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // TestMain lets the test binary act as a child process that writes continuously.

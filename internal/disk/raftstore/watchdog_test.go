@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // blockWrites makes writes to disk wait until the returned channel is closed.

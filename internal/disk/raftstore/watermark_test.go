@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/golden"
+	"github.com/raftlease/raftlease/internal/testkit/golden"
 )
 
 const blockSize = 4096

@@ -64,5 +64,5 @@
 // The search in search_test.go checks the guarantees of docs/design/jobs.md on these rules. It also checks that no time is skipped
 // without cause, and that a command which the status advises is accepted and ends the problem. It visits every order of events for
 // two replicas, three scheduled times and a few disturbances, with each combination of options. Random walks add many more
-// disturbances. Package test/jobmodel checks the guarantees on whole runners and real stores, also with lost responses and wrong clocks.
+// disturbances. Package internal/testkit/jobmodel checks the guarantees on whole runners and real stores, also with lost responses and wrong clocks.
 package jobrules

@@ -10,8 +10,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/fastpath"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // hangingStore is a store with batches that counts its renewals, and never answers them.

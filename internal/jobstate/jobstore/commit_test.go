@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // The record is locked, and the next call lasts until the deadline.

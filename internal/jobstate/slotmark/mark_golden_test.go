@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/golden"
+	"github.com/raftlease/raftlease/internal/testkit/golden"
 )
 
 func TestGolden_Mark(t *testing.T) {

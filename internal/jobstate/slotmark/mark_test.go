@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // Whatever the clocks show, a marked slot never becomes open again, and the mark stays small and

@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/leases/state"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
-	"github.com/raftlease/raftlease/test/kit/goroutines"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
+	"github.com/raftlease/raftlease/internal/testkit/goroutines"
 )
 
 // manyWaiters is a number of waiters that arrive at once, as they do after a leader change.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // slowHolder takes 10 ms per name: 5 to acquire, 1 for each renewal and 2 to release.

@@ -14,7 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // goldenCommands returns commands with and without their optional fields.

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 // referenceMachine is a second, deliberately simple implementation of the state machine, which the tests compare with

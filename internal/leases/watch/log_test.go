@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // recordGrant records one grant at the given index. data is the size of the lease's data in bytes.

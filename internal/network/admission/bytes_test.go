@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // A stalled message is evicted to make space for newer ones.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // Only a limited number of a host's connections get priority, and they do not use the slots of another host.

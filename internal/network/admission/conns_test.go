@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // fakeConn is a connection that always has input, and whose Close appends its name to closed.

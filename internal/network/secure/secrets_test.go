@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestSecrets_Roles(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/leases/state"
-	"github.com/raftlease/raftlease/test/kit/golden"
+	"github.com/raftlease/raftlease/internal/testkit/golden"
 )
 
 var (

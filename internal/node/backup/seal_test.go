@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/golden"
+	"github.com/raftlease/raftlease/internal/testkit/golden"
 )
 
 // A build with GOEXPERIMENT=boringcrypto wrote the file, and an ordinary build wrote that of TestGolden_SavedData. The

@@ -12,8 +12,8 @@ import (
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs/jobstatus"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func (n *fakeNode) Jobs() []jobrecord.Status { return slices.Clone(n.jobs) }

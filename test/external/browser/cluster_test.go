@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // ttl is the TTL of the test's leases.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 // checkRecipesUnderGunicorn runs the recipes of the Python README in an application of gunicorn. dir contains recipe.py.

@@ -18,10 +18,10 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 // leaseInterface is one way for a program to use leases, such as the command or the Python client.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 var otherCheckout = flag.String("clients.other", "", "the absolute `path` of another checkout, whose clients the benchmarks also measure")

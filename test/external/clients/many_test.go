@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/relay"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/relay"
 )
 
 // manyHolder is a process that competes for many leases. It reaches each member through a relay.

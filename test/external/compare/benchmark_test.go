@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore measures latency and throughput, with one owner and with many concurrent owners. Unlike in the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 var updateDocument = flag.Bool("write", false, "write what TestCompare measured into README.md")

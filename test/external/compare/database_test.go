@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // database is the SQL store of a testbed.

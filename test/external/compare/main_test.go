@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // childEnv is the environment variable that makes this test binary run as a worker or a node. Its value is a

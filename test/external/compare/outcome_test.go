@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftlease/raftlease/test/cluster/oracle"
+	"github.com/raftlease/raftlease/internal/testkit/oracle"
 )
 
 // outcome is the result of a scenario on one store.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // childProcess is a process of the test: a worker or a node.

@@ -10,8 +10,8 @@ import (
 
 	"modernc.org/sqlite"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // sqliteDSN returns the DSN of a file. Like the PostgreSQL server of the scenarios, it does not wait for the disk.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/fence"
-	"github.com/raftlease/raftlease/test/kit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
 )
 
 const (

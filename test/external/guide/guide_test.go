@@ -11,10 +11,10 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/fence"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func check(t *testing.T, err error) {

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	kitpoll "github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	kitpoll "github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/transport/secure"
 )
 

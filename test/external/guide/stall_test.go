@@ -12,7 +12,7 @@ import (
 	_ "github.com/go-sql-driver/mysql"
 
 	"github.com/raftlease/raftlease/fence"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // The parameters that docs/guides/databases.md gives for a DSN end the transaction of a frozen holder, here after 3 s.

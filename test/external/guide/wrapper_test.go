@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/nodetest"
 )
 
 // Closing a node stops the holders that use it through a wrapper only if the wrapper has the methods of lease.Drainer.

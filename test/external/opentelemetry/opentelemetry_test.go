@@ -13,9 +13,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/raftlease/raftlease/integration/prometheus"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // The metrics of jobs reach an OpenTelemetry reader.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/nodetest"
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/servers"
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // The stores take turns, because starting a process for each call takes much CPU.

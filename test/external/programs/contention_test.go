@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/seed"
-	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 const (

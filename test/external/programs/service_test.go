@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // service runs one loop on every replica of a deployment.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore_AcquireAgainstUpsert compares the first and a later acquire of a name with a bare

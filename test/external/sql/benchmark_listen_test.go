@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // BenchmarkStore_ReleaseNotifies measures the cost of notifications when 16 callers acquire and release concurrently

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // G7: a transaction's writes after Check are exclusive, even if the lease expires before the commit.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // A replica that restarts after a migration tool has dropped the table must not replace it with an empty one.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/fence"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // switchableDialer simulates a DNS name that is pointed at another server: new connections go to the current socket,

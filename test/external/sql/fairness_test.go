@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/seed"
 )
 
 // Each store is a replica whose two workers rest for less than they hold the lock. A release wakes the local worker, and the others only poll.

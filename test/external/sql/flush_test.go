@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // commitModeOfAGrant returns the value of synchronous_commit at the commit of a grant.

@@ -13,9 +13,9 @@ import (
 	_ "github.com/lib/pq"
 
 	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // gateway is a proxy to a PostgreSQL server that can shut down instead of delivering the response to a write.

@@ -11,8 +11,8 @@ import (
 	_ "github.com/go-sql-driver/mysql"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // The servers are started by the first test that needs them.

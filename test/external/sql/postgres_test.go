@@ -5,7 +5,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // sharedPostgres is started by the first test that needs it.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 var (

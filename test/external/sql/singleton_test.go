@@ -10,9 +10,9 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	"github.com/raftlease/raftlease/test/kit/loopback"
 )
 
 // Every store meets the contract of lease.SingletonStore. The test is in this module because it needs the SQL drivers.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // The store refuses a server that logs statements, and accepts a new connection once that is repaired.

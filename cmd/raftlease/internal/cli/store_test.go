@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // Under cron, any output of "run --once" becomes a mail, even if the run succeeds.

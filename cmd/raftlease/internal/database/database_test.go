@@ -9,8 +9,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/sqlstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // database/sql connects for waiting calls one at a time and without a deadline, so a mute server would stop the pool.

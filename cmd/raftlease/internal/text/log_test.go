@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestLog_KeepsTheFirstLinesInOrderWhileBlocked(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 	"github.com/raftlease/raftlease/internal/nodeconfig"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 const sampleRules = "# client may leases\nbilling hold billing\nreports read billing\n"

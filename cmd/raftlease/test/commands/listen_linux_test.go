@@ -8,7 +8,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // Under cron, any output of "run --once" becomes a mail. The waiters cannot listen, because their users may not call

@@ -6,8 +6,8 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/process"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // The commands name the lost data and the restore, and do not blame the network, over which all nodes respond.

@@ -17,7 +17,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/node/backup"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 func noError(t *testing.T, err error) {

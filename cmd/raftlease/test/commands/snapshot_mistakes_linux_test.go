@@ -16,7 +16,7 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/commands"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 // createFiles creates a small file at each path, or a directory if the path ends with a slash.

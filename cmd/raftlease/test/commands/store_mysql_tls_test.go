@@ -10,8 +10,8 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/relay"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/relay"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // tappedConn notes whether the text has been written to it.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // On PostgreSQL, "release" wakes a waiter whose next poll is an hour away, and "acquire --wait" listens for

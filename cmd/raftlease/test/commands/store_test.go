@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/servers"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // The lease commands work on a SQL store, with the same exit codes as on a cluster.

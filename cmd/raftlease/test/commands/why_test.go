@@ -8,7 +8,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 func TestCommand_WhyBeforeTheClusterHasFormed(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 const (

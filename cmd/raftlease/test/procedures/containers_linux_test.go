@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 // inBackground starts a node as a container platform does. The format is for manual.Block.Inside.

@@ -1,6 +1,6 @@
 package procedures
 
-import "github.com/raftlease/raftlease/test/kit/manual"
+import "github.com/raftlease/raftlease/internal/testkit/manual"
 
 func rehearseCredentials(s *site, page *manual.Page) {
 	hosts := s.startCluster()

@@ -1,6 +1,6 @@
 package procedures
 
-import "github.com/raftlease/raftlease/test/kit/manual"
+import "github.com/raftlease/raftlease/internal/testkit/manual"
 
 func rehearseMonitoring(s *site, page *manual.Page) {
 	h := s.startCluster("--http 127.0.0.1:7480")[0]

@@ -1,6 +1,6 @@
 package procedures
 
-import "github.com/raftlease/raftlease/test/kit/manual"
+import "github.com/raftlease/raftlease/internal/testkit/manual"
 
 const psqlAsAdmin = "psql postgres://admin@db/app -v ON_ERROR_STOP=1 <<'END'\n%s\nEND"
 

@@ -3,7 +3,7 @@ package procedures
 import (
 	"strings"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 const (

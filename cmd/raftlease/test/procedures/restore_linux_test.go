@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 // restoration has the blocks of "Saving a backup" and of "Restoring a cluster".

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 func rehearseRunbook(s *site, page *manual.Page) {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/raftlease/raftlease/test/kit/manual"
+	"github.com/raftlease/raftlease/internal/testkit/manual"
 )
 
 // hostNames lists the hosts that a site can have. The first has the address 10.9.0.1, and so on.

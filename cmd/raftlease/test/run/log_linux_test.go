@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 // startWithStderr starts a raftlease command line with stderr, which it closes in this process.

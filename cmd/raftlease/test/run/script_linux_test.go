@@ -10,7 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 )
 
 // This test covers cases in which a shell script calls "raftlease run", or is the program that it runs.

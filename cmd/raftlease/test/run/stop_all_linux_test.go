@@ -11,7 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
-	"github.com/raftlease/raftlease/test/kit/timing"
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
 
 // exitOnStopScript prints its PID, and exits with the code $0 on a stop signal without having done its work.

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )

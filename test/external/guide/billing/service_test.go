@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/timing"
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/test/kit/timing"
 )
 
 // startInMigration starts all replicas with a further migration, which turns an order of 5 euros into cents. It returns

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/raftlease/raftlease/fence"
-	"github.com/raftlease/raftlease/test/kit/seed"
+	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 
 type enterFunc = func(holders string, token uint64) (own string, err error)

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/fence"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func check(t *testing.T, err error) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var tenantCount = flag.Int("bulkrepair.tenants", 0, "number of tenants, such as 1000; 0 skips the test, which takes about two minutes for each store")

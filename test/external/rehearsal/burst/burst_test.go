@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 const workingTree = "working-tree"
@@ -34,7 +34,7 @@ const (
 
 // sharedPackages are copied from the working tree into a release, so that all builds run the same program.
 var sharedPackages = []string{
-	"test/external/rehearsal/burst", "test/external/rehearsal/rig", "test/kit/relay", "test/kit/loopback", "test/kit/poll", "test/kit/process", "test/kit/servers",
+	"test/external/rehearsal/burst", "test/external/rehearsal/rig", "internal/testkit/relay", "internal/testkit/loopback", "internal/testkit/poll", "internal/testkit/process", "internal/testkit/servers",
 }
 
 // No fault in a burst costs the candidate clearly more than it costs a release, on either store.

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/relay"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/relay"
 )
 
 const (

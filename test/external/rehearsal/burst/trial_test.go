@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // settleLimit is how long the jobs have for their outcomes after a fault. Those that take longer count as they are.

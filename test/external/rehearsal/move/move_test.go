@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/loopback"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var enabled = flag.Bool("move", false, "run TestMove_KeepsJobsAndTokens, which takes more than a minute")

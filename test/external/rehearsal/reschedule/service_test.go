@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/poll"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/poll"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 var enabled = flag.Bool("reschedule", false, "run the rehearsals, which take about two minutes together")

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/poll"
 	"github.com/raftlease/raftlease/jobs"
-	"github.com/raftlease/raftlease/test/kit/poll"
 )
 
 // Command runs the raftlease command, and returns its output.

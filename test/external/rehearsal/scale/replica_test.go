@@ -13,10 +13,10 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/test/external/rehearsal/rig"
-	"github.com/raftlease/raftlease/test/kit/process"
 )
 
 func TestMain(m *testing.M) { rig.Main(m, runReplica) }

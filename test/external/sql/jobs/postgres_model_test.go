@@ -14,10 +14,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/raftlease/raftlease/internal/testkit/jobmodel"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/jobmodel"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // virtualClock connects to PostgreSQL, and makes its statements read the time of the bubble instead of the server's. That time

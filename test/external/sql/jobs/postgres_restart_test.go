@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
 	"github.com/raftlease/raftlease/sqlstore"
-	"github.com/raftlease/raftlease/test/kit/servers"
 )
 
 // The database of a nightly job shuts down as the run starts, and stays down for longer than three quick attempts take.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 func TestApplyToEach_StopsOnlyForASignalOrAnOutage(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
+	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
-	_ "github.com/raftlease/raftlease/test/kit/bubble"
 )
 
 // expiredGrantStore responds to its first acquire with a grant that has already expired.
