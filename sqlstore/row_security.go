@@ -9,6 +9,10 @@ import (
 // errRowsHidden is the cause of a read that may be empty only because of PostgreSQL's row-level security.
 var errRowsHidden = errors.New("row-level security shows this role no row of the table; give it a policy for all rows, or use the table's owner")
 
+// errEmptyOrHidden is the cause of an export that has found nothing under a policy.
+var errEmptyOrHidden = errors.New("the table is empty, or row-level security shows this role none of its rows; " +
+	"if it has rows, give the role a policy for all of them; the table's owner can also save an empty table")
+
 // rowSecurity describes how row-level security applies to the role's reads of the lease table.
 type rowSecurity struct {
 	active    bool
@@ -50,7 +54,10 @@ func (s *Store) checkEmptyRead(ctx context.Context) error {
 // empty backup could replace a good one.
 func (s *Store) checkEmptyExport(ctx context.Context) error {
 	r, err := s.readRowSecurity(ctx)
-	if r.active {
+	switch {
+	case r.active && r.hasPolicy:
+		return errEmptyOrHidden
+	case r.active:
 		return errRowsHidden
 	}
 	return err
