@@ -1,5 +1,6 @@
 """Client.lock against a real cluster."""
 
+import dataclasses
 import gc
 import subprocess
 import sys
@@ -42,6 +43,21 @@ class Lock(unittest.TestCase):
             self.assertEqual(holder(self.name), grant.owner)
         self.assertEqual(grant.remaining(), 0)
         wait_for(lambda: outcomes(self.name) == ["succeeded"])
+
+    def test_the_exception_of_the_job_is_raised_unchanged(self) -> None:
+        @dataclasses.dataclass(frozen=True)
+        class DeclinedError(Exception):
+            order: int
+
+        def fail(error: Exception) -> None:
+            raise error
+
+        for error in DeclinedError(7), StopIteration():
+            with self.assertRaises(type(error)), self.client.lock(self.name):
+                fail(error)
+            with self.assertRaises(type(error)):
+                self.client.run(self.name, lambda *_, error=error: fail(error))
+            self.assertFalse(holder(self.name))
 
     def test_a_loss_is_raised_however_the_block_ends(self) -> None:  # G4
         def returns() -> int:
