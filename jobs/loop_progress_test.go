@@ -93,3 +93,20 @@ func TestLoop_BacksOffAfterAPermanentError(t *testing.T) {
 		}
 	})
 }
+
+// What the loop calls is down, so no replica is healthy.
+func TestLoop_BacksOffAlthoughItsCheckpointChanges(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		var calls atomic.Int64
+		s.startReplicas(2, func(r *jobs.Runner, _ string) {
+			r.Loop("poller", func(ctx context.Context, run *jobs.Run) error {
+				calls.Add(1)
+				return errors.Join(saveTwice(ctx, run), errRefused)
+			})
+		})
+		sleepUntil(time.Hour)
+		if n := calls.Load(); n > 250 {
+			t.Errorf("got %d calls in an hour", n)
+		}
+	})
+}
