@@ -19,7 +19,7 @@ func TestFor_OnlyTheOfferingStore(t *testing.T) {
 		*store
 		incomparable []int
 	}
-	if _, ok := For[string](wrapper{store: s}); ok {
+	if _, ok := For[string](wrapper{s, nil}); ok {
 		t.Error("a wrapper has inherited the fast path")
 	}
 }
