@@ -112,23 +112,29 @@ func TestEndingLease_ARefusalDoesNotAffectTheRun(t *testing.T) {
 	})
 }
 
-// On a SQL store, the lease would cost two writes and leave a row to prune.
+// withGuarantee is a store that reports another guarantee.
+type withGuarantee struct {
+	jobs.Store
+	guarantee lease.Guarantee
+}
+
+func (s withGuarantee) Guarantee() lease.Guarantee { return s.guarantee }
+
+// On a SQL store, the lease would cost two writes and leave a row to prune. A wrapper may hide a cluster's Watch.
 func TestEndingLease_IsTakenOnlyInACluster(t *testing.T) {
-	withAndWithoutWatch(t, func(t *testing.T, s *service) {
-		s.wrap = func(store jobs.Store) jobs.Store {
-			return afterAcquire{store, func(name string) {
-				if name == "hourly/.end" {
-					s.recordEvent("announced")
-				}
-			}}
-		}
-		s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", workFor(3*time.Second)) })
-		sleepUntil(time.Hour + time.Second)
-		s.stopAll()
-		if s.withoutWatch {
-			s.wantEvents()
-		} else {
-			s.wantEvents("announced")
-		}
-	})
+	for guarantee, want := range map[lease.Guarantee][]string{lease.Exclusive: {"announced"}, lease.Eventual: nil} {
+		withAndWithoutWatch(t, func(t *testing.T, s *service) {
+			s.wrap = func(store jobs.Store) jobs.Store {
+				return afterAcquire{withGuarantee{store, guarantee}, func(name string) {
+					if name == "hourly/.end" {
+						s.recordEvent("announced")
+					}
+				}}
+			}
+			s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", "@hourly", workFor(3*time.Second)) })
+			sleepUntil(time.Hour + time.Second)
+			s.stopAll()
+			s.wantEvents(want...)
+		})
+	}
 }
