@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
 )
 
 // The service owns the table and is not affected. The role of a backup or a monitor must get the data or an error.
@@ -50,4 +53,25 @@ func TestRowSecurity_NeverLooksLikeAnEmptyTable(t *testing.T) {
 	}
 	owner.exec(t, "DELETE FROM "+table)
 	must(t, errorOf(owner.unmigratedStore(t).Export(bg)))
+}
+
+// A runner's first start reads many records that do not exist yet.
+func TestRowSecurity_ChecksOpenNoFurtherConnections(t *testing.T) {
+	d := openPostgres(t)
+	d.newStore(t)
+	reader := open(t, sqlstore.Postgres, "pgx", d.dsn, d.table)
+	reader.SetMaxIdleConns(64)
+	s := reader.unmigratedStore(t)
+	var readers sync.WaitGroup
+	for _, name := range lease.Numbered(64) {
+		readers.Go(func() {
+			if _, err := s.Get(rowdata.WithBatching(bg), name); !errors.Is(err, lease.ErrNotFound) {
+				t.Errorf("error %v, want lease.ErrNotFound", err)
+			}
+		})
+	}
+	readers.Wait()
+	if n := reader.Stats().OpenConnections; n > 9 {
+		t.Errorf("%d connections are open, want at most 8 for batches and one for the checks", n)
+	}
 }
