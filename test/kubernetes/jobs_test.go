@@ -217,20 +217,29 @@ func drainTheOnlyMachine(s *site) {
 
 func isDataLoss(w cluster.Warning) bool { return w.Kind == cluster.WarningDataLost }
 
-// markState pauses a job. It returns a function which checks that the job is still paused, that the start-up task has not
-// run again, and that no replica reports a loss.
+// markState is like markPause, and its function also checks that the start-up task has not run again.
 func (s *site) markState() (checkKept func()) {
+	s.t.Helper()
+	checkPause := s.markPause()
+	_, subscriptions := s.oracle.work()
+	return func() {
+		s.t.Helper()
+		checkPause()
+		if _, now := s.oracle.work(); now != subscriptions {
+			s.t.Error("the start-up task has run again")
+		}
+	}
+}
+
+// markPause pauses a job. It returns a function which checks that the job is still paused, and that no pod warns of lost data.
+func (s *site) markPause() (checkKept func()) {
 	s.t.Helper()
 	s.withCluster(func(ctx context.Context, store *client.Client) error { return jobs.Pause(ctx, store, "shipping", 0) })
 	pausedSince := s.job("shipping").PausedSince
-	_, subscriptions := s.oracle.work()
 	return func() {
 		s.t.Helper()
 		if status := s.job("shipping"); status.State != "paused" || !status.PausedSince.Equal(pausedSince) {
 			s.t.Errorf("the paused job is %s, and paused since %v", status.State, status.PausedSince)
-		}
-		if _, now := s.oracle.work(); now != subscriptions {
-			s.t.Error("the start-up task has run again")
 		}
 		for _, p := range s.runningPods() {
 			if st, err := fetchStatus(p); err != nil || slices.ContainsFunc(st.Warnings, isDataLoss) {

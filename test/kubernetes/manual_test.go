@@ -137,7 +137,6 @@ func (term *terminal) restore(beforePod func()) {
 	beforePod()
 	term.Run(steps[3])
 	term.Run(steps[4])
-	term.settle()
 	term.forwardPort()
 }
 
@@ -147,6 +146,7 @@ func (term *terminal) restoreKeptBackup(survivor *pod) {
 	term.fetchKeptBackups(survivor)
 	term.Do("cp discarded-*.backup orders.backup")
 	term.restore(func() {})
+	term.settle()
 	term.Run(manual.Typed("raftlease jobs show shipping"), "paused")
 }
 
@@ -209,5 +209,8 @@ func restoreIntoStaging(term *terminal) {
 		term.Run(deleteRecordStep(term.t))
 		term.Fail(steps[3].With("<orders.backup", "</dev/null", "--timeout=10m", "--timeout=5s"), "timed out")
 	})
+	term.Run(manual.Typed("raftlease jobs show poller"), "paused")
+	term.Do("raftlease jobs resume poller")
+	term.settle()
 	term.Run(manual.Typed("raftlease jobs show shipping"), "paused")
 }
