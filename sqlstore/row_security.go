@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 
-	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 )
 
 // errRowsHidden is the cause of a read that may be empty only because of PostgreSQL's row-level security.
@@ -40,41 +39,19 @@ func (s *Store) readRowSecurity(ctx context.Context) (r rowSecurity, err error) 
 	return r, nil
 }
 
-// emptyReadChecks lets concurrent reads share one query for row-level security. A runner's first start finds thousands of
-// records missing, and a query for each would open every connection of the pool.
-type emptyReadChecks struct {
-	turn    chan struct{} // a cancelable mutex
-	started atomic.Uint64 // the number of queries
-	passed  uint64        // the number of the latest query that found no hidden rows; guarded by turn
-}
-
 // checkEmptyRead is called after a read that has found nothing. It returns errRowsHidden if the role can see no row at all.
-// A Store that writes is spared the query, because the database would reject its writes.
+// A Store that writes is spared the query, because the database would reject its writes. So is a batched read, which comes
+// from a runner that is about to write: its first start finds thousands of records missing, and a query for each would open
+// every connection of the pool.
 func (s *Store) checkEmptyRead(ctx context.Context) error {
-	if s.writes.Load() || s.dialect.name != Postgres.name {
+	if s.writes.Load() || rowdata.IsBatching(ctx) {
 		return nil
 	}
-	checks := &s.emptyReadChecks
-	earlier := checks.started.Load() // these queries may have run before the read
-	select {
-	case checks.turn <- struct{}{}:
-		defer func() { <-checks.turn }()
-	case <-ctx.Done():
-		return fmt.Errorf("check for row-level security: %w: %w", lease.ErrUnavailable, context.Cause(ctx))
-	}
-	if checks.passed > earlier {
-		return nil
-	}
-	number := checks.started.Add(1)
 	r, err := s.readRowSecurity(ctx)
-	switch {
-	case err != nil:
-		return err
-	case r.active && !r.hasPolicy:
+	if r.active && !r.hasPolicy {
 		return errRowsHidden
 	}
-	checks.passed = number
-	return nil
+	return err
 }
 
 // checkEmptyExport is like checkEmptyRead for a table in which Export has seen no row. It does not trust a policy, because an

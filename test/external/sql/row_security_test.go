@@ -71,7 +71,7 @@ func TestRowSecurity_ChecksOpenNoFurtherConnections(t *testing.T) {
 		})
 	}
 	readers.Wait()
-	if n := reader.Stats().OpenConnections; n > 9 {
-		t.Errorf("%d connections are open, want at most 8 for batches and one for the checks", n)
+	if n := reader.Stats().OpenConnections; n > 8 {
+		t.Errorf("%d connections are open, want at most the 8 of the batches", n)
 	}
 }
