@@ -1,4 +1,4 @@
-// Package errchain builds errors whose parts a caller can take out by type, so that nobody has to search their text.
+// Package errchain builds errors whose parts a caller can take out by type, so that it need not search their text.
 package errchain
 
 // operationError is the failure of a named operation.

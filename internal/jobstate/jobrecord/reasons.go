@@ -7,7 +7,7 @@ import (
 )
 
 // These starts of a Result.Error are part of the stored format, because they decide what the rules do. A record has no other
-// code for them, and replicas of different releases compare them, so never change one. Any further text is only for people.
+// code for them, and replicas of different releases compare them, so never change one. No rule reads any further text.
 const (
 	ReasonLate      = "it would have started more than " // followed by the job's CatchUp
 	ReasonPaused    = "the job was paused"
