@@ -111,10 +111,10 @@ var mutants = []mutant{
 	{rule: 23, test: "TestDetector_NeedsAMajority", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/campaign.go", "if !wait.Sleep(ctx, pause) {", "if !wait.Sleep(ctx, pause) || !granted {"),
 	}},
-	{rule: 24, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
+	{rule: 24, test: "TestDetector_ToleratesAShortRefusal", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/crash.go", "shortcut && graceLeft <= 0", "shortcut"),
 	}},
-	{rule: 25, test: "TestAvailability_ConnectionResets", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{
+	{rule: 25, test: "TestDetector_IgnoresRefusalsAfterAFalseAlarm", pkg: "internal/consensus/failover", patches: []overlay.Patch{
 		patch("internal/consensus/failover/crash.go", "time.Now().Add(falseAlarmPause)", "time.Time{}"),
 	}},
 	{rule: 26, test: "TestAvailability_LargePacketsLost", pkg: "test/cluster/internal/sim", patches: []overlay.Patch{

@@ -30,6 +30,7 @@ type fakeServer struct {
 	sendTime           time.Duration
 	peersGrantPreVotes bool // the other voters grant pre-votes
 	peersSilent        bool // the other voters do not respond to heartbeats and pings
+	peersRefuse        bool // the other voters refuse the connections of pings
 	dropLargeMessages  bool
 
 	campaignTimes []time.Time
@@ -37,14 +38,16 @@ type fakeServer struct {
 	heartbeats    int
 	pings         int
 	changed       chan struct{}
+	disconnected  chan string
 }
 
 func runDetector(t *testing.T, leads bool, f func(t *testing.T, s *fakeServer)) {
 	synctest.Test(t, func(t *testing.T) {
 		voters := []string{"a", "b", "c"}
 		s := &fakeServer{view: View{Term: 5, Leads: leads, Voters: voters, Members: voters, Log: Position{5, 10}, Committed: 10}, changed: make(chan struct{})}
+		s.disconnected = make(chan string)
 		meter := lag.New(func() { time.Sleep(getLocked(s, &s.schedulingDelay)) })
-		s.Detector = New(Config{Self: "b", Timeout: timeout, Raft: s, Peers: s, Lag: meter, Logger: hclog.NewNullLogger()})
+		s.Detector = New(Config{Self: "b", Timeout: timeout, Raft: s, Peers: s, Lag: meter, Disconnected: s.disconnected, Logger: hclog.NewNullLogger()})
 		if !leads {
 			s.RecordLeaderMessage("a", 5)
 		}
@@ -118,6 +121,9 @@ func (s *fakeServer) Ping(context.Context, string) error {
 	s.pings++
 	s.mu.Unlock()
 	time.Sleep(getLocked(s, &s.pingTime))
+	if getLocked(s, &s.peersRefuse) {
+		return ErrRefused
+	}
 	if getLocked(s, &s.peersSilent) {
 		return errors.New("timeout")
 	}
