@@ -18,23 +18,32 @@ var errEmptyOrHidden = errors.New("the table is empty, or row-level security sho
 // rowSecurity describes how row-level security applies to the role's reads of the lease table.
 type rowSecurity struct {
 	active    bool
-	hasPolicy bool // a policy lets the role read, although perhaps not every row
+	hasPolicy bool // a policy may let the role read, although perhaps not every row
 }
 
-// rowSecuritySQL selects a rowSecurity. The role 0 in a policy stands for PUBLIC.
-const rowSecuritySQL = `SELECT row_security_active(t), EXISTS (
+// These queries select the fields of a rowSecurity. They are separate because only the second needs access to the catalog.
+// The role 0 in a policy stands for PUBLIC.
+const (
+	rowSecuritySQL = `SELECT row_security_active(t) FROM to_regclass('{leases}') AS t WHERE t IS NOT NULL`
+	readPolicySQL  = `SELECT EXISTS (
   SELECT FROM pg_policy, unnest(polroles) AS r
-  WHERE polrelid = t AND polpermissive AND polcmd IN ('r', '*') AND CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END
-) FROM to_regclass('{leases}') AS t WHERE t IS NOT NULL`
+  WHERE polrelid = to_regclass('{leases}') AND polpermissive AND polcmd IN ('r', '*') AND CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END
+)`
+)
 
-// readRowSecurity returns the zero value for other databases, and for a role that may not read the catalog.
+// readRowSecurity returns the zero value for other databases. It assumes that a role has a policy if the role may not read
+// the catalog.
 func (s *Store) readRowSecurity(ctx context.Context) (r rowSecurity, err error) {
 	if s.dialect.name != Postgres.name {
 		return r, nil
 	}
-	err = s.scanRow(ctx, s.dialect.expandTemplate(rowSecuritySQL, s.table.quoted), &r.active, &r.hasPolicy)
+	err = s.scanRow(ctx, s.dialect.expandTemplate(rowSecuritySQL, s.table.quoted), &r.active)
+	if r.active {
+		r.hasPolicy = true
+		err = s.scanRow(ctx, s.dialect.expandTemplate(readPolicySQL, s.table.quoted), &r.hasPolicy)
+	}
 	if err != nil && !s.isRejected(err) {
-		return r, fmt.Errorf("check for row-level security: %w", err)
+		return rowSecurity{}, fmt.Errorf("check for row-level security: %w", err)
 	}
 	return r, nil
 }

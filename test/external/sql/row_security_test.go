@@ -55,6 +55,25 @@ func TestRowSecurity_NeverLooksLikeAnEmptyTable(t *testing.T) {
 	must(t, errorOf(owner.unmigratedStore(t).Export(bg)))
 }
 
+func TestRowSecurity_ExportFailsWithoutAccessToTheCatalog(t *testing.T) {
+	owner, connect := openHardenedPostgres(t, denyCatalog)
+	table := owner.table
+	acquire(t, owner.newStore(t), "shop/export", "a", time.Hour)
+	owner.exec(t, "GRANT SELECT ON "+table+" TO "+table+"; ALTER TABLE "+table+" ENABLE ROW LEVEL SECURITY")
+	reader := connect("").unmigratedStore(t)
+	if _, err := reader.Export(bg); !strings.Contains(fmt.Sprint(err), "row-level security") {
+		t.Errorf("Export without a policy: error %v, want one that names the cause", err)
+	}
+
+	owner.exec(t, "CREATE POLICY reads ON "+table+" USING (true)")
+	if c, err := reader.Export(bg); len(c.Records) != 1 || err != nil {
+		t.Errorf("Export with a policy for all rows: %+v, error %v, want the lease", c, err)
+	}
+	if _, err := reader.Get(bg, "nothing"); !errors.Is(err, lease.ErrNotFound) {
+		t.Errorf("Get of an unknown name: error %v, want lease.ErrNotFound", err)
+	}
+}
+
 // A runner's first start reads many records that do not exist yet.
 func TestRowSecurity_ChecksOpenNoFurtherConnections(t *testing.T) {
 	d := openPostgres(t)

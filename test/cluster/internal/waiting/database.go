@@ -66,7 +66,7 @@ func (d *database) execute(text string, args []driver.NamedValue) (result, error
 	case has("client_encoding"): // the server converts no names
 		return nil, nil
 	case has("row_security_active"): // the role sees all rows
-		return result{{false, false}}, nil
+		return result{{false}}, nil
 	case has("pg_index"): // the table has its primary key
 		return result{{true, true, true}}, nil
 	case len(args) == 1 && word(0) == "raftlease pruning": // another store has just deleted the old rows
