@@ -92,7 +92,9 @@ func TestSnapshotSave_DeletesOnlyWithKeep(t *testing.T) {
 		clitest.Run(t, table, "snapshot", "save", "nightly", "--keep", keep).Want(t, cli.ExitUsage, "1 or more")
 	}
 	clitest.Run(t, table, "snapshot", "save", "missing", "--keep", "2").Want(t, cli.ExitUsage, "directory that exists")
-	clitest.Run(t, table, "snapshot", "save", "missing/").Want(t, cli.ExitFailed, "cannot find the directory missing/")
+	for _, target := range []string{"missing/", ""} {
+		clitest.Run(t, table, "snapshot", "save", target).Want(t, cli.ExitFailed, "neither a file name nor a directory that exists")
+	}
 	noError(t, os.WriteFile("empty.db", nil, 0o600))
 	clitest.Run(t, nil, "snapshot", "save", "nightly", "--keep", "1", "--store", "sqlite:empty.db").Want(t, cli.ExitUnavailable)
 	d.wantNights(1, 2, 3, 4)
