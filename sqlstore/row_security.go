@@ -9,11 +9,12 @@ import (
 )
 
 // errRowsHidden is the cause of a read that may be empty only because of PostgreSQL's row-level security.
-var errRowsHidden = errors.New("row-level security shows this role no row of the table; give it a policy for all rows, or use the table's owner")
+var errRowsHidden = errors.New("row-level security shows this role no row of the table; " +
+	"give it a policy for all rows, or use the table's owner without FORCE ROW LEVEL SECURITY")
 
 // errEmptyOrHidden is the cause of an export that has found nothing under a policy.
 var errEmptyOrHidden = errors.New("the table is empty, or row-level security shows this role none of its rows; " +
-	"if it has rows, give the role a policy for all of them; the table's owner can also save an empty table")
+	"if it has rows, give the role a policy for all of them; to save an empty table, use its owner without FORCE ROW LEVEL SECURITY")
 
 // rowSecurity describes how row-level security applies to the role's reads of the lease table.
 type rowSecurity struct {
@@ -31,15 +32,15 @@ const (
 )`
 )
 
-// readRowSecurity returns the zero value for other databases. It assumes that a role has a policy if the role may not read
-// the catalog.
+// readRowSecurity returns the zero value for other databases. A field is true if the role may not query it, so that
+// such a role can still read, but cannot save an empty backup.
 func (s *Store) readRowSecurity(ctx context.Context) (r rowSecurity, err error) {
 	if s.dialect.name != Postgres.name {
 		return r, nil
 	}
+	r = rowSecurity{active: true, hasPolicy: true}
 	err = s.scanRow(ctx, s.dialect.expandTemplate(rowSecuritySQL, s.table.quoted), &r.active)
-	if r.active {
-		r.hasPolicy = true
+	if err == nil && r.active {
 		err = s.scanRow(ctx, s.dialect.expandTemplate(readPolicySQL, s.table.quoted), &r.hasPolicy)
 	}
 	if err != nil && !s.isRejected(err) {

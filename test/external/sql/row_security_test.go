@@ -55,22 +55,29 @@ func TestRowSecurity_NeverLooksLikeAnEmptyTable(t *testing.T) {
 	must(t, errorOf(owner.unmigratedStore(t).Export(bg)))
 }
 
-func TestRowSecurity_ExportFailsWithoutAccessToTheCatalog(t *testing.T) {
-	owner, connect := openHardenedPostgres(t, denyCatalog)
-	table := owner.table
-	acquire(t, owner.newStore(t), "shop/export", "a", time.Hour)
-	owner.exec(t, "GRANT SELECT ON "+table+" TO "+table+"; ALTER TABLE "+table+" ENABLE ROW LEVEL SECURITY")
-	reader := connect("").unmigratedStore(t)
-	if _, err := reader.Export(bg); !strings.Contains(fmt.Sprint(err), "row-level security") {
-		t.Errorf("Export without a policy: error %v, want one that names the cause", err)
-	}
+func TestRowSecurity_ExportFailsForAHardenedRole(t *testing.T) {
+	for name, hardening := range map[string]string{
+		"no catalog":  denyCatalog,
+		"no function": "REVOKE EXECUTE ON FUNCTION row_security_active(oid) FROM PUBLIC",
+	} {
+		t.Run(name, func(t *testing.T) {
+			owner, connect := openHardenedPostgres(t, hardening)
+			table := owner.table
+			acquire(t, owner.newStore(t), "shop/export", "a", time.Hour)
+			owner.exec(t, "GRANT SELECT ON "+table+" TO "+table+"; ALTER TABLE "+table+" ENABLE ROW LEVEL SECURITY")
+			reader := connect("").unmigratedStore(t)
+			if _, err := reader.Export(bg); !strings.Contains(fmt.Sprint(err), "row-level security") {
+				t.Errorf("Export without a policy: error %v, want one that names the cause", err)
+			}
 
-	owner.exec(t, "CREATE POLICY reads ON "+table+" USING (true)")
-	if c, err := reader.Export(bg); len(c.Records) != 1 || err != nil {
-		t.Errorf("Export with a policy for all rows: %+v, error %v, want the lease", c, err)
-	}
-	if _, err := reader.Get(bg, "nothing"); !errors.Is(err, lease.ErrNotFound) {
-		t.Errorf("Get of an unknown name: error %v, want lease.ErrNotFound", err)
+			owner.exec(t, "CREATE POLICY reads ON "+table+" USING (true)")
+			if c, err := reader.Export(bg); len(c.Records) != 1 || err != nil {
+				t.Errorf("Export with a policy for all rows: %+v, error %v, want the lease", c, err)
+			}
+			if _, err := reader.Get(bg, "nothing"); !errors.Is(err, lease.ErrNotFound) {
+				t.Errorf("Get of an unknown name: error %v, want lease.ErrNotFound", err)
+			}
+		})
 	}
 }
 
