@@ -25,6 +25,8 @@ func adviceFor(cmd *cobra.Command, err error, storeFlag string) string {
 		return "The job may be deleted in part. Repeat the command to delete the rest."
 	case code == cli.ExitHeld:
 		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
+	case code == cli.ExitMaxTimeExceeded:
+		return "A retry can cause a second run. See the outcome later with: raftlease jobs show NAME" + storeFlag
 	case code == cli.ExitOutcomeUnknown && (cmd.Name() == "trigger" || cmd.Name() == "rerun"):
 		return "The run may have been requested, and a retry can cause a second one. Check with: raftlease jobs show NAME" + storeFlag
 	case code == cli.ExitOutcomeUnknown && cmd.Name() == "cancel":
