@@ -15,6 +15,13 @@ func (s *service) addJobs(r *jobs.Runner) {
 		Attempts: 10, Backoff: time.Minute, MaxBackoff: 15 * time.Minute,
 		Timeout: time.Hour, Restartable: true,
 	})
+	r.Cron("billing/cleanup", "0 4 * * *", s.cleanUp, jobs.Options{Timeout: 10 * time.Minute})
+}
+
+// cleanUp deletes the invoices that need not be kept any longer.
+func (s *service) cleanUp(ctx context.Context, _ *jobs.Run) error {
+	_, err := s.db.ExecContext(ctx, "DELETE FROM invoices WHERE period_end < now() - interval '10 years'")
+	return err
 }
 
 // bill marks the orders in the statement that bills them, so a repeated run bills nothing twice.

@@ -27,7 +27,13 @@ type service struct {
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx); err != nil {
+	var err error
+	if len(os.Args) > 1 {
+		err = runCommand(ctx, os.Args[1:])
+	} else {
+		err = run(ctx)
+	}
+	if err != nil {
 		log.Fatal(err)
 	}
 }

@@ -22,12 +22,17 @@ import (
 // startInMigration starts all replicas with a further migration, which turns an order of 5 euros into cents. It returns
 // when one of them, the migrator, waits inside that migration's transaction.
 func (s *site) startInMigration() (migrator int, release func()) {
+	release = s.addBlockedMigration()
+	s.startAll()
+	return s.awaitBlocked("pg_advisory_xact_lock"), release
+}
+
+// addBlockedMigration adds the migration of startInMigration, which waits in its transaction until release is called.
+func (s *site) addBlockedMigration() (release func()) {
 	stallLimit := readBlocks(s.t, "migrations.md", "sql")[1]
 	s.addMigration("00010_order.sql", "-- +goose Up\nINSERT INTO orders (amount) VALUES (5);\n")
 	s.addMigration("00011_cents.sql", "-- +goose Up\n"+stallLimit+"UPDATE orders SET amount = amount * 100;\nSELECT pg_advisory_xact_lock(1);\n")
-	release = s.lockInDatabase("SELECT pg_advisory_xact_lock(1)")
-	s.startAll()
-	return s.awaitBlocked("pg_advisory_xact_lock"), release
+	return s.lockInDatabase("SELECT pg_advisory_xact_lock(1)")
 }
 
 // The other replicas finish the migration of one that is stopped, killed or frozen inside its transaction.
