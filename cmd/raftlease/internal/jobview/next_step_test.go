@@ -23,6 +23,19 @@ func TestDescribeNextStep(t *testing.T) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}
 	}
+	failure := &jobs.Result{Outcome: jobs.OutcomeFailed, Replica: "web-1/7\x1b"}
+	const log = `the log of web-1/7\x1b has the output of the failed run`
+	for want, job := range map[string]jobs.Status{
+		"until it succeeds; fix the cause, or roll back; " + log: {Kind: jobs.KindStartup, Problems: []string{jobs.StateRetrying}, RetryAt: at},
+		"restart them, or roll back; " + log:                     {Kind: jobs.KindStartup, Problems: []string{jobs.StateFailed}},
+		"restart them, or roll back":                             {Kind: jobs.KindStartup, State: jobs.StateCanceled},
+		"step: " + log:                                           {Kind: jobs.KindShards, Problems: []string{jobs.StateFailed}},
+	} {
+		job.LastFailure = failure
+		if got := "step: " + describeNextStep(job); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want it to end with %q", got, want)
+		}
+	}
 	if got := describeNextStep(jobs.Status{State: jobs.StateIdle, Unfinished: listed}); got != "" {
 		t.Errorf("a job without a problem has the next step %q", got)
 	}

@@ -78,14 +78,22 @@ func (j *hourlyJob) restoreAfter(d time.Duration, meanwhile ...string) {
 	j.stop()
 	j.do(meanwhile...)
 	time.Sleep(d)
-	ctx, node, name := j.Context(), j.cluster.node, "bill/a"+jobrecord.Suffix
-	record, errGet := node.Get(ctx, name)
-	g, errAcquire := node.Acquire(ctx, name, "test", time.Minute)
-	errPut := node.Put(ctx, g, jobrecord.RestoreMode{}.Apply(name, record.Data, time.Now()))
-	if err := errors.Join(errGet, errAcquire, errPut, node.Release(ctx, g)); err != nil {
+	record, err := j.cluster.node.Get(j.Context(), "bill/a"+jobrecord.Suffix)
+	if err != nil {
 		j.Fatal(err)
 	}
+	j.restore(record.Data)
 	j.start()
+}
+
+// restore writes the job's record as the restore of a backup with that data does.
+func (j *hourlyJob) restore(data []byte) {
+	ctx, node, name := j.Context(), j.cluster.node, "bill/a"+jobrecord.Suffix
+	g, errAcquire := node.Acquire(ctx, name, "test", time.Minute)
+	errPut := node.Put(ctx, g, jobrecord.RestoreMode{}.Apply(name, data, time.Now()))
+	if err := errors.Join(errAcquire, errPut, node.Release(ctx, g)); err != nil {
+		j.Fatal(err)
+	}
 }
 
 // Each case leaves one problem. "jobs show" must name a time for which both advised commands end it.
@@ -128,6 +136,64 @@ func TestJobs_TheNextStepEndsEachProblem(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestJobs_TheNextStepNamesTheLogOfTheFailedRun(t *testing.T) {
+	withHourlyJob(t, func(j *hourlyJob) {
+		j.fails.Store(true)
+		time.Sleep(time.Hour)
+		job, err := jobs.Get(j.Context(), j.cluster.node, "bill/a")
+		if err != nil {
+			j.Fatal(err)
+		}
+		wantJobsOutput(j.T, "show bill/a", "does not replace it; the log of "+job.LastFailure.Replica+" has the output")
+	})
+}
+
+func TestJobs_ADeploymentLeavesNoLastError(t *testing.T) {
+	inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+		c.open("a", raftlease.Alone())
+		options := jobs.Options{Restartable: true}
+		stop := startHourlyJob(t, c, options, func(ctx context.Context, _ *jobs.Run) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		time.Sleep(time.Hour + time.Minute)
+		stop()
+		wantJobsOutput(t, "show bill/a", "Last error: context canceled")
+		defer startHourlyJob(t, c, options, func(context.Context, *jobs.Run) error { return nil })()
+		time.Sleep(time.Minute)
+		wantJobsOutput(t, "show bill/a", "1 succeeded, 0 failed, 1 interrupted")
+		for command, unwanted := range map[string]string{"list": "canceled", "show bill/a": "Last (failure|error)"} {
+			if out := clitest.RunJobs(t, nil, strings.Fields(command)...).Want(t, cli.ExitOK).Out; regexp.MustCompile(unwanted).MatchString(out) {
+				t.Errorf("jobs %s reports an error:\n%s", command, out)
+			}
+		}
+	})
+}
+
+// A nightly backup has its own run in progress.
+func TestJobs_ARunInABackupDidNotDie(t *testing.T) {
+	for name, options := range map[string]jobs.Options{"at most once": {}, "restartable": {Restartable: true}} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+				c.open("a", raftlease.Alone())
+				j := &hourlyJob{T: t, cluster: c}
+				var backup []byte
+				stop := startHourlyJob(t, c, options, func(ctx context.Context, _ *jobs.Run) error {
+					record, err := c.node.Get(ctx, "bill/a"+jobrecord.Suffix)
+					backup = record.Data
+					return err
+				})
+				time.Sleep(time.Hour + time.Minute)
+				stop()
+				j.restore(backup)
+				defer startHourlyJob(t, c, options, func(context.Context, *jobs.Run) error { return nil })()
+				time.Sleep(time.Minute)
+				wantJobsOutput(t, "show bill/a", "1 crashed", "Last error: the store was restored, and this run was in progress in the backup")
+			})
+		})
 	}
 }
 
