@@ -8,17 +8,42 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/jobs/jobstatus"
 )
 
-// matchesQuery reports whether query is the state or a problem of job, or a part of its name, its holder or a recorded
-// error. query must be a result of foldText.
-func matchesQuery(job jobrecord.Status, query string) bool {
-	if query == "" || jobrecord.HasState(job, query) {
+// matchesAll reports whether each of the words is the beginning of a state of job, or a part of its name, its holder or a
+// recorded error. The words must be results of foldText.
+func matchesAll(job jobrecord.Status, words []string) bool {
+	if len(words) == 0 {
 		return true
 	}
-	contains := func(text string) bool { return strings.Contains(foldText(text), query) }
-	return contains(job.Name) || contains(job.Holder) || (job.LastFailure != nil && contains(job.LastFailure.Error)) ||
-		slices.ContainsFunc(job.Recent, func(r jobrecord.Result) bool { return contains(r.Error) })
+	states, text := searchedStates(job), searchedText(job)
+	for _, word := range words {
+		beginsState := slices.ContainsFunc(states, func(state string) bool { return strings.HasPrefix(state, word) })
+		if !beginsState && !strings.Contains(text, word) {
+			return false
+		}
+	}
+	return true
+}
+
+func searchedStates(job jobrecord.Status) []string {
+	states := append([]string{job.State}, job.Problems...)
+	if countUnfinished(job) > 0 {
+		states = append(states, jobstatus.ProblemUnfinished)
+	}
+	return states
+}
+
+func searchedText(job jobrecord.Status) string {
+	texts := []string{job.Name, job.Holder}
+	if job.LastFailure != nil {
+		texts = append(texts, job.LastFailure.Error)
+	}
+	for _, run := range job.Recent {
+		texts = append(texts, run.Error)
+	}
+	return foldText(strings.Join(texts, "\n"))
 }
 
 // baseLetters spells the Latin letters that Unicode does not decompose. Package x/text/search knows them too, but it would

@@ -70,6 +70,25 @@ func TestJobs_SearchCoversErrors(t *testing.T) {
 	}
 }
 
+// A job with EveryTime owes each of its times for a moment, which must not make the headline flicker.
+func TestJobs_ATimeThatIsJustDueIsNoMissedRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, due := newFakeNode(), []jobrecord.Range{{Times: 1}}
+		n.jobs = []jobrecord.Status{
+			{Name: "due", Next: time.Now(), Owed: due},
+			{Name: "paused", Next: time.Now(), Owed: due, PausedSince: time.Now()},
+			{Name: "backfill", Next: time.Now().Add(time.Hour), Owed: []jobrecord.Range{{Times: 1, Rerun: time.Now()}}},
+		}
+		h := Handler(n)
+		for _, want := range []int{1, 2} {
+			if list := getJobs(t, h, ""); list.Owed != want || list.PausedOwed != 1 {
+				t.Errorf("got %d missed runs and %d of paused jobs, want %d and 1", list.Owed, list.PausedOwed, want)
+			}
+			time.Sleep(15 * time.Second)
+		}
+	})
+}
+
 func TestJobs_RequestsShareOneRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()

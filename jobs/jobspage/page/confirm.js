@@ -3,15 +3,17 @@ const dialog = $('#ask')
 const OUTCOMES = { // title, colour, advice
   done: ['Done', 'ok', ''],
   started: ['Done', 'ok', 'A replica has started the run. The panel shows its outcome.'],
-  waiting: ['Requested', 'warn', 'No replica has started it yet. If that lasts, check that one has this job and room for a run.'],
-  queued: ['Requested', 'warn', 'It waits for the run in progress.'],
+  waiting: ['Requested', '', 'The next free replica will start it.'],
+  late: ['Requested', 'warn', 'No replica has started it yet. Check that one has this job and room for a run.'],
+  queued: ['Requested', '', 'It waits for the run in progress.'],
   refused: ['Not done', 'bad', 'Nothing has changed.'],
   unknown: ['Outcome unknown', 'warn', 'The action may have taken effect, or may still do so. Check the job before you repeat it.'],
 }
+const START_PATIENCE = 15000 // a healthy replica notices a request, and this page its run, within that time
 const CSRF_REMEDY = ' If the login requires a CSRF token, exempt this path from that check: the page sends no token, and refuses other origins by itself.'
 let pending = null // the request that waits for confirmation
 let sending = false
-let awaited = null // {job, token}: the dialog follows a request until a manual run of that job has a higher token
+let awaited = null // {job, token, since}: the dialog follows a request until a manual run of that job has a higher token
 let restoreFocus = () => {} // the browser cannot do that if a poll has replaced the button that opened the dialog
 
 // ask fixes the request now, so that later polls cannot change what the user confirms.
@@ -53,7 +55,7 @@ async function send(request) {
 
 function showOutcome(outcome) {
   const [title, colour, advice] = OUTCOMES[outcome]
-  put($('#question'), `<span class=${colour}>${title}</span>`)
+  put($('#question'), `<span class="${colour}">${title}</span>`)
   put($('#effect'), advice)
 }
 
@@ -64,7 +66,8 @@ function followRequest() {
   if (!awaited) return
   const j = jobList.open?.name === awaited.job ? jobList.open : undefined
   if (knownRuns(j).some(r => r.manual && r.token > awaited.token)) awaited = null
-  showOutcome(!awaited ? 'started' : j?.current ? 'queued' : 'waiting')
+  else if (j?.current) awaited.since = performance.now() // no replica can start it before that run has ended
+  showOutcome(!awaited ? 'started' : j?.current ? 'queued' : performance.now() - awaited.since < START_PATIENCE ? 'waiting' : 'late')
 }
 
 $('#confirm').onclick = async () => {
@@ -79,7 +82,7 @@ $('#confirm').onclick = async () => {
   const { outcome, message } = await send(request)
   busy(false)
   showOutcome(outcome)
-  if (outcome === 'done' && ['trigger', 'rerun'].includes(request.action)) awaited = { job: request.job, token }
+  if (outcome === 'done' && ['trigger', 'rerun'].includes(request.action)) awaited = { job: request.job, token, since: performance.now() }
   followRequest()
   put($('#caution'), '')
   put($('#reply'), plain(message))

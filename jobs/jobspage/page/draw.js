@@ -13,7 +13,8 @@ function verdict() {
   if (!total) return ['none', 'No jobs', 'A job appears here when a replica registers it in this store.']
   const all = bold(count(total)) + (total > 1 ? ' jobs' : ' job')
   if (troubled) return ['warn', troubleHeadline(troubled), `The store has ${all}.`]
-  if (standstill()) return [warnings ? 'warn' : standstill()[0], standstill()[1], `The store has ${all}.`]
+  const [sign, headline, more] = backlog() || []
+  if (headline) return [warnings ? 'warn' : sign, headline, `${more}The store has ${all}.`]
   return warnings ? ['warn', 'Serving, with warnings', `The store has ${all}.`] : ['ok', 'Healthy', `The store has ${all}, and none needs attention.`]
 }
 
@@ -46,6 +47,7 @@ function draw() {
   filters()
   jobs(unrecordedUntil)
   put($('#side'), openJob ? jobPanel() : '<p class=m>Select a job to see its runs and errors.</p>')
+  drawRunTime()
 }
 
 V.span = 36e5

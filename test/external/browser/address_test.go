@@ -1,6 +1,9 @@
 package browser
 
 import (
+	"context"
+	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -8,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // onBothPages runs test for the status page of a node with the given jobs, and for the jobs page of another.
@@ -130,16 +134,39 @@ func TestPages_ASearchIgnoresAccents(t *testing.T) {
 	})
 }
 
-func TestPages_ASearchFindsAState(t *testing.T) {
-	onBothPages(t, func(runner *jobs.Runner) {
-		runner.Cron("invoices", "@yearly", fail)
-		runner.Cron("report", "@yearly", succeed)
-	}, func(t *testing.T, store jobs.Store, url string) {
-		b := openTab(t, url, 1280, 800)
-		b.awaitText("#jobs", "invoices", "report")
-		check(t, jobs.Trigger(t.Context(), store, "invoices"))
-		b.pressKeys("/Failed")
-		b.awaitText("#jobs .row:only-child", "invoices failed")
+// awaitJobs waits until the list has exactly these jobs.
+func (b tab) awaitJobs(names ...string) {
+	b.Helper()
+	b.awaitValue(`[...document.querySelectorAll('#jobs .jn')].map(e => e.innerText)`, strings.Join(names, ","))
+}
+
+func TestPages_ASearchMatchesEachWord(t *testing.T) {
+	s, onEach := openBothPages(t)
+	for _, name := range []string{"bill/Łódź", "bill/Oslo"} {
+		s.startCron(t, name, fail)
+		check(t, jobs.Trigger(t.Context(), s.Store, name))
+	}
+	s.startCron(t, "report/Łódź", succeed)
+	for _, name := range []string{"sync/Łódź", "sync/Oslo"} {
+		_ = lease.Run(t.Context(), s.Store, lease.Job{Name: name, Logger: slog.New(slog.DiscardHandler)}, func(context.Context, lease.Grant) error {
+			return errors.New("no route")
+		})
+	}
+	check(t, lease.Run(t.Context(), s.Store, lease.Job{Name: "copy/Łódź"}, func(context.Context, lease.Grant) error { return nil }))
+	onEach(func(b tab) {
+		search := func(query string, want ...string) {
+			b.Helper()
+			b.pressKeys("/" + kb.Escape + "/" + query)
+			b.awaitJobs(want...)
+		}
+		search("Failed", "bill/Oslo", "bill/Łódź")
+		search("idl lodz", "report/Łódź")
+		search("ailed")
+		search("oslo  down provid", "bill/Oslo")
+		search("fail lodz", "bill/Łódź")
+		if b.page() == "status" {
+			b.awaitText("#rows .row:only-child", "sync/Łódź")
+		}
 	})
 }
 

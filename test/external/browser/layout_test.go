@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -119,6 +120,84 @@ func TestPage_LargeTextDoesNotOverlap(t *testing.T) {
 		}).map(e => e.className + ': ' + e.innerText)`)
 		if overlapping != "" {
 			t.Errorf("at %d px these cells overlap their own lines, their neighbors or the next row: %s", width, overlapping)
+		}
+	}
+}
+
+// damagedLabels lists the words of labels that take several lines, or leave the box of their label.
+const damagedLabels = `[...document.querySelectorAll('dt, h2, h3, label, small, .tick, .big, .seg button, .actions button, .js, .jl, .jx, .lasted, .st, .ow > :not(.host, i), .ev b, .run > span, .head > :not(.lane)')]
+	.filter(e => e.checkVisibility({visibilityProperty: true})).flatMap(e => {
+		const box = e.getBoundingClientRect(), texts = document.createTreeWalker(e, NodeFilter.SHOW_TEXT), damaged = []
+		while (texts.nextNode()) for (const word of texts.currentNode.data.matchAll(/\w+/g)) {
+			const range = new Range
+			range.setStart(texts.currentNode, word.index)
+			range.setEnd(texts.currentNode, word.index + word[0].length)
+			if (range.getClientRects().length > 1 || range.getBoundingClientRect().right > Math.min(box.right, innerWidth) + 1) damaged.push(word[0])
+		}
+		return damaged
+	})`
+
+func TestPages_LargeTextKeepsLabelsWhole(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	runJobs(t, n)
+	startRunner(t, n, pods[0], func(runner *jobs.Runner) { runner.Loop("poller", idle) })
+	night := newYear(2020)
+	run := jobs.Result{Outcome: jobs.OutcomeInterrupted, Error: "context canceled", ScheduledAt: night, Started: night, Ended: night, Token: 2}
+	putCronRecord(t, n, "invoices", jobrecord.Record{
+		Schedule: "30 2 * * *", Zone: "Europe/Berlin", EveryTime: true, Next: newYear(2100), Pause: &jobrecord.Pause{Since: night, Until: newYear(2099), By: "ann"},
+		LastSuccess: &jobs.Result{Ended: night, Token: 1}, LastFailure: &run, Recent: []jobs.Result{run},
+		Unfinished: []jobs.Range{{From: night, Through: night, Times: 1}},
+	})
+	b := openTab(t, "about:blank", 1280, 900, chromedp.Flag("blink-settings", "minimumFontSize=24"))
+	checkLabels := func(view string) {
+		t.Helper()
+		for _, width := range []int64{390, 1280, 1440} {
+			b.resize(width, 900)
+			b.saveScreenshot(fmt.Sprint("labels-", view, "-", width))
+			if damaged := b.eval(damagedLabels); damaged != "" {
+				t.Errorf("%s at %d px: these words are broken, or leave their label: %s", view, width, damaged)
+			}
+			if b.eval(`[...document.querySelectorAll('.tick + .tick')].some(e => e.getBoundingClientRect().left < e.previousSibling.getBoundingClientRect().right + 4)`) != "false" {
+				t.Errorf("%s at %d px: the times of the axis touch", view, width)
+			}
+			if cut := b.eval(`[...document.querySelectorAll('html, aside, dialog')].filter(e => e.scrollWidth > e.clientWidth).map(e => e.tagName)`); cut != "" {
+				t.Errorf("%s at %d px: %s scrolls sideways", view, width, cut)
+			}
+		}
+	}
+	b.do(chromedp.Navigate(url + "#lease=billing/payouts"))
+	b.awaitText("#side", "Holder", "/4712")
+	checkLabels("lease")
+	for i, url := range []string{url, mount(t, newActingPage(n))} {
+		b.do(chromedp.Navigate(url))
+		b.awaitText("#jobs", "invoices paused, failed, unfinished", "poller running")
+		checkLabels(fmt.Sprint("list-", i))
+		b.openJob("invoices")
+		checkLabels(fmt.Sprint("panel-", i))
+	}
+	b.ask("[data-action=rerun]")
+	checkLabels("question")
+}
+
+// A long token and a waiter compete with the holder for the width.
+func TestPage_APhoneShowsEachHolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	runJobs(t, n)
+	for name, options := range map[string][]chromedp.ExecAllocatorOption{"normal": nil, "large": {chromedp.Flag("blink-settings", "minimumFontSize=24")}} {
+		b := openTab(t, url, 360, 1400, options...)
+		b.awaitText("#rows", "/4711", "/4712", "last run interrupted")
+		b.saveScreenshot("phone-" + name)
+		// A long host may lose its start, because the names of pods differ at the end.
+		hidden := b.eval(`[...document.querySelectorAll('#rows .ow > *')]
+			.filter(e => e.clientWidth < (e.matches('.host') ? Math.min(e.scrollWidth, 200) : e.scrollWidth)).map(e => e.innerText)`)
+		if hidden != "" {
+			t.Errorf("with %s text, these holders are cut off: %s", name, hidden)
 		}
 	}
 }

@@ -6,8 +6,24 @@ const DAY = 864e5
 let width = 0, T0 = 0, T1 = 1
 const X = t => (t - T0) / (T1 - T0) * width
 
+const phone = matchMedia('(max-width:720px)')
+let stacked = false // the cells of a row stand below each other
+let textScale = 1 // how much the reader has enlarged the text
+
+// fitLayout chooses between columns and stacked rows. A reader's minimum font size enlarges the text but not the columns, and
+// no media query tells about it.
+function fitLayout() {
+  const root = document.documentElement
+  textScale = round(parseFloat(getComputedStyle(root).lineHeight)) / 20
+  const isLarge = textScale > 1
+  stacked = isLarge || phone.matches
+  root.classList.toggle('large-text', isLarge)
+  root.classList.toggle('stacked', stacked)
+}
+
 // frame fits the axis to the present and to the layout. It reads the layout, so it comes before the writes of a frame.
 function frame() {
+  fitLayout()
   const lanes = $('#ticks').clientWidth
   $('#axis').style.top = $('.bar').offsetHeight + 'px' // the bar has several lines on a phone
   if (lanes !== width) {
@@ -36,14 +52,14 @@ function pan(part) {
 }
 
 function ticks() {
-  const step = STEPS.find(s => X(T0 + s) > 76) || STEPS.at(-1), n = X(now())
+  const step = STEPS.find(s => X(T0 + s) > 76 * textScale) || STEPS.at(-1), n = X(now())
   const shift = step < DAY ? 0 : new Date(T1).getTimezoneOffset() * 6e4 // a date stands at its local midnight
   let html = ''
   for (let t = ceil((T0 - shift) / step) * step + shift; t < T1; t += step) {
     const x = X(t), label = step < DAY ? clock(t).slice(0, step < 6e4 ? 8 : 5) : monthAndDay(t + DAY / 2)
-    if (x > 24 && x < width - 24 && abs(x - n) > 44) html += `<span class=tick data-style="left:${x | 0}px">${label}</span>`
+    if (min(x, width - x) > 28 * textScale && abs(x - n) > 52 * textScale) html += `<span class=tick data-style="left:${x | 0}px">${label}</span>`
   }
-  return n < width ? html + `<span class=tick data-style="left:${min(n, width - 16) | 0}px"><b>now</b></span>` : html
+  return n < width ? html + `<span class=tick data-style="left:${min(n, width - 16 * textScale) | 0}px"><b>now</b></span>` : html
 }
 
 // bar is a part of a lane from x a to x b; "" where that is out of sight.

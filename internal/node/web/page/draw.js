@@ -1,15 +1,14 @@
 // ---- drawing ----
-const narrow = matchMedia('(max-width:720px)')
 let slowly = 0, sieved = -1e9, asked = 0
 let pointed = -1e9 // when the pointer last moved over the list, whose rows keep their places while the reader aims
 
 function draw() {
   const t = performance.now()
-  // Read first, then write: one layout a frame.
-  const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top
-  const height = round(parseFloat(getComputedStyle(list).lineHeight) * (narrow.matches ? 3.2 : 1.8)) // rows grow with the reader's text
   S.live = S.heard > 0 && t - S.heard < 3500
+  // Read first, then write: one layout a frame.
   frame()
+  const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top
+  const height = round(parseFloat(getComputedStyle(list).lineHeight) * (stacked ? 4.2 : 1.8)) // rows grow with the reader's text
   if (height !== rowHeight) {
     rowHeight = height
     list.style.setProperty('--rh', height + 'px')

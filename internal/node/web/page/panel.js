@@ -26,6 +26,7 @@ function panel() {
   const l = S.leases.get(selected)
   put($('#side'), l ? oneLease(l) : selected ? unknownLease() : openJob ? jobPanel() : events())
   if (l) return countdown(l)
+  drawRunTime()
   const last = byTime(false)[0]
   put($('#last'), last ? `${icon(...SIGN[last.kind])}<span><b>${plain(last.name || last.id)}</b> ${last.name ? last.kind : DOES[last.kind]}</span>` +
     `<time>${span(now() - last.at)} ago</time>` : 'Events')
