@@ -183,4 +183,7 @@ var mutants = []mutant{
 	{rule: 47, test: "TestWrongSecret_KeepsTheSavedData", pkg: "test/platform", patches: []overlay.Patch{
 		patch("internal/membership/resolve_registry.go", "rs.inheritData(&own, previous); err != nil", "rs.inheritData(&own, previous); false"),
 	}},
+	{rule: 48, faults: "cut off,split,close,crash", patches: []overlay.Patch{
+		patch("internal/leases/owed/queue.go", "\tmark := renewal.GivenUpIn(ctx)\n", "\tmark := renewal.GiveUp(ctx, r.Owner, r.Token)\n"),
+	}},
 }

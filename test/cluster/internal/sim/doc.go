@@ -8,7 +8,7 @@
 //
 //   - no two holders overlap on the reference clock, and tokens increase;
 //   - a grant that has failed Check never passes it again;
-//   - each name's history is linearizable, as checked by Porcupine;
+//   - each name's history is linearizable, as checked by Porcupine, and the grant of a crashed holder lasts for its TTL;
 //   - whenever the conditions of G9 hold, the majority grants a lease on each of its nodes within the bound, and
 //     keeps doing so after a disk stall has ended;
 //   - some node obtains a grant while the faults are held;

@@ -253,6 +253,18 @@ func (w *world) recordOperation(o oracle.Operation) {
 	w.trace = append(w.trace, fmt.Sprintf("%-14v %v", w.lastNow, o))
 }
 
+// lastTokenOf returns the token of the latest grant of name that owner has received, or 0.
+func (w *world) lastTokenOf(name, owner string) uint64 {
+	w.resultsMu.Lock()
+	defer w.resultsMu.Unlock()
+	for _, o := range slices.Backward(w.ops) {
+		if o.Name == name && o.Owner == owner && o.Result == oracle.Succeeded && (o.Kind == oracle.Acquire || o.Kind == oracle.Wait) {
+			return o.Token
+		}
+	}
+	return 0
+}
+
 func (w *world) tracef(format string, args ...any) {
 	now := w.now()
 	w.resultsMu.Lock()
