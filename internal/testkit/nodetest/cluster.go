@@ -42,9 +42,10 @@ type Cluster struct {
 	Log     raftlease.Logger           // the logger of all nodes
 
 	// These fields apply to nodes that are opened later.
-	Secret string
-	TLS    func() (*tls.Config, error)
-	Rules  string
+	Secret   string
+	TLS      func() (*tls.Config, error)
+	Rules    string
+	LogStore raftlease.LogStore
 }
 
 // ABC holds the node IDs of a three-node cluster.
@@ -56,16 +57,25 @@ func InMemory(t *testing.T, ids []string, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Prepare(t, ids...)
 		c.Network = memnet.New()
-		// Computation takes no virtual time, so a retry loop needs this delay for time to advance.
-		link := memnet.Link{Delay: func() time.Duration { return 100 * time.Microsecond }}
-		for from := range c.Peers {
-			for to := range c.Peers {
-				c.Network.SetLink(from, to, link)
-			}
-			c.Peers[from] = c.Addr(from)
+		for id := range c.Peers {
+			c.Peers[id] = c.Addr(id)
 		}
+		c.SetLinks(memnet.Link{})
 		f(t, c)
 	})
+}
+
+// SetLinks sets all links between two nodes of a cluster in memory. The zero link repairs them.
+func (c *Cluster) SetLinks(link memnet.Link) {
+	// Computation takes no virtual time, so a retry loop needs this delay for time to advance.
+	healthy := memnet.Link{Delay: func() time.Duration { return 100 * time.Microsecond }}
+	link.Delay = healthy.Delay
+	for from := range c.Peers {
+		for to := range c.Peers {
+			c.Network.SetLink(from, to, link)
+		}
+		c.Network.SetLink(from, from, healthy)
+	}
 }
 
 // InCluster is like InMemory, with three nodes that are ready.
@@ -149,7 +159,7 @@ func (c *Cluster) Founders() raftlease.Cluster {
 
 // Config returns the configuration of the node id.
 func (c *Cluster) Config(id string) raftlease.Config {
-	return raftlease.Config{ID: id, Dir: filepath.Join(c.Dir, id), Listen: c.Peers[id], Cluster: c.Founders(), Secret: c.Secret, TLS: c.TLS, Rules: c.Rules, Logger: c.Log}
+	return raftlease.Config{ID: id, Dir: filepath.Join(c.Dir, id), Listen: c.Peers[id], Cluster: c.Founders(), Secret: c.Secret, TLS: c.TLS, Rules: c.Rules, LogStore: c.LogStore, Logger: c.Log}
 }
 
 // Ready waits until every open node knows the leader.
