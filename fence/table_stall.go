@@ -3,19 +3,11 @@ package fence
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"fmt"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/sqlstall"
 )
-
-// session is the connection on which Table.Do runs its transaction.
-type session struct {
-	conn        *sql.Conn
-	began       time.Time
-	waitTimeout int64 // in seconds; the value of MySQL's wait_timeout that close restores, or 0
-}
 
 const setWaitTimeout = "SET SESSION wait_timeout = %d"
 
@@ -43,6 +35,9 @@ func limitPostgresStalls(ctx context.Context, tx *sql.Tx) error {
 // limitMySQLStalls lowers the limit of the whole session, because MySQL has none for a transaction. Table.Check cannot do
 // that, since it could not restore the limit before the connection returns to its pool.
 func (s *session) limitMySQLStalls(ctx context.Context, tx *sql.Tx) error {
+	if err := s.detach(ctx); err != nil { // for close, which restores the limit
+		return err
+	}
 	if err := tx.QueryRowContext(ctx, "SELECT @@wait_timeout").Scan(&s.waitTimeout); err != nil {
 		return err
 	}
@@ -61,14 +56,4 @@ func (s *session) explainStall(ctx context.Context, err error) error {
 	}
 	return fmt.Errorf("%w; the database has closed the connection, as it does when a fenced transaction is silent for %.0f s",
 		err, sqlstall.MinLimit.Seconds())
-}
-
-// close returns the connection to its pool with the settings that it had, or discards it.
-func (s *session) close(ctx context.Context) {
-	if s.waitTimeout != 0 {
-		if _, err := s.conn.ExecContext(ctx, fmt.Sprintf(setWaitTimeout, s.waitTimeout)); err != nil {
-			_ = s.conn.Raw(func(any) error { return driver.ErrBadConn })
-		}
-	}
-	_ = s.conn.Close() // fails only if the connection has been discarded
 }
