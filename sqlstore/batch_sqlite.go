@@ -45,14 +45,14 @@ func (b *batcher) addSQLiteKind() {
 // writeInOneTransaction sends the single statements of the requests, and sets the token of each whose row has changed.
 func (s *Store) writeInOneTransaction(ctx context.Context, requests map[string]*batchRequest) error {
 	return s.withSession(ctx, transactionAccess, func(in session) error {
-		// This changes no row. It waits for the lock, so that no lease is granted to a caller that has given up meanwhile.
+		// This changes no row. It waits for the lock, so that nothing is written for a caller that has given up meanwhile.
 		_, _, err := s.writeIn(ctx, in, s.statements.release, []any{"", "", int64(0)})
 		if err != nil {
 			return err
 		}
 		for _, r := range requests {
-			grants := r.text == s.statements.first || r.text == s.statements.acquire
-			if grants && r.ctx.Err() != nil {
+			if err := r.ctx.Err(); err != nil {
+				r.err = notSentError{error: err}
 				continue
 			}
 			r.token, _, err = s.writeIn(ctx, in, r.text, r.args)

@@ -35,6 +35,8 @@ func TestEncoding_PostgresGivesANameOneHolder(t *testing.T) {
 	admin := openPostgres(t)
 	for _, c := range []struct{ encoding, driver, settings, cause string }{
 		{"UTF8", "postgres", "", ""},
+		{"UTF8", "pgx", " client_encoding=UNICODE", ""}, // as in PgBouncer's sample configuration
+		{"UTF8", "pgx", " client_encoding=utf-8", ""},
 		{"UTF8", "pgx", " client_encoding=LATIN1", "client_encoding is LATIN1, and the database has the encoding UTF8"},
 		{"SQL_ASCII", "postgres", "", ""},
 		{"LATIN1", "pgx", " client_encoding=UTF8", "client_encoding is UTF8, and the database has the encoding LATIN1"},

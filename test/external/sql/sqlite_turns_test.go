@@ -82,10 +82,11 @@ func TestSQLite_ConcurrentWritesShareCommits(t *testing.T) {
 }
 
 // The callers give up behind a transaction of the service, which ends afterwards.
-func TestSQLite_GrantsNothingToCallersThatGaveUp(t *testing.T) {
+func TestSQLite_WritesNothingForCallersThatGaveUp(t *testing.T) {
 	forEachDatabaseIn(t, []string{"sqlite", "sqlite in C"}, func(t *testing.T, d database) {
 		pool := d.newPool(t)
 		s := d.newStoreOnPool(t, pool, sqlstore.Config{})
+		kept := acquire(t, s, "kept", "a", time.Hour)
 		g, tx := acquire(t, s, "service", "a", time.Minute), d.begin(t)
 		must(t, s.Check(bg, tx, g))
 		var callers sync.WaitGroup
@@ -96,6 +97,11 @@ func TestSQLite_GrantsNothingToCallersThatGaveUp(t *testing.T) {
 				defer cancel()
 				_, _ = s.Acquire(ctx, name, "a", time.Minute)
 			})
+			callers.Go(func() {
+				ctx, cancel := context.WithTimeout(bg, 150*time.Millisecond)
+				defer cancel()
+				_ = s.Put(ctx, kept, []byte(name))
+			})
 		}
 		callers.Wait()
 		<-time.After(100 * time.Millisecond)
@@ -104,6 +110,9 @@ func TestSQLite_GrantsNothingToCallersThatGaveUp(t *testing.T) {
 		eventually(t, "the end of all statements", func() bool { return pool.Stats().InUse == 0 })
 		if held, err := s.List(bg, "order/"); len(held) > 0 || err != nil {
 			t.Errorf("%d leases are held for callers that have given up, error %v", len(held), err)
+		}
+		if r, err := s.Get(bg, kept.Name); len(r.Data) > 0 || err != nil {
+			t.Errorf("the data is %q, error %v, want none from callers that have given up", r.Data, err)
 		}
 	})
 }

@@ -52,10 +52,11 @@ func TestStore_RefusesAStatementLog(t *testing.T) {
 // A tool that copies a table between databases can choose types that change data, or that take two names for one.
 func TestStore_RefusesInexactColumns(t *testing.T) {
 	for name, changes := range map[string][]string{
-		"postgres": {"ALTER data TYPE text", "ALTER name TYPE text COLLATE ignoring_case"},
-		"mariadb":  {"MODIFY data mediumtext", "MODIFY name varchar(255) NOT NULL", "MODIFY owner varchar(255) NOT NULL"},
-		"mysql":    {"MODIFY data mediumtext", "MODIFY name varchar(255) NOT NULL", "MODIFY owner varchar(255) NOT NULL"},
-		"sqlite":   {"COLLATE NOCASE"},
+		"postgres":  {"ALTER data TYPE text", "ALTER name TYPE text COLLATE ignoring_case"},
+		"mariadb":   {"MODIFY data mediumtext", "MODIFY name varchar(255) NOT NULL", "MODIFY owner varchar(255) NOT NULL"},
+		"mysql":     {"MODIFY data mediumtext", "MODIFY name varchar(255) NOT NULL", "MODIFY owner varchar(255) NOT NULL"},
+		"sqlite":    {"COLLATE NOCASE"},
+		"sqlserver": {"COLLATE SQL_Latin1_General_CP1_CI_AS"},
 	} {
 		for _, change := range changes {
 			t.Run(name+"/"+change, func(t *testing.T) {
@@ -64,8 +65,8 @@ func TestStore_RefusesInexactColumns(t *testing.T) {
 				if strings.Contains(change, "ignoring_case") {
 					d.exec(t, "CREATE COLLATION IF NOT EXISTS ignoring_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false)")
 				}
-				if name == "sqlite" {
-					d.exec(t, strings.ReplaceAll(s.Schema(), "COLLATE BINARY", change))
+				if strings.HasPrefix(change, "COLLATE") {
+					d.exec(t, strings.NewReplacer("COLLATE BINARY", change, "COLLATE Latin1_General_100_BIN2", change).Replace(s.Schema()))
 				} else {
 					d.exec(t, s.Schema())
 					d.exec(t, "ALTER TABLE "+d.table+" "+change)

@@ -1,0 +1,71 @@
+package sqltest
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/raftlease/raftlease/internal/base/rowdata"
+	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/lease"
+	"github.com/raftlease/raftlease/sqlstore"
+)
+
+// A shared statement frees only the grants that it names, and a locked row delays no other.
+func TestMySQL_SharedReleases(t *testing.T) {
+	forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+		s, _ := d.connectToMySQL(t, "&sql_safe_updates=1")
+		names := numbered("job/", 20)
+		grants, err := s.AcquireAll(bg, names, "a", time.Hour)
+		must(t, err)
+		release(t, s, grants[0])
+		successor := acquire(t, s, names[0], "a", time.Hour)
+		lock := d.lockRow(t, names[1])
+		for _, name := range names[2:4] { // more rows than there are single statements after a failed batch
+			must(t, errorOf(lock.Exec("UPDATE "+d.table+" SET updated = updated WHERE name = ?", name)))
+		}
+		released := make(chan error, 1)
+		go func() {
+			released <- concurrently(names, func(name string) error { return s.Release(batching, grants[slices.Index(names, name)]) })
+		}()
+		held := "SELECT count(*) FROM " + d.table + " WHERE owner <> ''"
+		eventually(t, "the release of the rows without a lock", func() bool { return d.queryCount(t, held) == 4 })
+		must(t, errors.Join(lock.Rollback(), <-released, errorOf(s.Renew(bg, successor, time.Hour))))
+		if n := d.queryCount(t, held); n != 1 {
+			t.Errorf("%d leases are held, want only the successor's", n)
+		}
+	})
+}
+
+// G1 and G2: the insert counts as a first grant, and yields to everything that happens after its read.
+func TestTryCreate_ActsAsAFirstGrant(t *testing.T) {
+	forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+		s := d.newStoreWithConfig(t, sqlstore.Config{Limits: lease.Limits{MinTTL: time.Millisecond}})
+		check := func(name string, ttl time.Duration, want bool, meanwhile func()) lease.Record {
+			t.Helper()
+			done, err := rowdata.For(s).TryCreate(bg, name, ttl, func([]byte) ([]byte, error) {
+				meanwhile()
+				return []byte("x\x00\xff"), nil
+			})
+			must(t, err)
+			r, err := jobstore.GetLease(bg, s, name)
+			must(t, err)
+			if done != want || (string(r.Data) == "x\x00\xff") != want {
+				t.Fatalf("%s: done is %t and the data %q, want %t", name, done, r.Data, want)
+			}
+			return r
+		}
+		earlier := acquire(t, s, "deleted", "a", time.Hour)
+		d.exec(t, "DELETE FROM "+d.table)
+		created := lease.Grant{Name: "deleted", Token: check("deleted", time.Hour, true, func() {}).DataToken}
+		checkTokenIncreased(t, created, earlier)
+		checkTokenIncreased(t, acquire(t, s, "deleted", "b", time.Hour), created)
+
+		release(t, s, acquire(t, s, "released", "a", time.Hour))
+		check("released", time.Hour, false, func() {})
+		check("a grant comes between", time.Hour, false, func() { acquire(t, s, "a grant comes between", "a", time.Hour) })
+		check("late", time.Millisecond, false, func() { d.exec(t, "DO 0") })
+		check("without a key", time.Hour, false, func() { d.replaceWithCopy(t, d.table) })
+	})
+}
