@@ -50,12 +50,13 @@ func (s *Store) writeInOneTransaction(ctx context.Context, requests map[string]*
 		if err != nil {
 			return err
 		}
+		locked, endless := in.Unwatched(), context.WithoutCancel(ctx) // with the lock, no statement has to wait
 		for _, r := range requests {
 			if err := r.ctx.Err(); err != nil {
 				r.err = notSentError{error: err}
 				continue
 			}
-			r.token, _, err = s.writeIn(ctx, in, r.text, r.args)
+			r.token, _, err = s.writeIn(endless, locked, r.text, r.args)
 			if err != nil {
 				return err
 			}
