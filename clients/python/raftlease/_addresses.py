@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import socket
+import sys
 import threading
 import time
 from typing import Any, NamedTuple
@@ -48,6 +49,8 @@ class _Name:
         return self._resolving_in == os.getpid()
 
     def refresh(self, max_age: float) -> None:
+        if sys.is_finalizing():  # Python 3.11 would wait for ever for the start of a thread
+            return
         with lock:
             if self._numeric or self.resolving() or time.monotonic() - self.started < max_age:
                 return

@@ -111,13 +111,32 @@ class Lock(unittest.TestCase):
         gc.collect()
         self.assertFalse(holder(self.name))
 
-    def test_a_block_in_a_suspended_generator_does_not_delay_the_exit(self) -> None:
-        code = (
-            "import raftlease, sys\n"
+    def exit_inside_a_block(self, code: str, exit_code: int = 0) -> str:
+        """Runs code in a process of its own, with a generator function rows that holds the lease, and returns its standard error."""
+        start = (
+            "import contextlib, os, raftlease, sys\n"
+            "client = raftlease.Client(sys.argv[2:])\n"
             "def rows():\n"
-            "    with raftlease.Client(sys.argv[2:]).lock(sys.argv[1]):\n"
+            "    with client.lock(sys.argv[1], ttl_ms=60_000):\n"
             "        yield 1\n"
-            "suspended = rows()\n"
-            "next(suspended)"
         )
-        subprocess.run([sys.executable, "-c", code, self.name, *ADDRESSES], timeout=PATIENCE, check=True)
+        self.name, by_name = new_name(), [address.replace("127.0.0.1", "localhost") for address in ADDRESSES]
+        command = [sys.executable, "-c", start + code, self.name, *by_name]
+        process = subprocess.run(command, timeout=PATIENCE, check=False, stderr=subprocess.PIPE, text=True)
+        self.assertEqual(process.returncode, exit_code, process.stderr)
+        return process.stderr
+
+    def test_the_exit_releases_a_block_in_a_suspended_generator(self) -> None:
+        lookup_is_due = "raftlease._addresses._REFRESH = 0\n"
+        consumer_raises = "def consume():\n    source = rows()\n    for _ in source: raise KeyError\nconsume()"
+        for code, exit_code in ("source = rows(); next(source)", 0), (consumer_raises, 1):
+            self.assertNotIn("Exception ignored", self.exit_inside_a_block(lookup_is_due + code, exit_code))
+            self.assertFalse(holder(self.name))
+
+    def test_a_block_that_cannot_be_released_ends_quietly(self) -> None:
+        for code in (
+            "contextlib.ExitStack().enter_context(client.lock(sys.argv[1]))",
+            "os.source = rows(); next(os.source)",  # outlives the client's modules
+            "source = rows(); next(source); raftlease._fork.lock.acquire()",  # as if a renewal had been stopped with the lock
+        ):
+            self.assertEqual(self.exit_inside_a_block(code), "")
