@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/internal/testkit/loopback"
 	"github.com/raftlease/raftlease/jobs"
 )
 
@@ -47,4 +48,10 @@ func TestJobs_WaitsForTheOutcome(t *testing.T) {
 		})
 		late.Want(t, cli.ExitMaxTimeExceeded, "timed out after 500ms, and the request stands; no replica has started the run")
 	})
+}
+
+func TestJobs_WaitOutlastsAnOutageButNotAMistake(t *testing.T) {
+	down := []string{"--store", "postgres://app@" + loopback.Addr(t) + "/shop"}
+	clitest.RunJobs(t, down, "trigger", "report", "--wait", "200ms").Want(t, cli.ExitUnavailable, "waiting for the database", cli.NotExecuted)
+	clitest.RunJobs(t, clitest.SQLiteFlags(t), "trigger", "report", "--wait", "1h", "--table", "typo").Want(t, cli.ExitUnavailable, "typo")
 }
