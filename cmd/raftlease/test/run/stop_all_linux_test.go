@@ -5,13 +5,16 @@ package run_test
 
 import (
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/program"
 	"github.com/raftlease/raftlease/internal/testkit/timing"
+	"github.com/raftlease/raftlease/jobs"
 )
 
 // exitOnStopScript prints its PID, and exits with the code $0 on a stop signal without having done its work.
@@ -62,10 +65,14 @@ func TestRunCron_AProgramThatTheStopSignalHasReachedIsInterrupted(t *testing.T) 
 			r := startRun(t, slices.Concat(flags, storeFlags, []string{"--", "sh", "-c", exitOnStopScript, c.exitCode})...)
 			clitest.AwaitJobs(t, storeFlags, job, "show", job)
 			clitest.RunJobs(t, storeFlags, "trigger", job).Want(t, cli.ExitOK)
-			program := r.ReadPID()
-			signalSupervisorsAndProgram(t, r, program, c.signal)
-			stopAfterProgram(t, r, program, c.signal)
+			pid := r.ReadPID()
+			signalSupervisorsAndProgram(t, r, pid, c.signal)
+			stopAfterProgram(t, r, pid, c.signal)
 			wantCounts(t, clitest.OpenStore(t, storeFlags), job, 0, 1, 0)
+			status, err := jobs.Get(t.Context(), clitest.OpenStore(t, storeFlags), job)
+			if want := program.InterruptedBy(c.signal).Error(); err != nil || status.LastFailure.Error != want {
+				t.Errorf("the record has %+v, %v; want only %q", status.LastFailure, err, want)
+			}
 		})
 	}
 }
@@ -76,10 +83,11 @@ func TestRunShards_AProgramThatExitsJustBeforeTheStopHasNotFailed(t *testing.T) 
 	addr := clitest.OpenSingleNode(t)
 	r := startRun(t, "--shards", "feed", "--count", "1", "--addr", addr, "--", "sh", "-c", exitOnStopScript, "0")
 	program := r.ReadPID()
-	if err := signalPID(program, syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	signalSupervisorsAndProgram(t, r, program, syscall.SIGTERM)
 	stopAfterProgram(t, r, program, syscall.SIGTERM)
+	if log := r.Stderr.String(); strings.Contains(log, "exited with code") {
+		t.Errorf("the log has an exit code that is not the program's:\n%s", log)
+	}
 	wantCounts(t, clitest.OpenStore(t, []string{"--addr", addr}), "feed", 0, 0, 0)
 }
 
