@@ -22,7 +22,7 @@ spec:
       containers:
       - name: backup
         image: example.com/raftlease:1     # deploy/container/Dockerfile, of the version that the service embeds
-        args: [run, backup/nightly, --cron, "0 2 * * *", --max, 1h, --,
+        args: [run, backup/nightly, --cron, "0 2 * * *", --max, 1h, --record-stderr, --,
                /raftlease, snapshot, save, /var/backups/raftlease, --keep, "30"]
         env:
         - {name: RAFTLEASE_ADDR, value: "orders-leases:7400"}

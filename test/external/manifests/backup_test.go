@@ -38,11 +38,11 @@ func readBackupObjects(t *testing.T) (o backupObjects) {
 // The rehearsal of backup.md runs the unit's command, so the pod must have the same.
 func TestBackup_PodRunsTheRecipeOfTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/operations/backup.md")
-	printed := regexp.MustCompile(`ExecStart=/usr/local/bin/raftlease (.*)\\\n(.*)`).FindStringSubmatch(string(page))
+	printed := regexp.MustCompile(`ExecStart=/usr/local/bin/raftlease ((?:.*\\\n)*.*)`).FindStringSubmatch(string(page))
 	if printed == nil {
 		t.Fatalf("backup.md has no unit, error %v", err)
 	}
-	want := strings.Fields(strings.NewReplacer(`"`, "", "/usr/local/bin", "").Replace(printed[1] + printed[2]))
+	want := strings.Fields(strings.NewReplacer(`"`, "", `\`, "", "/usr/local/bin", "").Replace(printed[1]))
 	args := readBackupObjects(t).client.Spec.Template.Spec.Containers[0].Args
 	if got := strings.Fields(strings.Join(args, " ")); !slices.Equal(got, want) {
 		t.Errorf("the pod runs %q, want %q", got, want)

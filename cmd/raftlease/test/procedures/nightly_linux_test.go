@@ -23,16 +23,16 @@ func readNightly(h *host, page *manual.Page) nightly {
 	return nightly{h, steps[0], steps[1], steps[2].Inside("cat >" + nightlyUnit + " <<'END'\n%s\nEND"), steps[3], steps[4]}
 }
 
-// save triggers a backup, waits until the job has the given state, and returns the path of the new file.
+// save triggers a backup, checks that the job then has the given state, and returns the path of the new file.
 func (n nightly) save(state string) string {
 	n.t.Helper()
-	latest := manual.Typed("ls %s/*.backup | tail -1", nightlyDir)
-	before, _ := n.Try(latest) // fails in an empty directory
-	n.Do("sleep 1")            // the names have seconds
-	n.Repeat(n.trigger)
-	path := strings.TrimSpace(n.Repeat(latest.Inside("path=$(%s) && [ \"$path\" != '" + strings.TrimSpace(before) + "' ] && echo $path")))
+	n.Do("sleep 1") // the names have seconds
+	n.Repeat(manual.Typed("raftlease jobs list backup/"), "backup/nightly")
+	if out, err := n.Try(n.trigger); (err == nil) != (state == "idle") {
+		n.t.Fatalf("the backup should leave the job %s, but its trigger returned %v:\n%s", state, err, out)
+	}
 	n.Repeat(manual.Typed("raftlease jobs list backup/ --state %s", state), "backup/nightly")
-	return path
+	return strings.TrimSpace(n.Repeat(manual.Typed("ls %s/*.backup | tail -1", nightlyDir)))
 }
 
 // saveAndPrune starts the unit, and checks that it deletes all but 30 backups. It returns the latest.
@@ -52,6 +52,7 @@ func (n nightly) reportLoss(lastGood string) {
 	n.Do("systemctl start --no-block raftlease-backup")
 	n.save("failed")
 	n.Do("grep 'lost data of %s' /var/log/raftlease-backup.log", lastGood)
+	n.Do("raftlease jobs show backup/nightly | grep '^Last error:.*lost data of %s'", lastGood)
 	n.save("idle")
 	n.wantFiles(32)
 	n.Do("systemctl stop raftlease-backup")
