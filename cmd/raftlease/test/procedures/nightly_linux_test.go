@@ -28,8 +28,9 @@ func (n nightly) save(state string) string {
 	n.t.Helper()
 	n.Do("sleep 1") // the names have seconds
 	n.Repeat(manual.Typed("raftlease jobs list backup/"), "backup/nightly")
-	if out, err := n.Try(n.trigger); (err == nil) != (state == "idle") {
-		n.t.Fatalf("the backup should leave the job %s, but its trigger returned %v:\n%s", state, err, out)
+	out, succeeded := n.Try(n.trigger)
+	if succeeded != (state == "idle") {
+		n.t.Fatalf("the backup should leave the job %s, but its trigger printed:\n%s", state, out)
 	}
 	n.Repeat(manual.Typed("raftlease jobs list backup/ --state %s", state), "backup/nightly")
 	return strings.TrimSpace(n.Repeat(manual.Typed("ls %s/*.backup | tail -1", nightlyDir)))
