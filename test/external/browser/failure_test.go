@@ -48,7 +48,7 @@ func TestPages_AFailedStartupTaskHasItsNextStep(t *testing.T) {
 	onEach(func(b tab) {
 		b.awaitText("[data-job=import]", "retrying", waiting, "the provider is down")
 		b.openJob("import")
-		b.awaitText("#side", waiting+" Fix the cause, or roll back. The log of web-1/7 has the output of the failed run.")
+		b.awaitText("#side", waiting+" Fix the cause, or roll back. The log of web-1/7 has the run's output.")
 		b.resize(1280, 900)
 		b.saveScreenshot("startup-" + b.page())
 		b.openJob("seed")
@@ -71,7 +71,7 @@ func TestPages_TheOutputOfAProgramStaysText(t *testing.T) {
 	onEach(func(b tab) {
 		b.awaitText("[data-job=backup]", "exited with code 3: Traceback: in main", "no space left")
 		b.openJob("backup")
-		b.awaitText("#side", "The log of <u>web-1 has the output of the failed run.")
+		b.awaitText("#side", "The log of <u>web-1 has the run's output.")
 		b.awaitValue(`document.querySelector('#side .error').innerText`,
 			strings.NewReplacer("\r", "", "\t", "    ", "\x1b", `\u{1b}`, "\u202e", `\u{202e}`).Replace(output))
 		b.awaitValue(`document.querySelectorAll('img, u').length`, "0")

@@ -24,7 +24,7 @@ func TestDescribeNextStep(t *testing.T) {
 		}
 	}
 	failure := &jobs.Result{Outcome: jobs.OutcomeFailed, Replica: "web-1/7\x1b"}
-	const log = `the log of web-1/7\x1b has the output of the failed run`
+	const log = `the log of web-1/7\x1b has the run's output`
 	for want, job := range map[string]jobs.Status{
 		"until it succeeds; fix the cause, or roll back; " + log: {Kind: jobs.KindStartup, Problems: []string{jobs.StateRetrying}, RetryAt: at},
 		"restart them, or roll back; " + log:                     {Kind: jobs.KindStartup, Problems: []string{jobs.StateFailed}},

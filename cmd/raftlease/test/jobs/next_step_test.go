@@ -147,7 +147,7 @@ func TestJobs_TheNextStepNamesTheLogOfTheFailedRun(t *testing.T) {
 		if err != nil {
 			j.Fatal(err)
 		}
-		wantJobsOutput(j.T, "show bill/a", "does not replace it; the log of "+job.LastFailure.Replica+" has the output")
+		wantJobsOutput(j.T, "show bill/a", "does not replace it; the log of "+job.LastFailure.Replica+" has the run's output")
 	})
 }
 
