@@ -99,7 +99,7 @@ func TestDo_RollsBackAsSoonAsItsContextEnds(t *testing.T) {
 }
 
 // The race is narrow, so tools/check-drivers runs this test with a database/sql that widens it.
-func TestDo_CanceledTransactionDoesNotPanic(t *testing.T) {
+func TestDo_CancellationDoesNotPanic(t *testing.T) {
 	var callers sync.WaitGroup
 	for _, family := range []sqlFamily{familySQLite, familyMySQL} {
 		for range 50 {
