@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -120,7 +121,10 @@ func TestPages_ARunOfARestoredBackupHasItsTrueReason(t *testing.T) {
 
 func TestPages_ACanceledRunGivesItsReasonOnce(t *testing.T) {
 	s, onEach := openBothPages(t)
-	s.startCron(t, "export", idle)
+	s.startCron(t, "export", func(ctx context.Context, _ *jobs.Run) error {
+		<-ctx.Done()
+		return fmt.Errorf("upload: %w", context.Cause(ctx))
+	})
 	check(t, jobs.Trigger(t.Context(), s.Store, "export"))
 	s.awaitJob(t, "export", "runs", func(j jobs.Status) bool { return j.Current != nil })
 	check(t, jobs.Cancel(t.Context(), s.Store, "export"))
@@ -128,7 +132,7 @@ func TestPages_ACanceledRunGivesItsReasonOnce(t *testing.T) {
 		const reason = "an operator canceled the run"
 		b.openJob("export")
 		for _, part := range []string{"[data-job=export]", "#side"} {
-			if got := b.awaitText(part, reason); strings.Count(got, reason) != 1 {
+			if got := b.awaitText(part, reason); strings.Count(got, reason) != 1 || strings.Contains(got, "context canceled") {
 				b.Errorf("%s repeats the reason: %s", part, got)
 			}
 		}
