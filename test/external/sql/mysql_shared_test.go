@@ -1,13 +1,16 @@
 package sqltest
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/jobstate/jobstore"
+	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/sqlstore"
 )
@@ -67,5 +70,46 @@ func TestTryCreate_ActsAsAFirstGrant(t *testing.T) {
 		check("a grant comes between", time.Hour, false, func() { acquire(t, s, "a grant comes between", "a", time.Hour) })
 		check("late", time.Millisecond, false, func() { d.exec(t, "DO 0") })
 		check("without a key", time.Hour, false, func() { d.replaceWithCopy(t, d.table) })
+	})
+}
+
+// A trigger sees the time at which its statement began, so each distinct time is a commit.
+func TestMySQL_RunAllSharesItsReleases(t *testing.T) {
+	forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+		s, log := d.newStore(t), d.table+"_log"
+		d.exec(t, "CREATE TABLE "+log+" (began datetime(6))")
+		d.exec(t, "CREATE TRIGGER "+log+" AFTER UPDATE ON "+d.table+" FOR EACH ROW INSERT INTO "+log+" VALUES (NOW(6))")
+		job := lease.Job{TTL: time.Hour, ReleaseTimeout: waitTimeout}
+		must(t, lease.RunAll(bg, s, job, lease.Numbered(lease.MaxNames), func(context.Context, []lease.Grant) error { return nil }))
+		releases, commits := d.queryCount(t, "SELECT count(*) FROM "+log), d.queryCount(t, "SELECT count(DISTINCT began) FROM "+log)
+		t.Logf("%d releases in %d commits", releases, commits)
+		if releases != lease.MaxNames || commits > releases/2 {
+			t.Errorf("want %d releases in at most half as many commits", lease.MaxNames)
+		}
+	})
+}
+
+// A job needs three reads and one insert. The rest is for the connections, their prepared statements and the polls.
+func TestMySQL_FirstStartOfARunner(t *testing.T) {
+	const count = 300
+	forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+		s, trips := d.connectToMySQL(t, "")
+		r := jobs.New(s, jobs.Config{Logger: slog.New(slog.DiscardHandler)})
+		for _, name := range numbered("job/", count) {
+			r.Cron(name, "0 3 1 6 *", func(context.Context, *jobs.Run) error { return nil })
+		}
+		ctx, stop := context.WithCancel(bg)
+		defer stop()
+		trips.Store(0)
+		stopped := make(chan error, 1)
+		go func() { stopped <- r.Run(ctx) }()
+		eventually(t, "all records", func() bool { return d.queryCount(t, "SELECT count(*) FROM "+d.table+" WHERE data_token > 0") == count })
+		perJob := float64(trips.Load()) / count
+		t.Logf("%.1f round trips for each job", perJob)
+		if perJob > 7 {
+			t.Error("want about 4")
+		}
+		stop()
+		must(t, <-stopped)
 	})
 }
