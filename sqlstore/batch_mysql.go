@@ -9,10 +9,11 @@ import (
 // On MySQL and MariaDB, only releases share statements. A write returns no rows there, and a release needs no result.
 const (
 	// mysqlReleaseAllSQL skips locked rows as fragments.deleteOld does. The limit keeps MySQL from merging the subquery.
+	// Without the hints, the server scans a table that has few other rows, and locks them until the commit.
 	mysqlReleaseAllSQL = `/*M! SET STATEMENT innodb_lock_wait_timeout = 0, sql_safe_updates = 0 FOR */ UPDATE (
-  SELECT name AS free_name FROM {leases} WHERE {grants}
+  SELECT name AS free_name FROM {leases} FORCE INDEX (PRIMARY) WHERE {grants}
   LIMIT {rows} FOR UPDATE /*M!100600 SKIP LOCKED */ /*!80001 SKIP LOCKED */
-) AS ` + "`the rows`" + ` STRAIGHT_JOIN {leases} ON name = free_name
+) AS ` + "`the rows`" + ` STRAIGHT_JOIN {leases} FORCE INDEX (PRIMARY) ON name = free_name
 SET owner = {empty}, ttl = 0, expires = 0, updated = {now} WHERE TRUE{writable}`
 
 	mysqlUnreleasedSQL = `SELECT name FROM {leases} WHERE {grants}`
@@ -24,7 +25,8 @@ func (b *batcher) addMySQLKind() {
 	b.kinds, b.writes[b.store.statements.release] = append(b.kinds, kind), kind
 }
 
-// releaseInOneStatement releases the grants of the requests, and marks those whose row is locked.
+// releaseInOneStatement releases the grants of the requests, and marks those that need a statement of their own: those whose
+// row is locked, or all if name is not the primary key. The hints would then force a scan.
 func (s *Store) releaseInOneStatement(ctx context.Context, requests map[string]*batchRequest) error {
 	var grants []string
 	var args []any
@@ -36,9 +38,17 @@ func (s *Store) releaseInOneStatement(ctx context.Context, requests map[string]*
 		return s.dialect.expandTemplate(template, s.table.quoted, "{grants}", strings.Join(grants, " OR "), "{rows}", fmt.Sprint(maxBatchRows))
 	}
 	return s.withSession(ctx, leaseWriteAccess, func(in session) error {
-		_, released, err := s.writeRowsIn(ctx, in, expand(mysqlReleaseAllSQL), args)
-		if err != nil || released == int64(len(requests)) {
-			return err
+		var isKeyedByName bool
+		primaryKey := mysqlWhereTable(s.table.schema, s.table.name) + " AND INDEX_NAME = 'PRIMARY'"
+		err := s.query(ctx, in, "SELECT "+mysqlHasNameIndex(primaryKey), nil, func(scan func(to ...any) error) error { return scan(&isKeyedByName) })
+		if err != nil {
+			return markNotSent(err)
+		}
+		if isKeyedByName {
+			_, released, err := s.writeRowsIn(ctx, in, expand(mysqlReleaseAllSQL), args)
+			if err != nil || released == int64(len(requests)) {
+				return err
+			}
 		}
 		err = s.query(ctx, in, expand(mysqlUnreleasedSQL), args, func(scan func(to ...any) error) error {
 			var name string

@@ -1,6 +1,7 @@
 package sqltest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -112,4 +113,38 @@ func TestMySQL_FirstStartOfARunner(t *testing.T) {
 		stop()
 		must(t, <-stopped)
 	})
+}
+
+// The server would scan a small table whose rows mostly belong to the batch, and lock the others until the commit.
+func TestMySQL_SharedReleasesLockNoOtherRow(t *testing.T) {
+	for _, key := range []string{"name", "id"} {
+		t.Run("the primary key is "+key, func(t *testing.T) {
+			forEachDatabaseIn(t, []string{"mariadb", "mysql"}, func(t *testing.T, d database) {
+				s := d.newStore(t)
+				if key == "id" {
+					d.exec(t, "ALTER TABLE "+d.table+" DROP PRIMARY KEY, ADD id int AUTO_INCREMENT PRIMARY KEY, ADD UNIQUE (name)")
+				}
+				d.exec(t, "CREATE TRIGGER "+d.table+"_slow AFTER UPDATE ON "+d.table+" FOR EACH ROW DO SLEEP(0.01)")
+				acquire(t, s, "unrelated", "other", time.Hour)
+				job, working, returned := lease.Job{TTL: time.Hour, ReleaseTimeout: waitTimeout}, make(chan struct{}), make(chan error, 1)
+				go func() {
+					returned <- lease.RunAll(bg, s, job, numbered("job/", 20), func(context.Context, []lease.Grant) error {
+						close(working)
+						return nil
+					})
+				}()
+				<-working
+				var lockErr error
+				eventually(t, "the end of RunAll", func() bool {
+					_, err := d.DB.Exec("SELECT 1 FROM " + d.table + " WHERE name = 'unrelated' FOR UPDATE NOWAIT")
+					lockErr = cmp.Or(lockErr, err)
+					return len(returned) > 0
+				})
+				must(t, errors.Join(lockErr, <-returned))
+				if n := d.queryCount(t, "SELECT count(*) FROM "+d.table+" WHERE owner <> ''"); n != 1 {
+					t.Errorf("%d leases are held, want only the unrelated one", n)
+				}
+			})
+		})
+	}
 }
