@@ -100,7 +100,8 @@ func (q *Queue) AfterList(ctx context.Context, prefix string, err error) {
 
 // owe queues r if its call got no response and its grant is given up in ctx. It reports whether r is queued.
 func (q *Queue) owe(ctx context.Context, err error, r release) bool {
-	if !errors.Is(err, lease.ErrUnavailable) && !errors.Is(err, lease.ErrUnknownOutcome) {
+	isUnanswered := errors.Is(err, lease.ErrUnavailable) || errors.Is(err, lease.ErrUnknownOutcome)
+	if !isUnanswered || errors.Is(err, lease.ErrDenied) { // a denial matches ErrUnavailable too
 		return false
 	}
 	mark := renewal.GivenUpIn(ctx)

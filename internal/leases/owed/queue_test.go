@@ -82,7 +82,7 @@ func TestQueue_OwesOnlyWhatIsGivenUp(t *testing.T) {
 		_ = q.AfterRelease(plain, grant("without a mark", "holder", 5), unanswered)
 		_ = q.AfterRelease(one, grant("another owner", "fixed", 5), unanswered)
 		_ = q.AfterRelease(one, grant("another token", "holder", 6), unanswered)
-		_ = q.AfterRelease(one, grant("denied", "holder", 5), lease.ErrDenied)
+		_ = q.AfterRelease(one, grant("denied", "holder", 5), &lease.DeniedError{})
 		_ = q.AfterRelease(one, grant("done", "holder", 5), nil)
 		q.AfterAcquire(one, "holder", unanswered, "next tenure")
 		q.AfterList(one, "next tenure/", unanswered)
