@@ -10,6 +10,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/base/input"
+	"github.com/raftlease/raftlease/internal/network/secure"
 	"github.com/raftlease/raftlease/internal/nodeconfig"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -19,11 +20,13 @@ import (
 // node's credentials, limits and logger, and the first of these addresses:
 //
 //  1. The founders, if the cluster has any.
-//  2. Those in RAFTLEASE_ADDR.
-//  3. The node's own Listen address, or its port on loopback if it listens on all addresses.
+//  2. The node's own Listen address, if the node is alone and listens on loopback.
+//  3. Those in RAFTLEASE_ADDR.
+//  4. The node's own Listen address, or its port on loopback if it listens on all addresses.
 //
 // So a cluster without founders needs RAFTLEASE_ADDR if the command runs on another host or in another container
-// network than a replica. LoadClient does not use the network or the data directory.
+// network than a replica. Like Load, LoadClient refuses to go on without a cluster, as when sudo or cron has dropped the
+// variables. It does not use the network or the data directory.
 //
 // The result is validated, and ready for [client.Open]. Errors are like those of Load.
 func LoadClient(defaults raftlease.Config) (client.Config, error) {
@@ -39,8 +42,13 @@ func (l Loader) LoadClient(defaults raftlease.Config) (client.Config, error) {
 	settings := slices.Concat(node.Settings(), credentials.Settings())
 	err := l.readSettings(settings)
 	own := &node.Config
-	if err = errors.Join(err, l.setCluster(own, node.Cluster), l.setCredentials(own, &credentials), l.checkNoOtherStore(false)); err != nil {
+	if err = errors.Join(err, l.setCluster(own, node.Cluster), l.setCredentials(own, &credentials), l.checkNoOtherStore(node.Cluster == "" && own.Cluster.Alone())); err != nil {
 		return client.Config{}, loadError{err}
+	}
+	if c := own.Cluster; node.Cluster == "" && len(c.Founders()) == 0 && !c.Alone() && c.Registry() == nil {
+		var f lease.Faults // whatever listens at the default address would grant the leases a second time
+		f.Add("RAFTLEASE_CLUSTER", "", "the value that the service's replicas have")
+		return client.Config{}, loadError{f.Err()}
 	}
 	addrs, variable := l.chooseAddresses(own)
 	cfg := client.Config{Addrs: addrs, Secret: own.Secret, TLS: own.TLS, Insecure: own.Insecure, Limits: own.Limits, Logger: own.Logger}
@@ -52,15 +60,16 @@ func (l Loader) LoadClient(defaults raftlease.Config) (client.Config, error) {
 }
 
 // chooseAddresses returns the addresses at which a client finds the cluster of a node, and the variable that sets them.
-// The founders go before RAFTLEASE_ADDR, which the node ignores and which may therefore name another cluster.
+// The node ignores RAFTLEASE_ADDR, which may therefore name another cluster. So it applies only if nothing else tells where the node is.
 func (l Loader) chooseAddresses(node *raftlease.Config) (addrs []string, variable string) {
 	if founders := node.Cluster.Founders(); len(founders) > 0 {
 		return slices.Clone(founders), "RAFTLEASE_CLUSTER"
 	}
-	if text, ok := nodeconfig.Lookup(l.lookupEnv, "RAFTLEASE_ADDR"); ok {
+	addr := cmp.Or(node.Listen, nodeconfig.DefaultListen)
+	isOnThisHost := node.Cluster.Alone() && secure.Loopback(addr)
+	if text, ok := nodeconfig.Lookup(l.lookupEnv, "RAFTLEASE_ADDR"); ok && !isOnThisHost {
 		return input.Addresses(text), "RAFTLEASE_ADDR"
 	}
-	addr := cmp.Or(node.Listen, nodeconfig.DefaultListen)
 	if host, port, err := net.SplitHostPort(addr); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
 		addr = net.JoinHostPort("127.0.0.1", port)
 	}
