@@ -25,12 +25,14 @@ func saveToStdout(ctx context.Context, c *cli.Invocation, download func(io.Write
 	if isFile && sharesFile(file, c.RawErr) { // as after 2>&1, or under nohup
 		c.Err = io.Discard
 	}
+	if isFile {
+		err = checkUnused(file)
+	}
+	if err != nil { // the file may hold an earlier backup, which even this error would corrupt
+		c.Out = c.Err
+		return info, err
+	}
 	info, err = saveStream(ctx, download, func(data []byte) error {
-		if isFile {
-			if err := checkUnused(file); err != nil {
-				return err
-			}
-		}
 		_, err := out.Write(data)
 		return err
 	})
