@@ -19,6 +19,8 @@ type tracedStep struct {
 	Record, Status json.RawMessage
 }
 
+var _ = writeTrace // only the copy in a release has a caller
+
 // writeTrace writes a trace of random walks to path. TestTrace_MatchesTheLatestRelease calls it in the source of that release.
 func writeTrace(t *testing.T, path string) {
 	names, sets := optionSets()
