@@ -1,7 +1,9 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -19,15 +21,22 @@ SET owner = {empty}, ttl = 0, expires = 0, updated = {now} WHERE TRUE{writable}`
 	mysqlUnreleasedSQL = `SELECT name FROM {leases} WHERE {grants}`
 )
 
+// errOtherPrimaryKey fails a batch, so that each release makes its own statement. The hints would force a scan.
+var errOtherPrimaryKey = errors.New("name is not the primary key of the table")
+
 // addMySQLKind lets releases share statements.
 func (b *batcher) addMySQLKind() {
 	kind := &batchKind{effect: effectWrite, byHolder: true, execute: b.store.releaseInOneStatement}
 	b.kinds, b.writes[b.store.statements.release] = append(b.kinds, kind), kind
 }
 
-// releaseInOneStatement releases the grants of the requests, and marks those that need a statement of their own: those whose
-// row is locked, or all if name is not the primary key. The hints would then force a scan.
+// releaseInOneStatement releases the grants of the requests, and marks those whose row is locked.
 func (s *Store) releaseInOneStatement(ctx context.Context, requests map[string]*batchRequest) error {
+	var isKeyedByName bool
+	primaryKey := mysqlWhereTable(s.table.schema, s.table.name) + " AND INDEX_NAME = 'PRIMARY'"
+	if _, err := s.queryRow(ctx, "SELECT "+mysqlHasNameIndex(primaryKey), nil, &isKeyedByName); err != nil || !isKeyedByName {
+		return cmp.Or(err, errOtherPrimaryKey)
+	}
 	var grants []string
 	var args []any
 	for _, r := range requests {
@@ -38,17 +47,9 @@ func (s *Store) releaseInOneStatement(ctx context.Context, requests map[string]*
 		return s.dialect.expandTemplate(template, s.table.quoted, "{grants}", strings.Join(grants, " OR "), "{rows}", fmt.Sprint(maxBatchRows))
 	}
 	return s.withSession(ctx, leaseWriteAccess, func(in session) error {
-		var isKeyedByName bool
-		primaryKey := mysqlWhereTable(s.table.schema, s.table.name) + " AND INDEX_NAME = 'PRIMARY'"
-		err := s.query(ctx, in, "SELECT "+mysqlHasNameIndex(primaryKey), nil, func(scan func(to ...any) error) error { return scan(&isKeyedByName) })
-		if err != nil {
-			return markNotSent(err)
-		}
-		if isKeyedByName {
-			_, released, err := s.writeRowsIn(ctx, in, expand(mysqlReleaseAllSQL), args)
-			if err != nil || released == int64(len(requests)) {
-				return err
-			}
+		_, released, err := s.writeRowsIn(ctx, in, expand(mysqlReleaseAllSQL), args)
+		if err != nil || released == int64(len(requests)) {
+			return err
 		}
 		err = s.query(ctx, in, expand(mysqlUnreleasedSQL), args, func(scan func(to ...any) error) error {
 			var name string
