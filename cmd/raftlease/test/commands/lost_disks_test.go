@@ -3,6 +3,7 @@ package commands_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
@@ -51,6 +52,8 @@ func TestLostDisks_OfAllNodes(t *testing.T) {
 		ended <- clitest.Run(t, env, "acquire", "job", "--owner", "successor", "--ttl", "1m", "--wait", "2m")
 	}()
 	clitest.WaitUntil(t, "the command waits", func() bool { return strings.Contains(clitest.Run(t, env, "waiters", "job").Out, "successor") })
+	queued := time.Now() // a wait gets no response, so the client learns its cluster from a call in the background
+	clitest.WaitUntil(t, "the command has had time for that call", func() bool { return time.Since(queued) > 2*time.Second })
 	node.Kill()
 	startNodeIn(t, "alone", "a", t.TempDir(), addr)
 	got := <-ended

@@ -301,7 +301,8 @@ func recoverWithRecord(s *site, r restoration) {
 	chosen.Run(r.start)
 	runOn(hosts, r.start)
 	advice := chosen.Repeat(manual.Typed("grep -m1 'raftlease cluster gone' /var/log/raftlease.log"))
-	chosen.Repeat(manual.Typed("%s --cluster '%s'", goneCommand.FindString(advice), record))
+	// A call stops at a voter that was active too recently. If it has declared a majority by then, the next finds the new cluster.
+	chosen.Repeat(manual.Typed("{ %s --cluster '%s' 2>&1 || true; } | grep -e ^Declared -e 'has no voter at'", goneCommand.FindString(advice), record))
 	chosen.Repeat(r.await, healthy)
 	r.finish(hosts, "today", token)
 }
