@@ -17,7 +17,6 @@ import (
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/internal/leases/state"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/testkit/borrow"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
 	"pgregory.net/rapid"

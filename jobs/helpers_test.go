@@ -15,7 +15,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"

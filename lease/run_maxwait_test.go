@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/wait"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
 )

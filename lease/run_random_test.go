@@ -68,14 +68,11 @@ func TestRun_CancelledAtRandomMoments(t *testing.T) {
 			t.Errorf("%d calls after the end", n)
 		}
 	}
-	// Use few bubbles: the race detector of Go 1.26 never frees its memory for a bubble (golang/go#78156).
-	for range 10 {
-		synctest.Test(t, func(t *testing.T) {
-			for range 100 {
-				withStore(t, runOnce)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for range 1000 {
+			withStore(t, runOnce)
+		}
+	})
 	if began < 500 || cancelled < 100 || cancelled > 900 {
 		t.Errorf("%d of 1000 began and %d were cancelled, too few for a meaningful test", began, cancelled)
 	}

@@ -2,12 +2,11 @@
 // that emits ES modules cannot convert the require calls behind a mere wrapper.
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
 process.chdir(fileURLToPath(new URL(".", import.meta.url)));
-const tsc = createRequire(import.meta.url).resolve("typescript/bin/tsc");
-const commonJS = ["--module", "commonjs", "--moduleResolution", "node10", "--esModuleInterop", "--noCheck"];
+const tsc = fileURLToPath(new URL("bin/tsc", import.meta.resolve("typescript/package.json")));
+const commonJS = ["--module", "commonjs", "--moduleResolution", "bundler", "--noCheck"];
 
 rmSync("dist", { recursive: true, force: true });
 for (const [directory, flags] of Object.entries({ dist: [], "dist/cjs": commonJS })) {

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // brokenRegistry is a registry in which some calls are replaced by incorrect ones.

@@ -1,6 +1,6 @@
 # The image that deploy/kubernetes runs. From the root of the repository:
 #   docker build -f examples/orders/Dockerfile -t example.com/orders:1 .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 # The image has no time zone database. The tag timetzdata embeds one, which jobs.Options.Zone needs.

@@ -14,7 +14,6 @@ import (
 	upstream "github.com/prometheus/client_golang/prometheus"
 
 	"github.com/raftlease/raftlease/integration/prometheus"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
 )

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // A lasting silence is logged every hour. A process that was paused itself does not report its peers as silent.

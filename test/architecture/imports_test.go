@@ -73,25 +73,6 @@ func TestImportRules_HaveNoCycle(t *testing.T) {
 	}
 }
 
-// Without internal/testkit/bubble, the race detector of Go 1.26 occasionally crashes tests that use virtual time.
-func TestImports_SynctestRequiresBubble(t *testing.T) {
-	inBubbles, imported := map[string]bool{}, map[string]bool{}
-	for path, source := range readRepoFiles(t, "_test.go") {
-		dir := filepath.Dir(path)
-		inBubbles[dir] = inBubbles[dir] || strings.Contains(source, "\t\"testing/synctest\"\n")
-		imported[dir] = imported[dir] || strings.Contains(source, "\t_ \""+module+"/internal/testkit/bubble\"\n") ||
-			strings.Contains(source, "\t\""+module+"/internal/testkit/nodetest\"\n") // nodetest imports internal/testkit/bubble
-	}
-	for dir, in := range inBubbles {
-		if in && !imported[dir] && filepath.Base(dir) != "bubble" {
-			t.Errorf("the tests of %s import testing/synctest: one of them has to import _ %q too", dir, module+"/internal/testkit/bubble")
-		}
-	}
-	if len(imported) == 0 {
-		t.Error("no tests found")
-	}
-}
-
 // invalidateCacheOnChange reads every directory below dir, which makes them inputs of the cached test
 // result. go test does not track the files that a child process such as go list reads.
 func invalidateCacheOnChange(t testing.TB, dir string) {

@@ -55,7 +55,7 @@ type report struct {
 
 func TestMain(m *testing.M) {
 	process.RunIfChild(nodeEnv, runNode)
-	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes; with package internal/testkit/bubble the default may be 1
+	_ = flag.Set("test.parallel", "2")                             // most tests only wait for processes
 	os.Setenv("GORACE", "atexit_sleep_ms=10 "+os.Getenv("GORACE")) // otherwise each process takes a second to exit
 	goleak.VerifyTestMain(m)
 }

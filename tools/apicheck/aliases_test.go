@@ -20,7 +20,7 @@ type Private struct { Unused int }
 	write := func(path, record string) string {
 		dir := filepath.Join(t.TempDir(), "module")
 		err := os.CopyFS(dir, fstest.MapFS{
-			"go.mod":            {Data: []byte("module " + module + "\ngo 1.26.0\n")},
+			"go.mod":            {Data: []byte("module " + module + "\ngo 1.27.0\n")},
 			"jobs/jobs.go":      {Data: []byte("package jobs\nimport \"" + module + "/" + path + "\"\ntype Status = record.Status\nfunc Get() *Status { return nil }\n")},
 			path + "/record.go": {Data: []byte(record)},
 		})

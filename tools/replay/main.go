@@ -154,7 +154,7 @@ func build(dir, pkg string) (string, error) {
 	all := append(resolvePatches(filepath.Join(root, "src"), runtimePatches), resolvePatches(repository, virtualHolders)...)
 	binary, err := overlay.BuildTests(context.Background(), dir, pkg, "", all)
 	if err != nil {
-		return "", fmt.Errorf("patch the runtime of Go 1.26: %w", err)
+		return "", fmt.Errorf("patch the runtime of Go 1.27: %w", err)
 	}
 	return binary, nil
 }

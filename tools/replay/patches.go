@@ -3,7 +3,7 @@ package main
 import "github.com/raftlease/raftlease/tools/overlay"
 
 // runtimePatches make a program deterministic if it has one processor, no garbage
-// collection and no asynchronous preemption. They are written for Go 1.26; the build
+// collection and no asynchronous preemption. They are written for Go 1.27; the build
 // fails if one does not apply.
 var runtimePatches = []overlay.Patch{
 	// Within a bubble of testing/synctest, select, maps, timers that are due at
@@ -15,19 +15,14 @@ var runtimePatches = []overlay.Patch{
 func replays(mp *m) bool { return mp.p != 0 && (mp.curg == nil || mp.curg.bubble != nil) }
 
 //go:nosplit
-func unreplayedRandn(n uint32) uint32 {
-	mp := getg().m
-	mp.cheaprand += 0xa0761d6478bd642f
-	hi, lo := math.Mul64(mp.cheaprand, mp.cheaprand^0xe7037ed1a0b428db)
-	return uint32((uint64(uint32(hi^lo)) * uint64(n)) >> 32)
-}
+func unreplayedRandn(n uint32) uint32 { return uint32(cheaprandu64() % uint64(n)) }
 
 var readRandomFailed bool`},
 	{File: "runtime/rand.go", Old: "func cheaprand() uint32 {\n\tmp := getg().m\n", New: `func cheaprand() uint32 {
 	mp := getg().m
 	if replays(mp) {
 		replayState += 0xa0761d6478bd642f
-		hi, lo := math.Mul64(replayState, replayState^0xe7037ed1a0b428db)
+		hi, lo := bits.Mul64(replayState, replayState^0xe7037ed1a0b428db)
 		return uint32(hi ^ lo)
 	}
 `},
@@ -38,7 +33,6 @@ var readRandomFailed bool`},
 `},
 	{File: "runtime/synctest.go", Old: "\tbubble := &synctestBubble{\n", New: "\treplayState = 1\n\tbubble := &synctestBubble{\n"},
 	{File: "runtime/mprof.go", Old: "cheaprandn(gTrackingPeriod) == 0", New: "unreplayedRandn(gTrackingPeriod) == 0"},
-	{File: "runtime/lock_spinbit.go", Old: "cheaprandn(rate32) == 0", New: "unreplayedRandn(rate32) == 0"},
 	{File: "runtime/lock_spinbit.go", Old: "cheaprandn(mutexTailWakePeriod) == 0", New: "unreplayedRandn(mutexTailWakePeriod) == 0"},
 
 	// Fix the seed of all hashes and of the heap's base address.

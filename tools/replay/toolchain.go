@@ -12,7 +12,7 @@ import (
 )
 
 // patchedToolchain is a release of Go that runtimePatches fit. So do the other releases of its minor version.
-const patchedToolchain = "go1.26.8"
+const patchedToolchain = "go1.27.5"
 
 // selectToolchain makes later go commands use a toolchain that the patches fit, which go downloads if necessary. It
 // returns the toolchain's GOROOT as a link in dir, because go refuses overlays for paths in the module cache.

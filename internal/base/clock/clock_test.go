@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/seed"
 )
 

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestSchedule_CallsOnceAndNeverEarly(t *testing.T) {

@@ -8,8 +8,6 @@ import (
 	"io"
 	"testing"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 var bg = context.Background()

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestSleepOrWake_ReturnsAtTheFirstEvent(t *testing.T) {

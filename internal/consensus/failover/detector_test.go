@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/raftlease/raftlease/internal/consensus/lag"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 const timeout = time.Second

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 const ms = time.Millisecond

@@ -16,7 +16,6 @@ import (
 	"github.com/raftlease/raftlease/internal/consensus/raftshim"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/leases/granter"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 type noopFSM struct{}

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // blockWrites makes writes to disk wait until the returned channel is closed.

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // slowHolder takes 10 ms per name: 5 to acquire, 1 for each renewal and 2 to release.

@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 
 	"github.com/raftlease/raftlease/internal/base/renewal"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/golden"
 	"github.com/raftlease/raftlease/lease"
 )

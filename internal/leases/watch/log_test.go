@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/leases/state"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/lease"
 )
 

@@ -3,8 +3,6 @@ package admission
 import (
 	"slices"
 	"testing"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // A stalled message is evicted to make space for newer ones.

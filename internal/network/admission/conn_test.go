@@ -5,8 +5,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // Only a limited number of a host's connections get priority, and they do not use the slots of another host.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/raftlease/raftlease/internal/base/async"
 	"github.com/raftlease/raftlease/internal/network/admission"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // G8: a caller that violates the protocol or a limit is disconnected before it uses many resources. Package transport

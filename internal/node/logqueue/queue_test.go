@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // A logger that cannot keep up receives some of the lines, and one warning for each gap.

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/goroutines"
 )
 

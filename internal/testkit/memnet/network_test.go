@@ -11,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // connPair returns both ends of a connection from host a to host b.

@@ -1,5 +1,3 @@
 // Package nodetest runs clusters of real nodes with real disks inside a test: on loopback, or in
 // virtual time on a network in memory. Set RAFTLEASE_TEST_LOG to see their logs.
 package nodetest
-
-import _ "github.com/raftlease/raftlease/internal/testkit/bubble" // for the tests in virtual time

@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/internal/testkit/relay"
 )
 

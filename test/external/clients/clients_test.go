@@ -280,7 +280,7 @@ func TestTypeScript(t *testing.T) {
 	for _, args := range [][]string{
 		{"npm", "--prefix", typescriptDir, "install", "--prefer-offline", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"},
 		{"node", typescriptDir + "/node_modules/typescript/bin/tsc", "--outDir", dist, "--rootDir", "../../..", "--module", "nodenext",
-			"--target", "es2022", "--strict", "--skipLibCheck",
+			"--target", "es2025", "--strict", "--skipLibCheck",
 			"--typeRoots", typescriptDir + "/node_modules/@types", "--types", "node", "vectors.mts", "holder.mts", "transport.mts"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
@@ -291,19 +291,7 @@ func TestTypeScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	programs := filepath.Join(dist, "test/external/clients")
-	testHolderOn := func(t *testing.T, node string) {
-		testHolder(t, []string{node, filepath.Join(programs, "holder.mjs")},
-			[]string{node, filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
-	}
-	testAllOn := func(t *testing.T, node string) {
-		testHolderOn(t, node)
-		testVectors(t, node, filepath.Join(programs, "vectors.mjs"))
-	}
-	testAllOn(t, "node")
-	for version, test := range map[string]func(*testing.T, string){longTermNode: testAllOn, nextNode: testHolderOn} {
-		t.Run("Node.js "+version, func(t *testing.T) {
-			t.Parallel()
-			test(t, requireNodeVersion(t, version))
-		})
-	}
+	testHolder(t, []string{"node", filepath.Join(programs, "holder.mjs")},
+		[]string{"node", filepath.Join(programs, "transport.mjs"), writeCertificate(t)})
+	testVectors(t, "node", filepath.Join(programs, "vectors.mjs"))
 }

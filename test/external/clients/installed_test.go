@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -127,14 +126,6 @@ func TestTypeScript_Installed(t *testing.T) {
 	checkInstalledInNode(t, c, project, map[string]func(t *testing.T){
 		"busy in Bun":  func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "bun")) },
 		"busy in Deno": func(t *testing.T) { checkBusyEventLoop(t, c, project, requireProgram(t, "deno"), "run", "--allow-all") },
-	})
-	t.Run("Node.js "+longTermNode, func(t *testing.T) {
-		node, err := exec.LookPath(requireNodeVersion(t, longTermNode))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Setenv("PATH", filepath.Dir(node)+string(filepath.ListSeparator)+os.Getenv("PATH"))
-		checkInstalledInNode(t, startClusterWithEnv(t), project, nil) // some tests have fixed lease names
 	})
 }
 

@@ -64,29 +64,11 @@ func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
 
 func requireNode(t testing.TB) {
 	t.Helper()
-	node := exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run()
+	node := exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)").Run()
 	npm := exec.Command("npm", "--version").Run()
 	if node != nil || npm != nil {
-		skipMissing(t, "Node.js 20 or later with npm")
+		skipMissing(t, "Node.js 26 or later with npm")
 	}
-}
-
-// These versions of Node.js are tested beside the one in PATH. .ci/setup installs them.
-const (
-	longTermNode = "24" // the newest of which conda-forge has a long-term release; it gets every test
-	nextNode     = "26" // gets the tests that need no cluster
-)
-
-// requireNodeVersion returns the path of a Node.js with that major version.
-func requireNodeVersion(t *testing.T, version string) string {
-	t.Helper()
-	for _, node := range []string{filepath.Join("/opt/raftlease", "node"+version, "bin", "node"), "node"} {
-		if out, _ := exec.Command(node, "--version").Output(); strings.HasPrefix(string(out), "v"+version+".") {
-			return node
-		}
-	}
-	skipMissing(t, "Node.js "+version+"; .ci/setup installs it")
-	return ""
 }
 
 // requireProgram returns the path of a program that .ci/setup installs.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/fence"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"

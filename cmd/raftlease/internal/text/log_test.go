@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 func TestLog_KeepsTheFirstLinesInOrderWhileBlocked(t *testing.T) {

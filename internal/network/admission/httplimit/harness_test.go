@@ -11,7 +11,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	pb "github.com/raftlease/raftlease/transport/rpc/raftleasev1"
 	"github.com/raftlease/raftlease/transport/rpc/raftleasev1/raftleasev1connect"
 )

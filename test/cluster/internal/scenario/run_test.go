@@ -10,8 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 var (

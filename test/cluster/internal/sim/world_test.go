@@ -9,7 +9,6 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster/clustertest"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // runScript runs a cluster with a registry and no random workload, in which only script injects faults. Afterwards

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/fence"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/memstore"
 )

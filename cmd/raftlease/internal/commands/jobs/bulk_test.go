@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 )

@@ -11,7 +11,6 @@ import (
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/base/wait"
-	_ "github.com/raftlease/raftlease/internal/testkit/bubble"
 )
 
 // slowPruner is a table whose steps each take stepTime, and find one old row among ten.
