@@ -141,8 +141,7 @@ func ExampleFaults() {
 	f.Prefix("\xff")
 	f.Data(make([]byte, lease.MaxDataLen+1))
 	f.Add("Retries", -1, "0 or more")
-	var invalid *lease.InvalidError
-	if errors.As(f.Err(), &invalid) { // the error also matches lease.ErrInvalid
+	if invalid, ok := errors.AsType[*lease.InvalidError](f.Err()); ok { // the error also matches lease.ErrInvalid
 		for _, fault := range invalid.Faults {
 			fmt.Println(fault.Field)
 		}

@@ -22,8 +22,7 @@ func ExampleNew() {
 		return
 	}
 	_, err = store.Acquire(ctx, "nightly report", "worker 2", time.Minute)
-	var held *lease.HeldError
-	if errors.As(err, &held) {
+	if held, ok := errors.AsType[*lease.HeldError](err); ok {
 		fmt.Printf("%s holds the lease with token %d\n", held.Owner, held.Token)
 	}
 

@@ -82,8 +82,7 @@ var contextMutants = []mutant{
 // alterInvalidError changes the validation errors of every method.
 func alterInvalidError(change func(bad *lease.InvalidError) error) func(s *memstore.Store) hooks {
 	of := func(err error) error {
-		var bad *lease.InvalidError
-		if errors.As(err, &bad) {
+		if bad, ok := errors.AsType[*lease.InvalidError](err); ok {
 			return change(bad)
 		}
 		return err

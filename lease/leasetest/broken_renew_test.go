@@ -23,8 +23,7 @@ func alterRenewal(change func(g lease.Grant, ttl time.Duration, got lease.Grant,
 // alterLostError changes the error of a refused renewal.
 func alterLostError(change func(l *lease.LostError) error) func(s *memstore.Store) hooks {
 	return alterRenewal(func(_ lease.Grant, _ time.Duration, got lease.Grant, err error) (lease.Grant, error) {
-		var l *lease.LostError
-		if errors.As(err, &l) {
+		if l, ok := errors.AsType[*lease.LostError](err); ok {
 			err = change(l)
 		}
 		return got, err

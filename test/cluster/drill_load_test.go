@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -169,9 +170,7 @@ func (l *load) acknowledgedValues() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := map[string]int{}
-	for name, n := range l.lastAckedValue {
-		all[name] = n
-	}
+	maps.Copy(all, l.lastAckedValue)
 	return all
 }
 

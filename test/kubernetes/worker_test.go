@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"sync/atomic"
@@ -136,9 +137,7 @@ func (w *worker) publishStatus(phase string, state, more object) bool {
 			{"name": c.Name, "image": c.Image, "started": started, "ready": ready, "restartCount": max(0, w.startCount-1), "state": state},
 		}
 	}
-	for key, value := range more {
-		status[key] = value
-	}
+	maps.Copy(status, more)
 	// The control plane marks the pods of an unreachable machine as not ready, and the kubelet corrects that.
 	text := fmt.Sprint(status, w.pod.ready() == ready)
 	if text == w.publishedStatus {

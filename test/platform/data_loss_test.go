@@ -113,7 +113,7 @@ func TestWarnings_QuotaIsNearlyUsed(t *testing.T) {
 		p.put("a", make([]byte, 801))
 		p.awaitWarning(p.pods[0], cluster.WarningQuota, "80% of the quota of 1000 bytes of data is")
 		p.assertWarningMetric(p.pods[0], cluster.WarningQuota, 1)
-		for _, name := range strings.Fields("b c d e f g h i") {
+		for name := range strings.FieldsSeq("b c d e f g h i") {
 			p.put(name, []byte("x"))
 		}
 		p.awaitWarning(p.pods[0], cluster.WarningQuota, "of 10 names and of 1000 bytes of data")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 
 	"github.com/hashicorp/raft"
 )
@@ -41,9 +42,7 @@ func (s *Store) Reset(id Identity, members raft.Configuration, index uint64, sta
 	}
 	return s.watchdog.write("replace the state", func() error {
 		entries, alignLog := s.log.alignWithSnapshot(sink.snapshot) // deletes all older entries
-		for key, value := range entries {
-			changes[key] = value
-		}
+		maps.Copy(changes, entries)
 		changes[voteKey] = vote
 		if err := s.snaps.commitList([]snapshot{sink.snapshot}, changes); err != nil {
 			return err

@@ -95,7 +95,7 @@ func TestLimits_MatchPackageLease(t *testing.T) {
 	checkEqual(t, "lease.MaxNameLen", lease.MaxNameLen, 255)
 	checkEqual(t, "lease.MaxDataLen", lease.MaxDataLen, 64<<10)
 	checkEqual(t, "lease.MaxToken", uint64(lease.MaxToken), uint64(1<<53-1))
-	for r := rune(0); r < 0x3100; r++ {
+	for r := range rune(0x3100) {
 		name := "a" + string(r) + "b"
 		got := applyOne(t, state.New("c1"), acquire(name, "a", time.Second)).Code
 		if want := lease.CheckName(name) == nil; (got == state.OK) != want {
