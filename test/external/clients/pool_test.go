@@ -76,13 +76,24 @@ func checkIdlePool(s *service) {
 	s.awaitWork(p, 0)
 }
 
+// startBusyPool starts the holder again if one of its workers stays idle. On a busy machine, a worker can start so late that
+// it skips all queued tasks, and the job submits no more while the other one is slow.
 func startBusyPool(s *service) *busyPool {
 	s.setSlow(true)
-	p := &busyPool{service: s, holder: s.start(s.newProxy())}
-	p.token = s.awaitSlowWork(p.holder.work)
-	eventually(s, "two slow tasks", func() bool { return len(p.holder.work()) >= 2 })
-	p.waiter = s.startWaiter()
-	return p
+	for range 5 {
+		p := &busyPool{service: s, holder: s.start(s.newProxy())}
+		p.token = s.awaitSlowWork(p.holder.work)
+		isBusy := func() bool { return len(p.holder.work()) >= 2 }
+		afterTTL := p.holder.proxy.renewals.Load() + 4
+		eventually(s, "two slow tasks, or the end of a TTL", func() bool { return isBusy() || p.holder.proxy.renewals.Load() >= afterTTL })
+		if isBusy() {
+			p.waiter = s.startWaiter()
+			return p
+		}
+		p.holder.Kill()
+	}
+	s.Fatal("no holder had two slow tasks")
+	return nil
 }
 
 // failTask makes the slow task fail whose result the job awaits; python/recipe.py has the faults. That need not be the
