@@ -11,8 +11,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// A service stops its last replica without a majority, and is rolled back. The latest release opens that directory. If it does not
-// make the owed release itself, it keeps the record for the next upgrade.
+// A service stops its last replica without a majority, and is rolled back. The latest release opens that directory, and makes
+// the owed release.
 func TestBinaries_RollbackWithOwedReleases(t *testing.T) {
 	for _, logStore := range []raftlease.LogStore{{}, boltstore.New()} {
 		t.Run(logStore.String(), func(t *testing.T) {
@@ -36,19 +36,14 @@ func TestBinaries_RollbackWithOwedReleases(t *testing.T) {
 				return err
 			}), node.Close())
 
-			for _, version := range []string{*latestRelease, "current"} {
-				for _, id := range threeNodes {
-					p.start(id, version, flags...)
-				}
-				p.awaitReady(threeNodes...)
-				eventually(t, version+" has the data, and this build releases the lease", func() bool {
-					r, err := p.client.Get(testContext(t), "owed")
-					return err == nil && string(r.Data) == "cursor 7" && (version != "current" || !r.Held())
-				})
-				for _, id := range threeNodes {
-					p.Stop(id)
-				}
+			for _, id := range threeNodes {
+				p.start(id, *latestRelease, flags...)
 			}
+			p.awaitReady(threeNodes...)
+			eventually(t, "the latest release has the data, and releases the lease", func() bool {
+				r, err := p.client.Get(testContext(t), "owed")
+				return err == nil && string(r.Data) == "cursor 7" && !r.Held()
+			})
 		})
 	}
 }

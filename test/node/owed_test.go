@@ -147,28 +147,45 @@ func TestOwed_TheNextStartReleases(t *testing.T) {
 
 // The directories of each file owe the release of the lease x.
 func TestGolden_DirectoryWithOwedReleases(t *testing.T) {
-	onBothLogStores(t, func(t *testing.T, c *nodetest.Cluster) {
-		sleepToPresent()
-		path := filepath.Join("testdata", "owed", "1-"+c.LogStore.String()+".zip")
-		if _, err := os.Stat(path); err != nil && *newGoldenName != "" {
-			startAndSettle(c)
-			stopStaggered(c, holdUntilStopped(c.Nodes["a"], lease.Job{Name: "x", TTL: time.Hour}))
-			var dirs bytes.Buffer
-			z := zip.NewWriter(&dirs)
-			noError(t, z.AddFS(os.DirFS(c.Dir)), z.Close(), os.WriteFile(path, dirs.Bytes(), 0o644), os.RemoveAll(c.Dir))
-		}
-		z, err := zip.OpenReader(path)
-		noError(t, err)
-		noError(t, os.CopyFS(c.Dir, z), z.Close())
-		c.Start("b")
-		c.Start("c")
-		c.Ready()
-		assertHeldCount(t, c, "x", 1)
-		c.Start("a")
-		c.Ready()
-		time.Sleep(time.Second)
-		assertHeldCount(t, c, "x", 0)
-	})
+	if *newGoldenName != "" {
+		onBothLogStores(t, addGoldenWithOwedRelease)
+	}
+	paths, _ := filepath.Glob("testdata/owed/*.zip")
+	if len(paths) == 0 {
+		t.Fatal("no golden files")
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			nodetest.InMemory(t, nodetest.ABC, func(t *testing.T, c *nodetest.Cluster) {
+				if strings.HasSuffix(path, "-boltdb.zip") {
+					c.LogStore = boltstore.New()
+				}
+				sleepToPresent()
+				z, err := zip.OpenReader(path)
+				noError(t, err)
+				noError(t, os.CopyFS(c.Dir, z), z.Close())
+				c.Start("b")
+				c.Start("c")
+				c.Ready()
+				assertHeldCount(t, c, "x", 1)
+				c.Start("a")
+				c.Ready()
+				time.Sleep(time.Second)
+				assertHeldCount(t, c, "x", 0)
+			})
+		})
+	}
+}
+
+// addGoldenWithOwedRelease saves the directories of a cluster whose last node has stopped without a majority.
+func addGoldenWithOwedRelease(t *testing.T, c *nodetest.Cluster) {
+	sleepToPresent()
+	startAndSettle(c)
+	stopStaggered(c, holdUntilStopped(c.Nodes["a"], lease.Job{Name: "x", TTL: time.Hour}))
+	var dirs bytes.Buffer
+	z := zip.NewWriter(&dirs)
+	path := filepath.Join("testdata", "owed", *newGoldenName+"-"+c.LogStore.String()+".zip")
+	noError(t, z.AddFS(os.DirFS(c.Dir)), z.Close(), os.WriteFile(path, dirs.Bytes(), 0o644))
 }
 
 // The record is full, and larger than the journal.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"iter"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,33 +15,7 @@ import (
 
 // intendedDifferences lists how statuses have changed since the latest release, by their reasons. Each function removes
 // its difference from the two statuses, which are decoded from JSON. The changelog must describe each of them.
-var intendedDifferences = map[string]func(released, current map[string]any){
-	"a run that was in progress in a restored backup names the restore as its error": func(released, current map[string]any) {
-		for old, result := range pairResults(released, current) {
-			if text, _ := result["error"].(string); old["outcome"] == "crashed" && strings.HasPrefix(text, "the store was restored") {
-				old["error"] = text
-			}
-		}
-	},
-}
-
-// pairResults yields the results that have the same place in two statuses.
-func pairResults(released, current map[string]any) iter.Seq2[map[string]any, map[string]any] {
-	list := func(status map[string]any) []any {
-		recent, _ := status["recent"].([]any)
-		return append([]any{status["lastSuccess"], status["lastFailure"]}, recent...)
-	}
-	return func(yield func(old, result map[string]any) bool) {
-		before, now := list(released), list(current)
-		for i := range min(len(before), len(now)) {
-			old, _ := before[i].(map[string]any)
-			result, _ := now[i].(map[string]any)
-			if old != nil && result != nil && !yield(old, result) {
-				return
-			}
-		}
-	}
-}
+var intendedDifferences = map[string]func(released, current map[string]any){}
 
 // The other tests of this package check properties, and so accept many changes of what an operator sees. This one repeats
 // the random walks of the latest release. After each event, the job must have the status that the release has shown, both
@@ -95,14 +68,6 @@ func traceLatestRelease(t *testing.T) (walks []tracedWalk) {
 	archive, dir := filepath.Join(root, "release.tar"), filepath.Join(root, ownDir)
 	run("git", "-C", repository, "archive", "-o", archive, releases[len(releases)-1])
 	run("tar", "-xf", archive, "-C", root)
-
-	// A release's own writer fits its other test files, so this one is only for a release that has none.
-	const writer = "trace_write_test.go"
-	if _, err := os.Stat(filepath.Join(dir, writer)); err != nil {
-		source, err := os.ReadFile(writer)
-		check(err)
-		check(os.WriteFile(filepath.Join(dir, writer), source, 0o600))
-	}
 	check(os.WriteFile(filepath.Join(dir, "trace_caller_test.go"), []byte(caller), 0o600))
 	// With -trimpath, the build cache serves the release in a new directory.
 	run("go", "-C", dir, "test", "-trimpath", "-vet=off", "-count=1", "-run=^TestWriteTrace$")
