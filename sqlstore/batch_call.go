@@ -42,6 +42,9 @@ func (c *call) tryBatchWrite(ctx context.Context, text string, args []any, singl
 // After a silent failover all idle connections are dead, and batches try so few at a time that the leases would expire first.
 // Lone renewals use those connections up. But if commits are only slow, they would fill the pool, because the renewals of one
 // tick all see the same idle connections. So they are counted, and leave enough for the batches.
+//
+// A renewal counts only for batchPatience, so later ones can still fill the pool, and a batch then waits for a slow commit.
+// Counting it until it ends would cost leases after a failover.
 func (b *batcher) admitLoneRenewal() (leave func(), admitted bool) {
 	pool := b.store.db.Stats()
 	if b.store.dialect.embedded || pool.Idle <= sqlpool.QuietConnections {

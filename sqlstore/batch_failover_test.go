@@ -25,6 +25,7 @@ type degradingDB struct {
 	faultAt      time.Time
 	connect      time.Duration
 	onOld, onNew time.Duration // of a statement, on a connection from before and after faultAt
+	pool         *sql.DB       // set by newStore
 }
 
 func (db *degradingDB) Connect(ctx context.Context) (driver.Conn, error) {
@@ -59,6 +60,7 @@ func acceptStatement(text string, args []driver.NamedValue) (r response) {
 // newStore returns the view that cron jobs have of a Store, whose pool has all its idle connections open.
 func (db *degradingDB) newStore(t *testing.T, size, idle int) jobstore.Store {
 	pool := sql.OpenDB(db)
+	db.pool = pool
 	t.Cleanup(func() { pool.Close() })
 	pool.SetMaxOpenConns(size)
 	pool.SetMaxIdleConns(idle)
@@ -105,6 +107,27 @@ func TestBatch_SilentFailoverFailsNoCheckpoint(t *testing.T) {
 	}
 }
 
+// holdLeases starts runs at even intervals within spread, and lets each hold its lease for two TTLs. It returns how many
+// have kept it.
+func holdLeases(store jobstore.Store, count int, spread time.Duration) int {
+	var kept atomic.Int64
+	var runs sync.WaitGroup
+	for i := range count {
+		runs.Go(func() {
+			job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Logger: slog.New(slog.DiscardHandler)}
+			_ = lease.Run(bg, store, job, func(ctx context.Context, _ lease.Grant) error {
+				if wait.Sleep(ctx, 2*lease.DefaultTTL) {
+					kept.Add(1)
+				}
+				return nil
+			})
+		})
+		time.Sleep(spread / time.Duration(count))
+	}
+	runs.Wait()
+	return int(kept.Load())
+}
+
 // A silent failover needs single renewals, which use up the dead connections. Slow commits need shared ones.
 func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 	for _, c := range []struct {
@@ -122,23 +145,28 @@ func TestBatch_RunsKeepTheirLeases(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &degradingDB{faultAt: time.Now().Add(time.Second), onOld: c.onOld, onNew: c.onNew}
-			store := db.newStore(t, c.size, c.idle)
-			var kept atomic.Int64
-			var runs sync.WaitGroup
-			for i := range c.runs {
-				runs.Go(func() {
-					job := lease.Job{Name: fmt.Sprint("job", i), NoWait: true, Logger: slog.New(slog.DiscardHandler)}
-					_ = lease.Run(bg, store, job, func(ctx context.Context, _ lease.Grant) error {
-						if wait.Sleep(ctx, 2*lease.DefaultTTL) {
-							kept.Add(1)
-						}
-						return nil
-					})
-				})
+			if kept := holdLeases(db.newStore(t, c.size, c.idle), c.runs, 0); kept < c.runs-c.mayLose {
+				t.Errorf("%+v: only %d runs kept their leases", c, kept)
 			}
-			runs.Wait()
-			if int(kept.Load()) < c.runs-c.mayLose {
-				t.Errorf("%+v: only %d runs kept their leases", c, kept.Load())
+		})
+	}
+}
+
+// Renewals that are due together leave connections for the batches. Those of runs that started apart can fill the pool,
+// because the earlier ones look as if they hung on dead connections. That must cost no lease.
+func TestBatch_SlowCommitsLeaveConnections(t *testing.T) {
+	const runs, size, commit = 100, 25, 2500 * time.Millisecond
+	for _, spread := range []time.Duration{0, time.Second, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			db := &degradingDB{faultAt: time.Now().Add(spread + time.Second), onOld: commit, onNew: commit}
+			store := db.newStore(t, size, size)
+			waits := make(chan int64, 1)
+			time.AfterFunc(lease.DefaultTTL/2, func() { waits <- db.pool.Stats().WaitCount }) // after the first renewals
+			if kept := holdLeases(store, runs, spread); kept < runs {
+				t.Errorf("started within %v: only %d runs kept their leases", spread, kept)
+			}
+			if got := <-waits; spread == 0 && got > 0 {
+				t.Errorf("%d calls found the pool full", got)
 			}
 		})
 	}

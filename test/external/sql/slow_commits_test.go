@@ -13,9 +13,9 @@ import (
 	"github.com/raftlease/raftlease/sqlstore"
 )
 
-// A hundred runs of cron jobs share a pool of 25 idle connections, and every write starts to take seconds. Renewals that go
-// alone must leave connections for the shared ones. The package sqlstore tests slower commits in virtual time.
-func TestBatch_SlowCommitsLeaveConnectionsAndCostNoLease(t *testing.T) {
+// A hundred runs of cron jobs share a pool of 25 idle connections, and every write starts to take seconds. No run loses its
+// lease. Whether a call finds the pool full depends on how far apart the runs started, so package sqlstore tests that in virtual time.
+func TestBatch_SlowCommitsCostNoLease(t *testing.T) {
 	t.Parallel()
 	const poolSize = 25
 	d := openPostgres(t)
@@ -57,10 +57,6 @@ func TestBatch_SlowCommitsLeaveConnectionsAndCostNoLease(t *testing.T) {
 	}
 	d.exec(t, "CREATE FUNCTION "+d.table+"_f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(2.5); RETURN NULL; END $$")
 	d.exec(t, "CREATE TRIGGER t AFTER UPDATE ON "+d.table+" FOR EACH STATEMENT EXECUTE FUNCTION "+d.table+"_f()")
-	waits := pool.Stats().WaitCount
 	<-time.After(lease.DefaultTTL + time.Second)
-	if waits = pool.Stats().WaitCount - waits; waits > 0 {
-		t.Errorf("%d calls found the pool full", waits)
-	}
 	d.exec(t, "CREATE OR REPLACE FUNCTION "+d.table+"_f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$")
 }
