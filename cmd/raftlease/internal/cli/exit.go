@@ -22,6 +22,7 @@ const (
 	ExitMaxTimeExceeded = 124
 	ExitNotRunnable     = 126
 	ExitProgramNotFound = 127
+	ExitHangup          = 129
 )
 
 // UsageError marks err as the report of an invalid command line. Its exit code is ExitUsage.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -56,6 +57,15 @@ func cancelOnSignal(ctx context.Context) (_ context.Context, stop func()) {
 		cancel(nil)
 		watch.Wait()
 	}
+}
+
+// ExitAfterSignal returns the result of a command that runs until a signal ends ctx, and has stopped in order. It is nil except
+// after SIGHUP. A service manager sends that signal for a reload, and may take exit code 0 as a reason not to restart the command.
+func ExitAfterSignal(ctx context.Context) error {
+	if errors.Is(context.Cause(ctx), program.ErrHangup) {
+		return program.ExitError{Code: ExitHangup}
+	}
+	return nil
 }
 
 // Interruptible returns the result of f, or the cause of ctx once ctx has ended. It is for a read from a terminal or a

@@ -14,9 +14,15 @@ import (
 // ErrInterrupted is the cause of a context that a signal ended.
 var ErrInterrupted = errors.New("interrupted")
 
+// ErrHangup is the ErrInterrupted of SIGHUP.
+var ErrHangup = fmt.Errorf("%w by SIGHUP", ErrInterrupted)
+
 // InterruptedBy returns an error that wraps ErrInterrupted and names the signal s, such as "SIGINT".
 func InterruptedBy(s os.Signal) error {
-	names := map[os.Signal]string{os.Interrupt: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGHUP: "SIGHUP", syscall.SIGQUIT: "SIGQUIT"}
+	if s == syscall.SIGHUP {
+		return ErrHangup
+	}
+	names := map[os.Signal]string{os.Interrupt: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGQUIT: "SIGQUIT"}
 	return fmt.Errorf("%w by %s", ErrInterrupted, cmp.Or(names[s], fmt.Sprint(s)))
 }
 

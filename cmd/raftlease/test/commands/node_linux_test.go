@@ -45,3 +45,21 @@ func TestNode_ClosesWhileStderrIsBlocked(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A unit sends SIGHUP for a reload, and with Restart=on-failure it does not restart a command that has exited with 0.
+func TestCommand_ServersExitWith129AfterSIGHUP(t *testing.T) {
+	t.Parallel()
+	for signal, code := range map[syscall.Signal]int{syscall.SIGHUP: 129, syscall.SIGTERM: cli.ExitOK} {
+		addr := loopback.Addr(t)
+		node := clitest.Start(t, "node", "--dir", t.TempDir(), "--listen", addr, "--cluster", "alone")
+		node.AwaitStderr("node is ready")
+		for _, args := range [][]string{{"watch", "-o", "json"}, {"jobs", "serve", "--listen", loopback.Addr(t)}} {
+			server := clitest.Start(t, append(args, "--addr", addr)...)
+			server.ReadLine()
+			server.Signal(signal)
+			server.WantExit(code)
+		}
+		node.Signal(signal)
+		node.WantExit(code, "closing node")
+	}
+}
