@@ -2,14 +2,17 @@ package commands_test
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/internal/testkit/servers"
 )
 
 // backupDirectory is the directory "nightly", into which a test saves one backup for each night.
@@ -70,6 +73,7 @@ func (d *backupDirectory) wantNights(want ...int) {
 // createTable creates an empty table in a SQLite file, and returns the environment that selects it.
 func createTable(t *testing.T, file string) map[string]string {
 	t.Helper()
+	noError(t, os.MkdirAll(filepath.Dir(file), 0o700))
 	env := map[string]string{"RAFTLEASE_STORE": "sqlite:" + file}
 	clitest.Run(t, env, "sql", "create").Want(t, cli.ExitOK)
 	return env
@@ -126,8 +130,8 @@ func TestSnapshotSave_DeletesOnlyItsOwnEarlierFiles(t *testing.T) {
 // The new table gets the same name again, so its later backups seem to continue those of the lost one.
 func TestSnapshotSave_KeepsEveryBackupOfALostTable(t *testing.T) {
 	d := newBackupDirectory(t)
-	d.writeAndSave(createTable(t, "lost.db"), 3, "--keep", "2")
-	next := createTable(t, "new.db")
+	d.writeAndSave(createTable(t, "lost/leases.db"), 3, "--keep", "2")
+	next := createTable(t, "new/leases.db")
 	d.save(next, "--keep", "2").Want(t, cli.ExitFailed, "lost data of "+fileOfNight(3))
 	d.writeAndSave(next, 5, "--keep", "2")
 	d.wantNights(2, 3, 4, 8, 9)
@@ -136,6 +140,49 @@ func TestSnapshotSave_KeepsEveryBackupOfALostTable(t *testing.T) {
 	noError(t, os.Remove(fileOfNight(3)))
 	d.writeAndSave(next, 1, "--keep", "2")
 	d.wantNights(9, 10)
+}
+
+// testKeepsBackupsOfAnotherDatabase saves two tables of one name to one directory. The second has later data under the same
+// lease name, so only its database tells it apart.
+func testKeepsBackupsOfAnotherDatabase(d *backupDirectory, production, staging map[string]string) {
+	d.writeAndSave(production, 2, "--keep", "2")
+	putAndRelease(d.t, staging, "cursor", "row 0")
+	d.save(staging, "--keep", "2").Want(d.t, cli.ExitFailed, "another store")
+	d.writeAndSave(staging, 3, "--keep", "2")
+	d.wantNights(1, 2, 3, 5, 6)
+}
+
+func TestSnapshotSave_KeepsBackupsOfAnotherSQLiteFile(t *testing.T) {
+	testKeepsBackupsOfAnotherDatabase(newBackupDirectory(t), createTable(t, "production.db"), createTable(t, "staging.db"))
+}
+
+func TestSnapshotSave_KeepsBackupsOfAnotherDatabase(t *testing.T) {
+	test := func(t *testing.T, s *servers.Server, store string) {
+		createDatabase := func(name string) map[string]string {
+			execAsAdmin(t, s, "CREATE DATABASE "+name)
+			env := map[string]string{"RAFTLEASE_STORE": strings.Replace(store, "NAME", name, 1)}
+			clitest.Run(t, env, "sql", "create").Want(t, cli.ExitOK)
+			return env
+		}
+		testKeepsBackupsOfAnotherDatabase(newBackupDirectory(t), createDatabase("production"), createDatabase("staging"))
+	}
+	t.Run("postgres", func(t *testing.T) {
+		s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+		test(t, s, "postgres://raftlease@"+url.QueryEscape(s.Dir)+"/NAME")
+	})
+	t.Run("mariadb", func(t *testing.T) {
+		s := startServer(t, servers.MariaDB)
+		test(t, s, "mysql://root@/NAME?socket="+url.QueryEscape(filepath.Join(s.Dir, "socket")))
+	})
+}
+
+// A mount or a container gives the same file another path.
+func TestSnapshotSave_FollowsASQLiteFileToAnotherDirectory(t *testing.T) {
+	d := newBackupDirectory(t)
+	d.writeAndSave(createTable(t, "data/leases.db"), 2, "--keep", "2")
+	noError(t, os.Rename("data", "mount"))
+	d.writeAndSave(map[string]string{"RAFTLEASE_STORE": "sqlite:mount/leases.db"}, 2, "--keep", "2")
+	d.wantNights(3, 4)
 }
 
 // A restart is no loss. A disk that was rolled back is one, and so is a cluster that has started empty.
@@ -170,7 +217,7 @@ func TestSnapshotSave_ReportsALossThatTheClusterHasOutgrown(t *testing.T) {
 
 // A file that cannot be read may be the last good backup, or the evidence of a loss. It does not hide a later loss.
 func TestSnapshotSave_KeepsAnUnreadableFileAndThoseBeforeIt(t *testing.T) {
-	d, table := newBackupDirectory(t), createTable(t, "lost.db")
+	d, table := newBackupDirectory(t), createTable(t, "lost/leases.db")
 	d.writeAndSave(table, 2)
 	noError(t, os.WriteFile(fileOfNight(2), []byte("encrypted"), 0o600))
 	d.save(table, "--keep", "1").Want(t, cli.ExitOK, "cannot read "+fileOfNight(2))
@@ -178,5 +225,5 @@ func TestSnapshotSave_KeepsAnUnreadableFileAndThoseBeforeIt(t *testing.T) {
 	d.wantNights(1, 2, 3, 5)
 
 	noError(t, os.WriteFile(fileOfNight(5), []byte("encrypted"), 0o600))
-	d.save(createTable(t, "new.db"), "--keep", "1").Want(t, cli.ExitFailed, "lost data of "+fileOfNight(3))
+	d.save(createTable(t, "new/leases.db"), "--keep", "1").Want(t, cli.ExitFailed, "lost data of "+fileOfNight(3))
 }
