@@ -76,9 +76,9 @@ func (s *Server) run(program string, args ...string) error {
 	return nil
 }
 
-// Start starts a stopped server, and waits until it responds.
-func (s *Server) Start() error {
-	s.cmd = exec.Command(s.program, s.args...)
+// Start starts a stopped server with its usual arguments and then these, and waits until it responds.
+func (s *Server) Start(args ...string) error {
+	s.cmd = exec.Command(s.program, slices.Concat(s.args, args)...)
 	s.cmd.Dir, s.cmd.SysProcAttr = s.Dir, s.processAttributes()
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
 	if err := s.cmd.Start(); err != nil {

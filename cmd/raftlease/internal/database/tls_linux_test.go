@@ -2,8 +2,10 @@ package database
 
 import (
 	"crypto/tls"
+	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -77,5 +79,42 @@ func TestTLS_WhichServersGetThePassword(t *testing.T) {
 				t.Errorf("%s, %s: the advice also recommends the file of a public CA: %q", c.name, scheme, advice)
 			}
 		}
+	}
+}
+
+// As in libpq, PGREQUIRESSL stands for sslmode=require, which verifies the server if there is a CA file.
+func TestTLS_PGREQUIRESSLVerifiesWithACAFile(t *testing.T) {
+	ca := newAuthority(t)
+	t.Setenv("HOME", t.TempDir())
+	t.Setenv("PGREQUIRESSL", "1")
+	t.Setenv("PGSSLROOTCERT", ca.file)
+	for issuer, want := range map[*authority]bool{&ca: true, new(newAuthority(t)): false} {
+		if got, err := tryLogin(t, issuer.issue(t), "postgres", "127.0.0.1", ""); got != want {
+			t.Errorf("the server got the password: %t, want %t (%v)", got, want, err)
+		}
+	}
+}
+
+func TestTLS_RefusesARevocationListOnlyWhereLibpqUsesIt(t *testing.T) {
+	home, verified := t.TempDir(), "host=db sslmode=verify-full sslrootcert="+newAuthority(t).file
+	list := filepath.Join(home, ".postgresql", "root.crl")
+	if err := errors.Join(os.Mkdir(filepath.Dir(list), 0o700), os.WriteFile(list, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ variable, value, dsn, advice string }{
+		{"HOME", home, verified, "sslcrl="},
+		{"PGSSLCRL", list, verified, "sslcrl="},
+		{"PGSSLCRLDIR", home, verified, "sslcrldir="},
+		{"PGSSLCRL", list, verified + " sslcrl=''", ""},
+		{"PGSSLCRL", list + ".missing", verified, ""},
+		{"PGSSLCRL", list, "host=db sslmode=require", ""},
+	} {
+		t.Run(c.variable, func(t *testing.T) {
+			t.Setenv("HOME", t.TempDir())
+			t.Setenv(c.variable, c.value)
+			if _, err := postgresConfig(c.dsn); (err != nil) != (c.advice != "") || (err != nil && !strings.Contains(err.Error(), c.advice)) {
+				t.Errorf("%s with %s: got %v, want the advice %q", c.dsn, c.value, err, c.advice)
+			}
+		})
 	}
 }
