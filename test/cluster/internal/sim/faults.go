@@ -71,6 +71,7 @@ var faultKinds = map[string]func(w *world, victim *machine) (repair func()){
 	"wrong clock":        restartWithWrongDate,
 	"lose all disks":     loseAllDisks,
 	"lose record":        loseRecord,
+	staleStandby:         crashAllAndStartOneFirst,
 
 	"silent DNS":     dnsFault("silent DNS"),
 	"failing DNS":    dnsFault("failing DNS"),

@@ -115,27 +115,34 @@ func (w *world) awaitAllReady(ctx context.Context) error {
 		return err
 	}
 	for _, id := range w.memberIDs() {
-		for {
-			w.mu.Lock()
-			p, startErr := w.machines[id].process, w.startErr
-			w.mu.Unlock()
-			if p != nil {
-				err := p.node().Ready(ctx)
-				if err == nil {
-					break
-				}
-				if ctx.Err() != nil {
-					return fmt.Errorf("node %s is not ready: %w", id, err)
-				}
-			}
-			select {
-			case <-time.After(100 * time.Millisecond):
-			case <-ctx.Done():
-				return fmt.Errorf("node %s is not running: %w", id, errors.Join(startErr, context.Cause(ctx)))
-			}
+		if err := w.awaitReady(ctx, id); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// awaitReady waits until the node with this ID is ready.
+func (w *world) awaitReady(ctx context.Context, id string) error {
+	for {
+		w.mu.Lock()
+		p, startErr := w.machines[id].process, w.startErr
+		w.mu.Unlock()
+		if p != nil {
+			err := p.node().Ready(ctx)
+			if err == nil {
+				return nil
+			}
+			if ctx.Err() != nil {
+				return fmt.Errorf("node %s is not ready: %w", id, err)
+			}
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return fmt.Errorf("node %s is not running: %w", id, errors.Join(startErr, context.Cause(ctx)))
+		}
+	}
 }
 
 // awaitMembershipSettled waits until no machine is leaving, and all nodes have the current list of founders.

@@ -115,6 +115,9 @@ func Run(o Options) Result {
 	} else {
 		first := max(1, w.replicas.countLeaders())
 		stopChecking := w.checkAvailability()
+		if slices.Contains(w.opts.Faults, staleStandby) {
+			w.outdateStandby()
+		}
 		if w.opts.SteadyLoad {
 			w.failOverUnderLoad()
 		}
@@ -175,7 +178,7 @@ func newWorld(o Options) *world {
 			o.SnapshotEvery = frequentSnapshotEvery
 		}
 	}
-	if w.faultRand.rng.IntN(2) == 0 {
+	if w.faultRand.rng.IntN(2) == 0 && !slices.Contains(o.Faults, staleStandby) { // that fault changes the list of founders
 		w.registry = clustertest.NewMemory(o.Seed)
 	}
 	w.harmlessOnly = onlyHarmless(o.Faults) && !o.SteadyLoad

@@ -1,8 +1,11 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"maps"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -77,7 +80,7 @@ func TestRejoin_IgnoresAnOutdatedStandby(t *testing.T) {
 
 // The power fails during a change of voters that has reached at most one other node. The three nodes that return can still
 // elect a leader, whether or not the newest log among them has that change.
-func TestRejoin_GuardSurvivesUncommittedVoters(t *testing.T) {
+func TestRejoin_SurvivesUncommittedVoters(t *testing.T) {
 	for _, promotes := range []bool{true, false} {
 		withStandby(t, func(t *testing.T, c *nodetest.Cluster) {
 			leader := c.Leader()
@@ -107,7 +110,7 @@ func TestRejoin_GuardSurvivesUncommittedVoters(t *testing.T) {
 }
 
 // G5: a standby that is older than a rolled-back directory does not let its voter start without a majority.
-func TestRejoin_GuardRejectsRolledBackDirectoryBesideAnOutdatedStandby(t *testing.T) {
+func TestRejoin_RejectsRolledBackDirectoryBesideAnOutdatedStandby(t *testing.T) {
 	withStandby(t, func(t *testing.T, c *nodetest.Cluster) {
 		c.Close(c.Nodes["d"])
 		nodetest.Acquire(t, c.Nodes["a"], "before the copy", "owner")
@@ -129,5 +132,37 @@ func TestRejoin_GuardRejectsRolledBackDirectoryBesideAnOutdatedStandby(t *testin
 		}
 		startWithFounders(c, "b", nodetest.ABC...)
 		nodetest.AwaitStop(t, n, raftlease.ErrDirectory, "outdated copy")
+	})
+}
+
+// Callers must not trust a success without the header Raftlease-Cluster. That includes a call which reaches a restarted voter
+// while it waits for its majority.
+func TestRejoin_NamesTheClusterInALateSuccess(t *testing.T) {
+	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		nodetest.Acquire(t, c.Leader(), "first", "owner")
+		cutPower(c)
+		c.Start("a")
+		transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return c.Network.Host("client").Dial(ctx, addr)
+		}}
+		defer transport.CloseIdleConnections()
+		request, _ := http.NewRequest(http.MethodPost, "http://a:7400/raftlease.v1.LeaseService/Acquire",
+			strings.NewReader(`{"name": "job", "owner": "script", "ttl": 15000}`))
+		request.Header = http.Header{"Content-Type": {"application/json"}, "Connect-Timeout-Ms": {"30000"}}
+		responses := make(chan *http.Response, 1)
+		go func() {
+			response, _ := transport.RoundTrip(request) // nil after an error
+			responses <- response
+		}()
+		time.Sleep(time.Second)
+		c.Start("b")
+		response := <-responses
+		if response == nil {
+			t.Fatal("no response")
+		}
+		defer response.Body.Close()
+		if cluster := response.Header.Get("Raftlease-Cluster"); response.StatusCode != http.StatusOK || cluster == "" {
+			t.Errorf("status %d from the cluster %q, want a success that names the cluster", response.StatusCode, cluster)
+		}
 	})
 }
