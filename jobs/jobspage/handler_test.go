@@ -87,6 +87,19 @@ func poll(ctx context.Context, t testing.TB, h http.Handler, target string) (res
 	return result
 }
 
+// A store that refuses this server still serves the replicas, so the page must not say that jobs have stopped.
+func TestHandler_TellsARefusalFromAnOutage(t *testing.T) {
+	for _, cause := range []error{lease.ErrDenied, lease.ErrUnavailable} {
+		store := newStore(t)
+		store.afterList = func(context.Context) error { return cause }
+		var got storeFailure
+		check(t, json.Unmarshal(serve(New(store, Config{}), httptest.NewRequest(http.MethodGet, "/?list", nil)).Body.Bytes(), &got))
+		if got.IsDenied != (cause == lease.ErrDenied) || got.Now == 0 {
+			t.Errorf("%v: got %+v", cause, got)
+		}
+	}
+}
+
 func TestHandler_WorksUnderAnyPrefix(t *testing.T) {
 	store := newStore(t)
 	store.addJob(t, "nightly", jobrecord.Record{})

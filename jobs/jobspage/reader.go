@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/base/rowdata"
 	"github.com/raftlease/raftlease/internal/jobstate/jobweb"
 	"github.com/raftlease/raftlease/jobs"
 )
@@ -113,15 +114,29 @@ func withTimeout(ctx context.Context, limit time.Duration) (context.Context, con
 	return context.WithTimeoutCause(context.WithoutCancel(ctx), limit, fmt.Errorf("timed out after %v", limit))
 }
 
+// The stores that are a cluster.
+type (
+	node   interface{ Status() cluster.Status }
+	client interface {
+		Status(ctx context.Context, addr string) (cluster.Status, error)
+	}
+)
+
+// kindOf returns "cluster" or "sql", or "" for any other store, such as a wrapper.
+func kindOf(store jobs.Store) string {
+	switch store.(type) {
+	case node, client:
+		return "cluster"
+	}
+	if rowdata.For(store) != nil {
+		return "sql"
+	}
+	return ""
+}
+
 // fetchDataLoss returns a cluster's warning that lease data was lost, if it has one. The records of the jobs are then new,
 // and look healthy although pauses and checkpoints are gone.
 func fetchDataLoss(ctx context.Context, store jobs.Store) []cluster.Warning {
-	type (
-		node   interface{ Status() cluster.Status }
-		client interface {
-			Status(ctx context.Context, addr string) (cluster.Status, error)
-		}
-	)
 	var status cluster.Status
 	switch s := store.(type) {
 	case node:

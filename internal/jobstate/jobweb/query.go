@@ -46,9 +46,10 @@ func searchedText(job jobrecord.Status) string {
 	return foldText(strings.Join(texts, "\n"))
 }
 
-// baseLetters spells the Latin letters that Unicode does not decompose. Package x/text/search knows them too, but it would
-// add six packages and their tables to every service that embeds a node, and the status page searches leases in the browser.
-var baseLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ħ", "h", "ı", "i")
+// baseLetters spells the Latin letters that Unicode does not decompose, and the Greek sigma at the end of a word. Package
+// x/text/search knows them too, but it would add six packages and their tables to every service that embeds a node, and the
+// status page searches leases in the browser.
+var baseLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ħ", "h", "ı", "i", "ς", "σ")
 
 // foldText removes the case and the accents of text, as fold in page/words.js does.
 func foldText(text string) string {

@@ -3,10 +3,25 @@ const ZOOM = [[3e5, '5 min'], [36e5, '1 h'], [DAY, '1 day'], [10 * DAY, '10 days
 const longestSpan = () => 10 * DAY
 const story = t => moment(t)
 
+// By the kind of store, what to check in an outage.
+const OUTAGE_CHECKS = {
+  cluster: 'Check that a majority of the nodes are running, and that they and this server can reach each other.',
+  sql: 'Check that the database is running, that this server can reach it, and that it has the lease table.',
+}
+
+// describeFailure returns the headline and the details for a store that cannot be read. The server may be alone in that.
+function describeFailure({ storeError, isDenied, storeKind }, old) {
+  const cause = `<span class="cause error">${plain(storeError)}</span>`
+  if (isDenied) return ['The store refuses this server', `Check its credentials and its access rules.${old}${cause}`]
+  const check = OUTAGE_CHECKS[storeKind] || 'Check that the database, or a majority of the nodes, is running, and that this server can reach it.'
+  const link = S.statusPage && ` The <a href="${esc(S.statusPage)}">status page</a> shows which nodes are down.`
+  return ['The store is unreachable', `${bold('No job runs')} on a replica that cannot reach the store: none starts, and those in progress stop within their TTL. ${check}${link}${old}${cause}`]
+}
+
 // verdict returns [icon, sentence, what else to know]. Only a store that has just responded can be healthy.
 function verdict() {
   const old = S.heard ? ` The jobs below are those of ${bold(moment(jobList.readAt))}.` : ''
-  if (S.storeError) return ['bad', 'The store is unreachable', `${plain(S.storeError)}.${old}`]
+  if (S.storeFailure) return ['bad', ...describeFailure(S.storeFailure, old)]
   if (S.serverError) return ['none', 'No data from the server', S.serverError + old]
   if (!S.live) return ['none', 'Waiting for the store', old]
   const { total, troubled, warnings } = jobList
@@ -34,7 +49,7 @@ function unrecordedUntil(j, runs) {
 }
 
 function draw() {
-  S.live = S.heard > 0 && !S.storeError && !S.serverError && performance.now() - S.heard < PATIENCE
+  S.live = S.heard > 0 && !S.storeFailure && !S.serverError && performance.now() - S.heard < PATIENCE
   frame()
   const [sign, headline, why] = verdict()
   drawHeader(sign, headline, why)

@@ -5,8 +5,9 @@ const OWED_IS_ESTIMATED = false
 const STORE_HINT = 'Add --addr for a cluster, or --store and --table for a SQL store. '
 
 const S = {
-  live: false, heard: 0, offset: 0,
-  storeError: '', serverError: '', // why the last poll has failed
+  live: false, heard: 0, offset: Date.now() - performance.now(),
+  storeFailure: null, serverError: '', // why the last poll has failed
+  statusPage: '', // the URL of a node's status page, if the server has named one
 }
 // Without the user and password of the page's URL, which fetch rejects.
 const endpoint = location.origin + location.pathname
@@ -17,10 +18,18 @@ const jobsAreCurrent = () => S.live
 const pastGrants = () => []
 const shardsHeldSince = new Map
 
+// statusPageOf returns the target of a response's link with the relation "status", or ''.
+function statusPageOf(response) {
+  const target = response.headers.get('Link')?.match(/<([^>]*)>[^<]*;\s*rel="?status\b/i)?.[1]
+  const url = target && URL.parse(target, endpoint)
+  return url && /^https?:$/.test(url.protocol) ? url.href : ''
+}
+
 async function fetchJobs() {
   try {
     const response = await fetch(endpoint + '?' + new URLSearchParams({ list: '', q: query, only, open: openJob }), { signal: AbortSignal.timeout(6e4) })
     const body = await response.json().catch(() => null)
+    S.statusPage = statusPageOf(response)
     return body?.jobs || body?.storeError ? body : { serverError: `It has responded with status ${response.status} and no jobs. If your login has expired, reload the page.` }
   } catch {
     return { serverError: 'It does not respond, or your login has expired.' }
@@ -34,13 +43,12 @@ async function loadJobs() {
   requestsInFlight--
   if (request < latestAnswered) return
   latestAnswered = request
-  Object.assign(S, { storeError: list.storeError || '', serverError: list.serverError || '' })
+  Object.assign(S, { storeFailure: list.storeError ? list : null, serverError: list.serverError || '' })
+  if (list.now) S.offset = list.now - performance.now()
   if (list.jobs) {
     jobList = list
     missingJob = list.open ? '' : open
-    followRequest()
     S.heard = performance.now()
-    S.offset = list.now - S.heard
     for (const j of list.jobs) {
       if (!j.shardsHeld) shardsHeldSince.delete(j.name)
       else if (!shardsHeldSince.has(j.name)) shardsHeldSince.set(j.name, list.readAt)
@@ -49,7 +57,11 @@ async function loadJobs() {
   wake()
 }
 
-setInterval(() => { if (!document.hidden && !requestsInFlight) loadJobs() }, POLL_INTERVAL)
+setInterval(() => {
+  if (document.hidden) return
+  if (!requestsInFlight) loadJobs()
+  followRequest()
+}, POLL_INTERVAL)
 document.addEventListener('visibilitychange', () => {
   // A hidden page neither polls nor draws, so its tab must not go on saying that all is well.
   if (document.hidden) drawTab('none', 'Jobs'); else loadJobs()

@@ -113,22 +113,25 @@ func TestPage_ALeaseAndTheEventsHaveAnAddress(t *testing.T) {
 
 func TestPages_ASearchIgnoresAccents(t *testing.T) {
 	onBothPages(t, func(runner *jobs.Runner) {
-		for _, name := range []string{"Zürich/café", "zurich/tea", "bern", "Łódź", "Straße"} {
+		for _, name := range []string{"Zürich/café", "zurich/tea", "bern", "Łódź", "Straße", "ΛΟΓΑΡΙΑΣΜΟΣ"} {
 			runner.Cron(name, "@yearly", succeed)
 		}
 	}, func(t *testing.T, _ jobs.Store, url string) {
 		for query, want := range map[string]string{
 			"zurich": "Zürich/café\nzurich/tea", "ZÜRICH/T": "zurich/tea", "cafe\u0301": "Zürich/café", "lodz": "Łódź", "strasse": "Straße",
+			"λογαριασμός": "ΛΟΓΑΡΙΑΣΜΟΣ",
 		} {
-			b := openTab(t, url+"#q="+query, 1280, 800)
-			eventually(t, query+" finds "+want, func() bool { return b.text("#jobs .jn") == want })
+			t.Run(query, func(t *testing.T) { // closes its tab, because a browser opens only six connections to a server
+				b := openTab(t, url+"#q="+query, 1280, 800)
+				eventually(t, query+" finds "+want, func() bool { return b.text("#jobs .jn") == want })
+			})
 		}
 	})
 	t.Run("leases", func(t *testing.T) {
 		n, url := openSingleNode(t)
-		acquire(t, n, "Genève/Łódź/Straße", "Jose\u0301/1")
+		acquire(t, n, "Genève/Łódź/Straße/ΛΟΓΑΡΙΑΣΜΟΣ", "Jose\u0301/1")
 		acquire(t, n, "bern", "worker/1")
-		for _, query := range []string{"geneve", "josé", "lodz", "strasse"} {
+		for _, query := range []string{"geneve", "josé", "lodz", "strasse", "λογαριασμός"} {
 			openTab(t, url+"#q="+query, 1280, 800).awaitText("#rows .row:only-child", "Genève")
 		}
 	})

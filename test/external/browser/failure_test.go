@@ -45,18 +45,46 @@ func TestPages_AFailedStartupTaskHasItsNextStep(t *testing.T) {
 	startRunner(t, s.Store, "web-1/7", func(r *jobs.Runner) { r.Startup("import", "v7", fail, jobs.Options{Backoff: time.Hour}) })
 	startRunner(t, s.Store, "web-2/7", func(r *jobs.Runner) { r.Startup("seed", "v1", fail, jobs.Options{Attempts: 1}) })
 	startRunner(t, s.Store, "web-3/7", func(r *jobs.Runner) { r.Startup("warm", "v1", succeed) })
-	const waiting = "Replicas wait for this task, and start no other job until it succeeds."
+	const waiting = "Any replica that still has version %s starts no other job until this task succeeds."
+	const rollback = ", or roll back. After a rollback, no replica waits for it."
 	onEach(func(b tab) {
-		b.awaitText("[data-job=import]", "retrying", waiting, "the provider is down")
+		b.awaitText("[data-job=import]", "retrying", fmt.Sprintf(waiting, "v7"), "the provider is down")
 		b.openJob("import")
-		b.awaitText("#side", waiting+" Fix the cause, or roll back. The log of web-1/7 has the run's output.")
+		b.awaitText("#side", fmt.Sprintf(waiting, "v7")+" Fix the cause"+rollback+" The log of web-1/7 has the run's output.")
 		b.resize(1280, 900)
 		b.saveScreenshot("startup-" + b.page())
 		b.openJob("seed")
-		b.awaitText("#side", waiting+" No attempt is left, so fix the cause and restart them, or roll back. The log of web-2/7")
+		b.awaitText("#side", fmt.Sprintf(waiting, "v1")+" No attempt is left, so fix the cause and restart those replicas"+rollback+" The log of web-2/7")
 		b.openJob("warm")
 		b.awaitText("#side .big", "done")
-		b.wantNoText("#side, [data-job=warm]", "Replicas wait", "The log of")
+		b.wantNoText("#side, [data-job=warm]", "no other job", "The log of")
+	})
+
+	for _, name := range []string{"import", "seed", "warm"} {
+		check(t, jobs.Pause(t.Context(), s.Store, name, 0))
+	}
+	onEach(func(b tab) {
+		for name, step := range map[string]string{
+			"import": "Fix the cause and resume the task", "seed": "fix the cause, resume the task and restart", "warm": "until you resume it",
+		} {
+			b.openJob(name)
+			b.awaitText("#side", "paused", step)
+		}
+	})
+}
+
+// After a rollback, the record shows the failure for some minutes although no replica waits.
+func TestPages_ARolledBackStartupTaskBlocksOnlyItsVersion(t *testing.T) {
+	s, onEach := openBothPages(t)
+	startRunner(t, s.Store, "web-1", func(r *jobs.Runner) { r.Startup("import", "v1", succeed) })
+	s.awaitJob(t, "import", "is done", func(j jobs.Status) bool { return j.State == jobs.StateDone })
+	t.Run("release", func(t *testing.T) {
+		startRunner(t, s.Store, "web-2", func(r *jobs.Runner) { r.Startup("import", "v2", fail, jobs.Options{Backoff: time.Hour}) })
+		s.awaitJob(t, "import", "has failed", func(j jobs.Status) bool { return j.State == jobs.StateRetrying })
+	})
+	onEach(func(b tab) {
+		b.openJob("import")
+		b.awaitText("#side", "Any replica that still has version v2 starts no other job", "After a rollback, no replica waits for it.")
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
@@ -180,6 +181,46 @@ func TestPages_LargeTextKeepsLabelsWhole(t *testing.T) {
 	}
 	b.ask("[data-action=rerun]")
 	checkLabels("question")
+
+	b.pressKeys(kb.Enter)
+	b.resize(390, 600)
+	b.ask("[data-action=trigger]", "is unfinished")
+	b.saveScreenshot("long-question")
+	b.awaitValue(`(e => [e.scrollHeight > e.clientHeight, e.scrollTop, document.activeElement.id])(document.querySelector('#ask'))`, "true,0,back")
+}
+
+// At a zoom of 200 %, a phone with 360 px has 180.
+func TestPages_FitAZoomedPhone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a browser")
+	}
+	n, url := openSingleNode(t)
+	runJobs(t, n)
+	s := backend{Store: n}
+	s.startCron(t, "billing/invoices", fail)
+	_, err := jobs.Rerun(t.Context(), n, "billing/invoices", newYear(2020))
+	check(t, err)
+	b := openTab(t, "about:blank", 180, 400)
+	checkWidth := func(view string) {
+		t.Helper()
+		b.resize(180, 900)
+		b.saveScreenshot("zoomed-" + view)
+		cut := b.eval(`[...document.querySelectorAll('html, main, header, aside, dialog, .bar, .actions, #jobs .row')]
+			.filter(e => e.scrollWidth > e.clientWidth || (e.checkVisibility({visibilityProperty: true}) && e.getBoundingClientRect().right > innerWidth))
+			.map(e => e.tagName + '.' + e.className)`)
+		if damaged := b.eval(damagedLabels); cut != "" || damaged != "" {
+			t.Errorf("%s: these elements are too wide: %q; these words are broken: %q", view, cut, damaged)
+		}
+	}
+	for i, url := range []string{url, mount(t, newActingPage(n))} {
+		b.do(chromedp.Navigate(url))
+		b.awaitText("#jobs", "billing/invoices failed")
+		checkWidth(fmt.Sprint("list-", i))
+		b.openJob("billing/invoices")
+		checkWidth(fmt.Sprint("panel-", i))
+	}
+	b.ask("[data-action=pause]")
+	checkWidth("question")
 }
 
 // A long token and a waiter compete with the holder for the width.

@@ -1,13 +1,16 @@
 package browser
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/jobs"
+	"github.com/raftlease/raftlease/jobs/jobspage"
 )
 
 func registerLongJobs(runner *jobs.Runner) {
@@ -15,6 +18,7 @@ func registerLongJobs(runner *jobs.Runner) {
 		runner.Loop(name, idle)
 	}
 	runner.Shards("mail", 2, idle)
+	runner.Cron("report", "@yearly", succeed)
 }
 
 // wantOldData checks a phone's page that shows the jobs of registerLongJobs, but has no current data about them.
@@ -28,7 +32,8 @@ func (b tab) wantOldData(name, headline string) {
 		b.awaitValue(`(e => { const box = e.getBoundingClientRect(); return e.contains(document.elementFromPoint(195, box.top + 5)) && box.bottom <= innerHeight })(document.querySelector('#old'))`, "true")
 		b.saveScreenshot(name + "-" + view)
 	}
-	b.awaitText("#jobs", "poller unknown", "mail unknown")
+	b.awaitText("#jobs", "poller unknown", "mail unknown", "report unknown")
+	b.wantNoText("#jobrows", pods[0], "of 2 shards", "in ")
 	wantNoticeInView("list")
 	b.openJob("poller")
 	wantNoticeInView("panel")
@@ -47,7 +52,7 @@ func TestPages_WithoutAQuorumNothingIsRunning(t *testing.T) {
 	startRunner(t, c.client, pods[0], registerLongJobs)
 	status, jobsPage := openTab(t, "http://"+c.pageAddrs[pods[0]], 390, 600), openTab(t, mount(t, newActingPage(c.client)), 390, 600)
 	for _, b := range []tab{status, jobsPage} {
-		b.awaitText("#jobs", "poller running", "mail running")
+		b.awaitText("#jobs", "poller running", "mail running", "report idle")
 	}
 	c.nodes.Kill(pods[1])
 	c.nodes.Kill(pods[2])
@@ -58,6 +63,34 @@ func TestPages_WithoutAQuorumNothingIsRunning(t *testing.T) {
 	for _, b := range []tab{status, jobsPage} {
 		b.awaitText("#jobs", "poller running")
 		b.awaitElement("#old:empty")
+	}
+}
+
+// testOutage opens the page while the store is down. A middleware names a status page only for a cluster.
+func (s backend) testOutage(t *testing.T) {
+	advice, link, wantLink := "Check that the database is running", `<javascript:alert(1)>; rel="status"`, "undefined"
+	if s.flags[0] == "--addr" {
+		advice, link, wantLink = "Check that a majority of the nodes are running", `</logo>; rel="icon", </leases/>; rel="status"`, "/leases/"
+	}
+	page := jobspage.New(s.Store, jobspage.Config{Timeout: time.Second})
+	url := mount(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Link", link)
+		page.ServeHTTP(w, r)
+	}))
+	s.stop()
+	began := time.Now()
+	b := openTab(t, url, 1280, 800)
+	b.awaitText("header", "The store is unreachable", "No job runs", advice)
+	b.awaitText("#why .cause", "list jobs: ")
+	b.awaitValue(`document.querySelector('#why a')?.pathname`, wantLink)
+	b.checkLayout("outage")
+
+	// The axis shows the last hour, in the browser's zone.
+	ticks := b.awaitText("#ticks .tick", "now")
+	isInLastHour := b.eval(fmt.Sprintf(`Array.from({length: 70}, (_, i) => new Date(%d + (10 - i) * 6e4).toLocaleTimeString('en-GB').slice(0, 5)).includes(%q)`,
+		began.UnixMilli(), strings.Fields(ticks)[1]))
+	if isInLastHour != "true" {
+		t.Errorf("at %v the axis has the times %q", began, ticks)
 	}
 }
 

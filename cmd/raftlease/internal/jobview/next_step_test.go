@@ -26,10 +26,11 @@ func TestDescribeNextStep(t *testing.T) {
 	failure := &jobs.Result{Outcome: jobs.OutcomeFailed, Replica: "web-1/7\x1b"}
 	const log = `the log of web-1/7\x1b has the run's output`
 	for want, job := range map[string]jobs.Status{
-		"until it succeeds; fix the cause, or roll back; " + log: {Kind: jobs.KindStartup, Problems: []string{jobs.StateRetrying}, RetryAt: at},
-		"restart them, or roll back; " + log:                     {Kind: jobs.KindStartup, Problems: []string{jobs.StateFailed}},
-		"restart them, or roll back":                             {Kind: jobs.KindStartup, State: jobs.StateCanceled},
-		"step: " + log:                                           {Kind: jobs.KindShards, Problems: []string{jobs.StateFailed}},
+		"task succeeds; fix the cause, or roll back; " + log: {Kind: jobs.KindStartup, Problems: []string{jobs.StateRetrying}, RetryAt: at},
+		"those replicas, or roll back; " + log:               {Kind: jobs.KindStartup, Problems: []string{jobs.StateFailed}},
+		"resume the task, or roll back; " + log:              {Kind: jobs.KindStartup, Problems: []string{jobs.StateRetrying}, RetryAt: at, PausedSince: at},
+		"those replicas, or roll back":                       {Kind: jobs.KindStartup, State: jobs.StateCanceled},
+		"step: " + log:                                       {Kind: jobs.KindShards, Problems: []string{jobs.StateFailed}},
 	} {
 		job.LastFailure = failure
 		if got := "step: " + describeNextStep(job); !strings.HasSuffix(got, want) {

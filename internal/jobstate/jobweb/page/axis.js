@@ -6,7 +6,7 @@ const DAY = 864e5
 let width = 0, T0 = 0, T1 = 1
 const X = t => (t - T0) / (T1 - T0) * width
 
-const phone = matchMedia('(max-width:720px)')
+const phone = matchMedia('(max-width:720px)'), zoomedPhone = matchMedia('(max-width:300px)')
 let stacked = false // the cells of a row stand below each other
 let textScale = 1 // how much the reader has enlarged the text
 
@@ -17,7 +17,7 @@ function fitLayout() {
   textScale = round(parseFloat(getComputedStyle(root).lineHeight)) / 20
   const isLarge = textScale > 1
   stacked = isLarge || phone.matches
-  root.classList.toggle('large-text', isLarge)
+  root.classList.toggle('cramped', isLarge || zoomedPhone.matches)
   root.classList.toggle('stacked', stacked)
 }
 
