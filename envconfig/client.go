@@ -25,8 +25,11 @@ import (
 //  4. The node's own Listen address, or its port on loopback if it listens on all addresses.
 //
 // So a cluster without founders needs RAFTLEASE_ADDR if the command runs on another host or in another container
-// network than a replica. Like Load, LoadClient refuses to go on without a cluster, as when sudo or cron has dropped the
-// variables. It does not use the network or the data directory.
+// network than a replica. In the first two cases, that variable is ignored.
+//
+// LoadClient fails if neither RAFTLEASE_CLUSTER nor defaults names a cluster. If defaults has one, such as
+// [raftlease.Alone], it applies even when sudo or cron has dropped the variables. LoadClient does not use the network or
+// the data directory.
 //
 // The result is validated, and ready for [client.Open]. Errors are like those of Load.
 func LoadClient(defaults raftlease.Config) (client.Config, error) {
