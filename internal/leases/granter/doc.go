@@ -27,8 +27,8 @@
 // A cancellation removes the waiter. If its grant is already being committed, the granter ends that grant. If the
 // response is already in flight, the follower or client abandons the call by its ID (abandon.go).
 //
-// AcquireAll never queues: holding some names while waiting for others could deadlock, and waiting in several queues
-// would block the waiters behind.
+// A waiter for a set of names is in one queue at a time, and holds none of them: holding some could deadlock, and waiting
+// in several queues would block the waiters behind. The waiters for any permit of a semaphore share one queue, its pool.
 //
 // # Batching and paging
 //
@@ -42,8 +42,8 @@
 //
 //   - Life cycle: granter.go, and takeover.go for the grants of earlier terms.
 //   - Requests: request.go defines them, and call.go tracks one until it has a result.
-//   - Operations: acquire.go, acquire_all.go (AcquireAll), renew.go, write.go, read.go, handover.go
-//     and abandon.go have one method per verb, which is called with the granter's lock held.
+//   - Operations: acquire.go, acquire_all.go, await_all.go, await_permit.go, renew.go, write.go, read.go,
+//     handover.go and abandon.go have one method per verb, which is called with the granter's lock held.
 //   - State per name: lease_state.go has the deadline, and queue.go the wait queue. overload.go chooses
 //     the next waiter, and expire.go ends grants.
 //   - Making a result safe to return: quorum_check.go batches quorum checks, and proposer.go batches

@@ -35,6 +35,10 @@ func (g *Granter) resolveHandover(c *call) {
 		c.fail(lease.ErrNotFound)
 	case s.live && s.owner == to:
 		c.reply(Response{Token: s.token}, nil)
+	case s.queue.first(to) == nil && slices.ContainsFunc(g.shownQueues(c.Name), func(q *waitQueue) bool { return q.first(to) != nil }):
+		var f lease.Faults
+		f.Add("to", to, "an owner that is waiting for this very lease: this one waits for any permit, and gets one in its turn")
+		c.fail(f.Err())
 	case s.queue.first(to) == nil:
 		c.fail(notWaitingError(to))
 	default:

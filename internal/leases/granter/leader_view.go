@@ -3,6 +3,8 @@ package granter
 import (
 	"slices"
 	"time"
+
+	"github.com/raftlease/raftlease/internal/base/leasename"
 )
 
 // Limits of the leader view.
@@ -58,6 +60,9 @@ func (g *Granter) LeaderView(term, after uint64, names []string) LeaderView {
 				changed = append(changed, name)
 			}
 		}
+		for semaphore := range g.pools {
+			changed = append(changed, leasename.Slot(semaphore, 1))
+		}
 	}
 	seen := make(map[string]bool, len(changed)+len(names))
 	size := 0
@@ -82,10 +87,12 @@ func (g *Granter) leaseStatus(name string) LeaseStatus {
 	if s == nil {
 		return LeaseStatus{Name: name}
 	}
-	st := LeaseStatus{
-		Name: name, Token: s.token, Remaining: g.remainingTime(name, s.token), WaiterCount: s.queue.all.Len(), WantedBy: s.wantedBy(), Silent: s.holderSilent,
+	st := LeaseStatus{Name: name, Token: s.token, Remaining: g.remainingTime(name, s.token), WantedBy: s.wantedBy(), Silent: s.holderSilent}
+	queues := g.shownQueues(name)
+	for _, q := range queues {
+		st.WaiterCount += q.all.Len()
 	}
-	for _, w := range s.distinctWaiters(maxViewWaiters) {
+	for _, w := range distinctWaiters(queues, maxViewWaiters) {
 		st.Waiters = append(st.Waiters, w.Owner)
 	}
 	return st

@@ -3,17 +3,21 @@
 // therefore abandoned once all its grants are released; internal/leases/granter/abandon.go has the argument.
 package unanswered
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/raftlease/raftlease/internal/base/leasename"
+)
 
 // grantsKept is the number of the latest grants that Calls remembers at least. It remembers at most twice as many. The
 // limit is needed because a grant may expire, or be released by another process. A forgotten call is not abandoned.
 const grantsKept = 4096
 
-// Call is an acquire of one or more names. Its strings must not change.
+// Call is an acquire of one or more names, or of a permit. Its strings must not change.
 type Call struct {
 	ID    uint64
 	Owner string
-	Names []string
+	leasename.Group
 }
 
 // grant includes the owner, because a release with the wrong owner succeeds and ends nothing.
@@ -34,16 +38,16 @@ type Calls struct {
 	added        int                   // grants added to newer
 }
 
-// Add remembers that call has returned these tokens, one for each of its names.
-func (c *Calls) Add(call Call, tokens []uint64) {
+// Add remembers that call has returned these tokens, by the name of the lease.
+func (c *Calls) Add(call Call, tokens map[string]uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	held := &heldCall{call, len(call.Names)}
-	for i, token := range tokens {
+	held := &heldCall{call, len(tokens)}
+	for name, token := range tokens {
 		if c.newer == nil || c.added == grantsKept {
 			c.newer, c.older, c.added = map[grant][]*heldCall{}, c.newer, 0
 		}
-		g := grant{call.Names[i], call.Owner, token}
+		g := grant{name, call.Owner, token}
 		c.newer[g] = append(c.newer[g], held)
 		c.added++
 	}

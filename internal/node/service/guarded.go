@@ -23,8 +23,12 @@ func (s *guardedBackend) start(t *async.Task, r granter.Request, done func(grant
 		s.startList(t, r, done)
 		return
 	}
-	if r.Verb == granter.Acquire && r.Wait {
-		done = s.Guard.CancelIfRevoked(t, r.Name, done) // register before the access check, so that no change of the rules is missed
+	if err := r.CheckPermits(); err != nil {
+		done(granter.Response{}, err)
+		return
+	}
+	if r.Wait {
+		done = s.Guard.CancelIfRevoked(t, r, done) // register before the access check, so that no change of the rules is missed
 	}
 	if err := s.Guard.CheckRequest(t.Context(), r); err != nil {
 		done(granter.Response{}, err)

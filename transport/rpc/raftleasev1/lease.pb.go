@@ -520,6 +520,158 @@ func (x *AcquireAllResponse) GetTtl() *durationpb.Duration {
 	return nil
 }
 
+type AwaitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`         // as in AcquireAllRequest; empty for a permit
+	Semaphore     string                 `protobuf:"bytes,2,opt,name=semaphore,proto3" json:"semaphore,omitempty"` // its permits are the leases SEMAPHORE/slot/1 to SEMAPHORE/slot/PERMITS
+	Permits       uint32                 `protobuf:"varint,3,opt,name=permits,proto3" json:"permits,omitempty"`    // 1 to 1000 with a semaphore
+	Owner         string                 `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	Ttl           *durationpb.Duration   `protobuf:"bytes,5,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	CallId        uint64                 `protobuf:"fixed64,6,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"` // as in AcquireRequest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitRequest) Reset() {
+	*x = AwaitRequest{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitRequest) ProtoMessage() {}
+
+func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
+func (*AwaitRequest) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AwaitRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *AwaitRequest) GetSemaphore() string {
+	if x != nil {
+		return x.Semaphore
+	}
+	return ""
+}
+
+func (x *AwaitRequest) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *AwaitRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *AwaitRequest) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
+func (x *AwaitRequest) GetCallId() uint64 {
+	if x != nil {
+		return x.CallId
+	}
+	return 0
+}
+
+type AwaitResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tokens        []uint64               `protobuf:"varint,1,rep,packed,name=tokens,proto3" json:"tokens,omitempty"` // fencing tokens, in the order of the names; one for a permit
+	Permit        uint32                 `protobuf:"varint,2,opt,name=permit,proto3" json:"permit,omitempty"`        // the number of the granted permit
+	Parked        *durationpb.Duration   `protobuf:"bytes,3,opt,name=parked,proto3" json:"parked,omitempty"`         // as in AcquireResponse
+	Ttl           *durationpb.Duration   `protobuf:"bytes,4,opt,name=ttl,proto3" json:"ttl,omitempty"`               // the granted TTL of each lease
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitResponse) Reset() {
+	*x = AwaitResponse{}
+	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitResponse) ProtoMessage() {}
+
+func (x *AwaitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitResponse.ProtoReflect.Descriptor instead.
+func (*AwaitResponse) Descriptor() ([]byte, []int) {
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AwaitResponse) GetTokens() []uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+func (x *AwaitResponse) GetPermit() uint32 {
+	if x != nil {
+		return x.Permit
+	}
+	return 0
+}
+
+func (x *AwaitResponse) GetParked() *durationpb.Duration {
+	if x != nil {
+		return x.Parked
+	}
+	return nil
+}
+
+func (x *AwaitResponse) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
+}
+
 type RenewRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -532,7 +684,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +696,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[5]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +709,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{5}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RenewRequest) GetName() string {
@@ -599,7 +751,7 @@ type RenewResponse struct {
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -611,7 +763,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[6]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -624,7 +776,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{6}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RenewResponse) GetWantedBy() string {
@@ -643,7 +795,7 @@ type RenewManyRequest struct {
 
 func (x *RenewManyRequest) Reset() {
 	*x = RenewManyRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +807,7 @@ func (x *RenewManyRequest) String() string {
 func (*RenewManyRequest) ProtoMessage() {}
 
 func (x *RenewManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[7]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +820,7 @@ func (x *RenewManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewManyRequest.ProtoReflect.Descriptor instead.
 func (*RenewManyRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{7}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RenewManyRequest) GetRenewals() []*RenewRequest {
@@ -687,7 +839,7 @@ type RenewManyResponse struct {
 
 func (x *RenewManyResponse) Reset() {
 	*x = RenewManyResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +851,7 @@ func (x *RenewManyResponse) String() string {
 func (*RenewManyResponse) ProtoMessage() {}
 
 func (x *RenewManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[8]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +864,7 @@ func (x *RenewManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewManyResponse.ProtoReflect.Descriptor instead.
 func (*RenewManyResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{8}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenewManyResponse) GetResults() []*RenewResult {
@@ -732,7 +884,7 @@ type RenewResult struct {
 
 func (x *RenewResult) Reset() {
 	*x = RenewResult{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +896,7 @@ func (x *RenewResult) String() string {
 func (*RenewResult) ProtoMessage() {}
 
 func (x *RenewResult) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[9]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +909,7 @@ func (x *RenewResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResult.ProtoReflect.Descriptor instead.
 func (*RenewResult) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{9}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewResult) GetError() *ErrorDetail {
@@ -782,14 +934,17 @@ type ReleaseRequest struct {
 	Outcome string                 `protobuf:"bytes,4,opt,name=outcome,proto3" json:"outcome,omitempty"` // optional result of the work, for the history: succeeded, failed or interrupted
 	// In place of a token: the call_id of an acquire that the caller has given up without using its grant. The
 	// leader ends that grant, unless the owner has got or renewed it in another call. It is ignored with a token.
-	CallId        uint64 `protobuf:"fixed64,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	CallId  uint64 `protobuf:"fixed64,5,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	Permits uint32 `protobuf:"varint,6,opt,name=permits,proto3" json:"permits,omitempty"` // with the call_id of an Await for a permit: its permits. The name is then the semaphore's.
+	// Optional: the deadline of the acquire has stopped the work. It helps the leader to notice an overload.
+	CutOff        bool `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +956,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[10]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +969,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{10}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReleaseRequest) GetName() string {
@@ -852,6 +1007,20 @@ func (x *ReleaseRequest) GetCallId() uint64 {
 	return 0
 }
 
+func (x *ReleaseRequest) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *ReleaseRequest) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
 type ReleaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -860,7 +1029,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -872,7 +1041,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[11]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -885,7 +1054,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{11}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{13}
 }
 
 type GetRequest struct {
@@ -900,7 +1069,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -912,7 +1081,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[12]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -925,7 +1094,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{12}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetRequest) GetName() string {
@@ -952,7 +1121,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1133,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[13]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1146,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{13}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetResponse) GetLease() *Lease {
@@ -1006,7 +1175,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1187,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[14]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1200,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{14}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListRequest) GetPrefix() string {
@@ -1066,7 +1235,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1247,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[15]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1260,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{15}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListResponse) GetLeases() []*Lease {
@@ -1124,7 +1293,7 @@ type WaitersRequest struct {
 
 func (x *WaitersRequest) Reset() {
 	*x = WaitersRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1305,7 @@ func (x *WaitersRequest) String() string {
 func (*WaitersRequest) ProtoMessage() {}
 
 func (x *WaitersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[16]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1318,7 @@ func (x *WaitersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitersRequest.ProtoReflect.Descriptor instead.
 func (*WaitersRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{16}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WaitersRequest) GetName() string {
@@ -1168,7 +1337,7 @@ type WaitersResponse struct {
 
 func (x *WaitersResponse) Reset() {
 	*x = WaitersResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1349,7 @@ func (x *WaitersResponse) String() string {
 func (*WaitersResponse) ProtoMessage() {}
 
 func (x *WaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[17]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1362,7 @@ func (x *WaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitersResponse.ProtoReflect.Descriptor instead.
 func (*WaitersResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{17}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WaitersResponse) GetWaiting() []*Waiting {
@@ -1214,7 +1383,7 @@ type Waiting struct {
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1395,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[18]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1408,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{18}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Waiting) GetOwner() string {
@@ -1266,7 +1435,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1447,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[19]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1460,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{19}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HistoryRequest) GetName() string {
@@ -1317,7 +1486,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1498,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[20]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1511,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{20}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HistoryResponse) GetHoldings() []*Holding {
@@ -1371,7 +1540,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1552,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[21]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1565,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{21}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Holding) GetName() string {
@@ -1473,7 +1642,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1654,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[22]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1667,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{22}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchRequest) GetPrefix() string {
@@ -1534,7 +1703,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1715,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[23]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1728,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{23}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchResponse) GetIndex() uint64 {
@@ -1607,7 +1776,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1788,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[24]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1801,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{24}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PutRequest) GetName() string {
@@ -1685,7 +1854,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1866,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[25]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1879,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{25}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{27}
 }
 
 // ErrorDetail is attached to every error of these services. The code determines which other fields are
@@ -1740,7 +1909,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1921,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[26]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1934,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{26}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ErrorDetail) GetCode() ErrorCode {
@@ -1858,7 +2027,7 @@ type Starting struct {
 
 func (x *Starting) Reset() {
 	*x = Starting{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1870,7 +2039,7 @@ func (x *Starting) String() string {
 func (*Starting) ProtoMessage() {}
 
 func (x *Starting) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[27]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1883,7 +2052,7 @@ func (x *Starting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Starting.ProtoReflect.Descriptor instead.
 func (*Starting) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{27}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Starting) GetKind() string {
@@ -1912,7 +2081,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2093,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_raftlease_v1_lease_proto_msgTypes[28]
+	mi := &file_raftlease_v1_lease_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2106,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{28}
+	return file_raftlease_v1_lease_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Fault) GetField() string {
@@ -1993,7 +2162,19 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\acall_id\x18\x04 \x01(\x06R\x06callId\"Y\n" +
 	"\x12AcquireAllResponse\x12\x16\n" +
 	"\x06tokens\x18\x01 \x03(\x04R\x06tokens\x12+\n" +
-	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"{\n" +
+	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"\xb8\x01\n" +
+	"\fAwaitRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1c\n" +
+	"\tsemaphore\x18\x02 \x01(\tR\tsemaphore\x12\x18\n" +
+	"\apermits\x18\x03 \x01(\rR\apermits\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\x12+\n" +
+	"\x03ttl\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x17\n" +
+	"\acall_id\x18\x06 \x01(\x06R\x06callId\"\x9f\x01\n" +
+	"\rAwaitResponse\x12\x16\n" +
+	"\x06tokens\x18\x01 \x03(\x04R\x06tokens\x12\x16\n" +
+	"\x06permit\x18\x02 \x01(\rR\x06permit\x121\n" +
+	"\x06parked\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x06parked\x12+\n" +
+	"\x03ttl\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"{\n" +
 	"\fRenewRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2007,13 +2188,15 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.raftlease.v1.RenewResultR\aresults\"u\n" +
 	"\vRenewResult\x12/\n" +
 	"\x05error\x18\x01 \x01(\v2\x19.raftlease.v1.ErrorDetailR\x05error\x125\n" +
-	"\arenewed\x18\x02 \x01(\v2\x1b.raftlease.v1.RenewResponseR\arenewed\"\x83\x01\n" +
+	"\arenewed\x18\x02 \x01(\v2\x1b.raftlease.v1.RenewResponseR\arenewed\"\xb6\x01\n" +
 	"\x0eReleaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
 	"\aoutcome\x18\x04 \x01(\tR\aoutcome\x12\x17\n" +
-	"\acall_id\x18\x05 \x01(\x06R\x06callId\"\x11\n" +
+	"\acall_id\x18\x05 \x01(\x06R\x06callId\x12\x18\n" +
+	"\apermits\x18\x06 \x01(\rR\apermits\x12\x17\n" +
+	"\acut_off\x18\a \x01(\bR\x06cutOff\"\x11\n" +
 	"\x0fReleaseResponse\"6\n" +
 	"\n" +
 	"GetRequest\x12\x12\n" +
@@ -2111,11 +2294,12 @@ const file_raftlease_v1_lease_proto_rawDesc = "" +
 	"\x16ERROR_CODE_UNAVAILABLE\x10\x05\x12\x1e\n" +
 	"\x1aERROR_CODE_UNKNOWN_OUTCOME\x10\x06\x12\x15\n" +
 	"\x11ERROR_CODE_CLOSED\x10\a\x12\x15\n" +
-	"\x11ERROR_CODE_DENIED\x10\b2\x8a\x06\n" +
+	"\x11ERROR_CODE_DENIED\x10\b2\xcc\x06\n" +
 	"\fLeaseService\x12F\n" +
 	"\aAcquire\x12\x1c.raftlease.v1.AcquireRequest\x1a\x1d.raftlease.v1.AcquireResponse\x12O\n" +
 	"\n" +
 	"AcquireAll\x12\x1f.raftlease.v1.AcquireAllRequest\x1a .raftlease.v1.AcquireAllResponse\x12@\n" +
+	"\x05Await\x12\x1a.raftlease.v1.AwaitRequest\x1a\x1b.raftlease.v1.AwaitResponse\x12@\n" +
 	"\x05Renew\x12\x1a.raftlease.v1.RenewRequest\x1a\x1b.raftlease.v1.RenewResponse\x12L\n" +
 	"\tRenewMany\x12\x1e.raftlease.v1.RenewManyRequest\x1a\x1f.raftlease.v1.RenewManyResponse\x12F\n" +
 	"\aRelease\x12\x1c.raftlease.v1.ReleaseRequest\x1a\x1d.raftlease.v1.ReleaseResponse\x12:\n" +
@@ -2139,7 +2323,7 @@ func file_raftlease_v1_lease_proto_rawDescGZIP() []byte {
 }
 
 var file_raftlease_v1_lease_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_raftlease_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_raftlease_v1_lease_proto_goTypes = []any{
 	(EventKind)(0),              // 0: raftlease.v1.EventKind
 	(ErrorCode)(0),              // 1: raftlease.v1.ErrorCode
@@ -2148,87 +2332,94 @@ var file_raftlease_v1_lease_proto_goTypes = []any{
 	(*AcquireResponse)(nil),     // 4: raftlease.v1.AcquireResponse
 	(*AcquireAllRequest)(nil),   // 5: raftlease.v1.AcquireAllRequest
 	(*AcquireAllResponse)(nil),  // 6: raftlease.v1.AcquireAllResponse
-	(*RenewRequest)(nil),        // 7: raftlease.v1.RenewRequest
-	(*RenewResponse)(nil),       // 8: raftlease.v1.RenewResponse
-	(*RenewManyRequest)(nil),    // 9: raftlease.v1.RenewManyRequest
-	(*RenewManyResponse)(nil),   // 10: raftlease.v1.RenewManyResponse
-	(*RenewResult)(nil),         // 11: raftlease.v1.RenewResult
-	(*ReleaseRequest)(nil),      // 12: raftlease.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),     // 13: raftlease.v1.ReleaseResponse
-	(*GetRequest)(nil),          // 14: raftlease.v1.GetRequest
-	(*GetResponse)(nil),         // 15: raftlease.v1.GetResponse
-	(*ListRequest)(nil),         // 16: raftlease.v1.ListRequest
-	(*ListResponse)(nil),        // 17: raftlease.v1.ListResponse
-	(*WaitersRequest)(nil),      // 18: raftlease.v1.WaitersRequest
-	(*WaitersResponse)(nil),     // 19: raftlease.v1.WaitersResponse
-	(*Waiting)(nil),             // 20: raftlease.v1.Waiting
-	(*HistoryRequest)(nil),      // 21: raftlease.v1.HistoryRequest
-	(*HistoryResponse)(nil),     // 22: raftlease.v1.HistoryResponse
-	(*Holding)(nil),             // 23: raftlease.v1.Holding
-	(*WatchRequest)(nil),        // 24: raftlease.v1.WatchRequest
-	(*WatchResponse)(nil),       // 25: raftlease.v1.WatchResponse
-	(*PutRequest)(nil),          // 26: raftlease.v1.PutRequest
-	(*PutResponse)(nil),         // 27: raftlease.v1.PutResponse
-	(*ErrorDetail)(nil),         // 28: raftlease.v1.ErrorDetail
-	(*Starting)(nil),            // 29: raftlease.v1.Starting
-	(*Fault)(nil),               // 30: raftlease.v1.Fault
-	(*durationpb.Duration)(nil), // 31: google.protobuf.Duration
+	(*AwaitRequest)(nil),        // 7: raftlease.v1.AwaitRequest
+	(*AwaitResponse)(nil),       // 8: raftlease.v1.AwaitResponse
+	(*RenewRequest)(nil),        // 9: raftlease.v1.RenewRequest
+	(*RenewResponse)(nil),       // 10: raftlease.v1.RenewResponse
+	(*RenewManyRequest)(nil),    // 11: raftlease.v1.RenewManyRequest
+	(*RenewManyResponse)(nil),   // 12: raftlease.v1.RenewManyResponse
+	(*RenewResult)(nil),         // 13: raftlease.v1.RenewResult
+	(*ReleaseRequest)(nil),      // 14: raftlease.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),     // 15: raftlease.v1.ReleaseResponse
+	(*GetRequest)(nil),          // 16: raftlease.v1.GetRequest
+	(*GetResponse)(nil),         // 17: raftlease.v1.GetResponse
+	(*ListRequest)(nil),         // 18: raftlease.v1.ListRequest
+	(*ListResponse)(nil),        // 19: raftlease.v1.ListResponse
+	(*WaitersRequest)(nil),      // 20: raftlease.v1.WaitersRequest
+	(*WaitersResponse)(nil),     // 21: raftlease.v1.WaitersResponse
+	(*Waiting)(nil),             // 22: raftlease.v1.Waiting
+	(*HistoryRequest)(nil),      // 23: raftlease.v1.HistoryRequest
+	(*HistoryResponse)(nil),     // 24: raftlease.v1.HistoryResponse
+	(*Holding)(nil),             // 25: raftlease.v1.Holding
+	(*WatchRequest)(nil),        // 26: raftlease.v1.WatchRequest
+	(*WatchResponse)(nil),       // 27: raftlease.v1.WatchResponse
+	(*PutRequest)(nil),          // 28: raftlease.v1.PutRequest
+	(*PutResponse)(nil),         // 29: raftlease.v1.PutResponse
+	(*ErrorDetail)(nil),         // 30: raftlease.v1.ErrorDetail
+	(*Starting)(nil),            // 31: raftlease.v1.Starting
+	(*Fault)(nil),               // 32: raftlease.v1.Fault
+	(*durationpb.Duration)(nil), // 33: google.protobuf.Duration
 }
 var file_raftlease_v1_lease_proto_depIdxs = []int32{
-	31, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
-	31, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
-	31, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
-	31, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
-	31, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
-	31, // 5: raftlease.v1.AcquireAllRequest.ttl:type_name -> google.protobuf.Duration
-	31, // 6: raftlease.v1.AcquireAllResponse.ttl:type_name -> google.protobuf.Duration
-	31, // 7: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
-	7,  // 8: raftlease.v1.RenewManyRequest.renewals:type_name -> raftlease.v1.RenewRequest
-	11, // 9: raftlease.v1.RenewManyResponse.results:type_name -> raftlease.v1.RenewResult
-	28, // 10: raftlease.v1.RenewResult.error:type_name -> raftlease.v1.ErrorDetail
-	8,  // 11: raftlease.v1.RenewResult.renewed:type_name -> raftlease.v1.RenewResponse
-	2,  // 12: raftlease.v1.GetResponse.lease:type_name -> raftlease.v1.Lease
-	2,  // 13: raftlease.v1.ListResponse.leases:type_name -> raftlease.v1.Lease
-	20, // 14: raftlease.v1.WaitersResponse.waiting:type_name -> raftlease.v1.Waiting
-	31, // 15: raftlease.v1.Waiting.waited:type_name -> google.protobuf.Duration
-	31, // 16: raftlease.v1.HistoryRequest.within:type_name -> google.protobuf.Duration
-	23, // 17: raftlease.v1.HistoryResponse.holdings:type_name -> raftlease.v1.Holding
-	31, // 18: raftlease.v1.Holding.ttl:type_name -> google.protobuf.Duration
-	31, // 19: raftlease.v1.Holding.waited:type_name -> google.protobuf.Duration
-	0,  // 20: raftlease.v1.WatchResponse.kind:type_name -> raftlease.v1.EventKind
-	2,  // 21: raftlease.v1.WatchResponse.lease:type_name -> raftlease.v1.Lease
-	1,  // 22: raftlease.v1.ErrorDetail.code:type_name -> raftlease.v1.ErrorCode
-	31, // 23: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
-	30, // 24: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
-	29, // 25: raftlease.v1.ErrorDetail.starting:type_name -> raftlease.v1.Starting
-	31, // 26: raftlease.v1.Starting.remaining:type_name -> google.protobuf.Duration
-	3,  // 27: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
-	5,  // 28: raftlease.v1.LeaseService.AcquireAll:input_type -> raftlease.v1.AcquireAllRequest
-	7,  // 29: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
-	9,  // 30: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
-	12, // 31: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
-	14, // 32: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
-	16, // 33: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
-	18, // 34: raftlease.v1.LeaseService.Waiters:input_type -> raftlease.v1.WaitersRequest
-	21, // 35: raftlease.v1.LeaseService.History:input_type -> raftlease.v1.HistoryRequest
-	24, // 36: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
-	26, // 37: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
-	4,  // 38: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
-	6,  // 39: raftlease.v1.LeaseService.AcquireAll:output_type -> raftlease.v1.AcquireAllResponse
-	8,  // 40: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
-	10, // 41: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
-	13, // 42: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
-	15, // 43: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
-	17, // 44: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
-	19, // 45: raftlease.v1.LeaseService.Waiters:output_type -> raftlease.v1.WaitersResponse
-	22, // 46: raftlease.v1.LeaseService.History:output_type -> raftlease.v1.HistoryResponse
-	25, // 47: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
-	27, // 48: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
-	38, // [38:49] is the sub-list for method output_type
-	27, // [27:38] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	33, // 0: raftlease.v1.Lease.ttl:type_name -> google.protobuf.Duration
+	33, // 1: raftlease.v1.Lease.remaining:type_name -> google.protobuf.Duration
+	33, // 2: raftlease.v1.AcquireRequest.ttl:type_name -> google.protobuf.Duration
+	33, // 3: raftlease.v1.AcquireResponse.parked:type_name -> google.protobuf.Duration
+	33, // 4: raftlease.v1.AcquireResponse.ttl:type_name -> google.protobuf.Duration
+	33, // 5: raftlease.v1.AcquireAllRequest.ttl:type_name -> google.protobuf.Duration
+	33, // 6: raftlease.v1.AcquireAllResponse.ttl:type_name -> google.protobuf.Duration
+	33, // 7: raftlease.v1.AwaitRequest.ttl:type_name -> google.protobuf.Duration
+	33, // 8: raftlease.v1.AwaitResponse.parked:type_name -> google.protobuf.Duration
+	33, // 9: raftlease.v1.AwaitResponse.ttl:type_name -> google.protobuf.Duration
+	33, // 10: raftlease.v1.RenewRequest.ttl:type_name -> google.protobuf.Duration
+	9,  // 11: raftlease.v1.RenewManyRequest.renewals:type_name -> raftlease.v1.RenewRequest
+	13, // 12: raftlease.v1.RenewManyResponse.results:type_name -> raftlease.v1.RenewResult
+	30, // 13: raftlease.v1.RenewResult.error:type_name -> raftlease.v1.ErrorDetail
+	10, // 14: raftlease.v1.RenewResult.renewed:type_name -> raftlease.v1.RenewResponse
+	2,  // 15: raftlease.v1.GetResponse.lease:type_name -> raftlease.v1.Lease
+	2,  // 16: raftlease.v1.ListResponse.leases:type_name -> raftlease.v1.Lease
+	22, // 17: raftlease.v1.WaitersResponse.waiting:type_name -> raftlease.v1.Waiting
+	33, // 18: raftlease.v1.Waiting.waited:type_name -> google.protobuf.Duration
+	33, // 19: raftlease.v1.HistoryRequest.within:type_name -> google.protobuf.Duration
+	25, // 20: raftlease.v1.HistoryResponse.holdings:type_name -> raftlease.v1.Holding
+	33, // 21: raftlease.v1.Holding.ttl:type_name -> google.protobuf.Duration
+	33, // 22: raftlease.v1.Holding.waited:type_name -> google.protobuf.Duration
+	0,  // 23: raftlease.v1.WatchResponse.kind:type_name -> raftlease.v1.EventKind
+	2,  // 24: raftlease.v1.WatchResponse.lease:type_name -> raftlease.v1.Lease
+	1,  // 25: raftlease.v1.ErrorDetail.code:type_name -> raftlease.v1.ErrorCode
+	33, // 26: raftlease.v1.ErrorDetail.remaining:type_name -> google.protobuf.Duration
+	32, // 27: raftlease.v1.ErrorDetail.faults:type_name -> raftlease.v1.Fault
+	31, // 28: raftlease.v1.ErrorDetail.starting:type_name -> raftlease.v1.Starting
+	33, // 29: raftlease.v1.Starting.remaining:type_name -> google.protobuf.Duration
+	3,  // 30: raftlease.v1.LeaseService.Acquire:input_type -> raftlease.v1.AcquireRequest
+	5,  // 31: raftlease.v1.LeaseService.AcquireAll:input_type -> raftlease.v1.AcquireAllRequest
+	7,  // 32: raftlease.v1.LeaseService.Await:input_type -> raftlease.v1.AwaitRequest
+	9,  // 33: raftlease.v1.LeaseService.Renew:input_type -> raftlease.v1.RenewRequest
+	11, // 34: raftlease.v1.LeaseService.RenewMany:input_type -> raftlease.v1.RenewManyRequest
+	14, // 35: raftlease.v1.LeaseService.Release:input_type -> raftlease.v1.ReleaseRequest
+	16, // 36: raftlease.v1.LeaseService.Get:input_type -> raftlease.v1.GetRequest
+	18, // 37: raftlease.v1.LeaseService.List:input_type -> raftlease.v1.ListRequest
+	20, // 38: raftlease.v1.LeaseService.Waiters:input_type -> raftlease.v1.WaitersRequest
+	23, // 39: raftlease.v1.LeaseService.History:input_type -> raftlease.v1.HistoryRequest
+	26, // 40: raftlease.v1.LeaseService.Watch:input_type -> raftlease.v1.WatchRequest
+	28, // 41: raftlease.v1.LeaseService.Put:input_type -> raftlease.v1.PutRequest
+	4,  // 42: raftlease.v1.LeaseService.Acquire:output_type -> raftlease.v1.AcquireResponse
+	6,  // 43: raftlease.v1.LeaseService.AcquireAll:output_type -> raftlease.v1.AcquireAllResponse
+	8,  // 44: raftlease.v1.LeaseService.Await:output_type -> raftlease.v1.AwaitResponse
+	10, // 45: raftlease.v1.LeaseService.Renew:output_type -> raftlease.v1.RenewResponse
+	12, // 46: raftlease.v1.LeaseService.RenewMany:output_type -> raftlease.v1.RenewManyResponse
+	15, // 47: raftlease.v1.LeaseService.Release:output_type -> raftlease.v1.ReleaseResponse
+	17, // 48: raftlease.v1.LeaseService.Get:output_type -> raftlease.v1.GetResponse
+	19, // 49: raftlease.v1.LeaseService.List:output_type -> raftlease.v1.ListResponse
+	21, // 50: raftlease.v1.LeaseService.Waiters:output_type -> raftlease.v1.WaitersResponse
+	24, // 51: raftlease.v1.LeaseService.History:output_type -> raftlease.v1.HistoryResponse
+	27, // 52: raftlease.v1.LeaseService.Watch:output_type -> raftlease.v1.WatchResponse
+	29, // 53: raftlease.v1.LeaseService.Put:output_type -> raftlease.v1.PutResponse
+	42, // [42:54] is the sub-list for method output_type
+	30, // [30:42] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_raftlease_v1_lease_proto_init() }
@@ -2242,7 +2433,7 @@ func file_raftlease_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftlease_v1_lease_proto_rawDesc), len(file_raftlease_v1_lease_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

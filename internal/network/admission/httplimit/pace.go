@@ -45,7 +45,7 @@ func (priorityInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 func grantedOrRenewed(procedure string, res connect.AnyResponse) bool {
 	switch procedure {
 	case raftleasev1connect.LeaseServiceAcquireProcedure, raftleasev1connect.LeaseServiceAcquireAllProcedure,
-		raftleasev1connect.LeaseServiceRenewProcedure:
+		raftleasev1connect.LeaseServiceAwaitProcedure, raftleasev1connect.LeaseServiceRenewProcedure:
 		return true
 	case raftleasev1connect.LeaseServiceRenewManyProcedure:
 		many, _ := res.Any().(*pb.RenewManyResponse)

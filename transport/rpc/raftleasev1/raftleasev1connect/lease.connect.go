@@ -37,6 +37,8 @@ const (
 	LeaseServiceAcquireProcedure = "/raftlease.v1.LeaseService/Acquire"
 	// LeaseServiceAcquireAllProcedure is the fully-qualified name of the LeaseService's AcquireAll RPC.
 	LeaseServiceAcquireAllProcedure = "/raftlease.v1.LeaseService/AcquireAll"
+	// LeaseServiceAwaitProcedure is the fully-qualified name of the LeaseService's Await RPC.
+	LeaseServiceAwaitProcedure = "/raftlease.v1.LeaseService/Await"
 	// LeaseServiceRenewProcedure is the fully-qualified name of the LeaseService's Renew RPC.
 	LeaseServiceRenewProcedure = "/raftlease.v1.LeaseService/Renew"
 	// LeaseServiceRenewManyProcedure is the fully-qualified name of the LeaseService's RenewMany RPC.
@@ -64,6 +66,10 @@ type LeaseServiceClient interface {
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
 	// AcquireAll acquires up to 64 leases atomically, or none of them. It does not wait.
 	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
+	// Await waits in the leader's queue for all of several leases, or for one permit of a semaphore, until the
+	// call's deadline. A retry with the same owner gets no second permit. While the leader runs a version
+	// without this call, the error is "unavailable" and has a fault.
+	Await(context.Context, *raftleasev1.AwaitRequest) (*raftleasev1.AwaitResponse, error)
 	// Renew extends a grant to at least ttl from now. If the grant has ended, the error is "lost".
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
 	// RenewMany renews up to 512 leases in one request. Each renewal succeeds or fails independently.
@@ -106,6 +112,12 @@ func NewLeaseServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			httpClient,
 			baseURL+LeaseServiceAcquireAllProcedure,
 			connect.WithSchema(leaseServiceMethods.ByName("AcquireAll")),
+			connect.WithClientOptions(opts...),
+		),
+		await: connect.NewClient[raftleasev1.AwaitRequest, raftleasev1.AwaitResponse](
+			httpClient,
+			baseURL+LeaseServiceAwaitProcedure,
+			connect.WithSchema(leaseServiceMethods.ByName("Await")),
 			connect.WithClientOptions(opts...),
 		),
 		renew: connect.NewClient[raftleasev1.RenewRequest, raftleasev1.RenewResponse](
@@ -169,6 +181,7 @@ func NewLeaseServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 type leaseServiceClient struct {
 	acquire    *connect.Client[raftleasev1.AcquireRequest, raftleasev1.AcquireResponse]
 	acquireAll *connect.Client[raftleasev1.AcquireAllRequest, raftleasev1.AcquireAllResponse]
+	await      *connect.Client[raftleasev1.AwaitRequest, raftleasev1.AwaitResponse]
 	renew      *connect.Client[raftleasev1.RenewRequest, raftleasev1.RenewResponse]
 	renewMany  *connect.Client[raftleasev1.RenewManyRequest, raftleasev1.RenewManyResponse]
 	release    *connect.Client[raftleasev1.ReleaseRequest, raftleasev1.ReleaseResponse]
@@ -192,6 +205,15 @@ func (c *leaseServiceClient) Acquire(ctx context.Context, req *raftleasev1.Acqui
 // AcquireAll calls raftlease.v1.LeaseService.AcquireAll.
 func (c *leaseServiceClient) AcquireAll(ctx context.Context, req *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error) {
 	response, err := c.acquireAll.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// Await calls raftlease.v1.LeaseService.Await.
+func (c *leaseServiceClient) Await(ctx context.Context, req *raftleasev1.AwaitRequest) (*raftleasev1.AwaitResponse, error) {
+	response, err := c.await.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -282,6 +304,10 @@ type LeaseServiceHandler interface {
 	Acquire(context.Context, *raftleasev1.AcquireRequest) (*raftleasev1.AcquireResponse, error)
 	// AcquireAll acquires up to 64 leases atomically, or none of them. It does not wait.
 	AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error)
+	// Await waits in the leader's queue for all of several leases, or for one permit of a semaphore, until the
+	// call's deadline. A retry with the same owner gets no second permit. While the leader runs a version
+	// without this call, the error is "unavailable" and has a fault.
+	Await(context.Context, *raftleasev1.AwaitRequest) (*raftleasev1.AwaitResponse, error)
 	// Renew extends a grant to at least ttl from now. If the grant has ended, the error is "lost".
 	Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error)
 	// RenewMany renews up to 512 leases in one request. Each renewal succeeds or fails independently.
@@ -320,6 +346,12 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 		LeaseServiceAcquireAllProcedure,
 		svc.AcquireAll,
 		connect.WithSchema(leaseServiceMethods.ByName("AcquireAll")),
+		connect.WithHandlerOptions(opts...),
+	)
+	leaseServiceAwaitHandler := connect.NewUnaryHandlerSimple(
+		LeaseServiceAwaitProcedure,
+		svc.Await,
+		connect.WithSchema(leaseServiceMethods.ByName("Await")),
 		connect.WithHandlerOptions(opts...),
 	)
 	leaseServiceRenewHandler := connect.NewUnaryHandlerSimple(
@@ -382,6 +414,8 @@ func NewLeaseServiceHandler(svc LeaseServiceHandler, opts ...connect.HandlerOpti
 			leaseServiceAcquireHandler.ServeHTTP(w, r)
 		case LeaseServiceAcquireAllProcedure:
 			leaseServiceAcquireAllHandler.ServeHTTP(w, r)
+		case LeaseServiceAwaitProcedure:
+			leaseServiceAwaitHandler.ServeHTTP(w, r)
 		case LeaseServiceRenewProcedure:
 			leaseServiceRenewHandler.ServeHTTP(w, r)
 		case LeaseServiceRenewManyProcedure:
@@ -415,6 +449,10 @@ func (UnimplementedLeaseServiceHandler) Acquire(context.Context, *raftleasev1.Ac
 
 func (UnimplementedLeaseServiceHandler) AcquireAll(context.Context, *raftleasev1.AcquireAllRequest) (*raftleasev1.AcquireAllResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.AcquireAll is not implemented"))
+}
+
+func (UnimplementedLeaseServiceHandler) Await(context.Context, *raftleasev1.AwaitRequest) (*raftleasev1.AwaitResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("raftlease.v1.LeaseService.Await is not implemented"))
 }
 
 func (UnimplementedLeaseServiceHandler) Renew(context.Context, *raftleasev1.RenewRequest) (*raftleasev1.RenewResponse, error) {
