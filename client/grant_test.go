@@ -87,7 +87,8 @@ func TestClient_GrantCountsFromTheSuccessfulAttempt(t *testing.T) {
 type cannedAcquire struct {
 	leaseService
 	resp   *pb.AcquireResponse
-	tokens []uint64 // the response to AcquireAll
+	tokens []uint64 // the response to AcquireAll and Await
+	permit uint32
 }
 
 func (l *cannedAcquire) Acquire(context.Context, *pb.AcquireRequest) (*pb.AcquireResponse, error) {
@@ -96,6 +97,10 @@ func (l *cannedAcquire) Acquire(context.Context, *pb.AcquireRequest) (*pb.Acquir
 
 func (l *cannedAcquire) AcquireAll(context.Context, *pb.AcquireAllRequest) (*pb.AcquireAllResponse, error) {
 	return &pb.AcquireAllResponse{Tokens: l.tokens}, nil
+}
+
+func (l *cannedAcquire) Await(context.Context, *pb.AwaitRequest) (*pb.AwaitResponse, error) {
+	return &pb.AwaitResponse{Tokens: l.tokens, Permit: l.permit}, nil
 }
 
 // G4: the queue time is capped at the time for which the request was in flight.

@@ -7,11 +7,15 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease"
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/base/async"
+	"github.com/raftlease/raftlease/internal/base/fastpath"
+	"github.com/raftlease/raftlease/internal/base/leasename"
 	"github.com/raftlease/raftlease/internal/consensus/replica"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/leases/granter"
 	"github.com/raftlease/raftlease/internal/testkit/nodetest"
+	"github.com/raftlease/raftlease/lease"
 )
 
 // startRemoteWait starts a blocking acquire of "job" at n, as a remote client would. The returned function waits for
@@ -89,4 +93,31 @@ func TestNode_QueueTimeIsAtMostTheTimeInFlight(t *testing.T) {
 			t.Errorf("the grant has %v left, more than its TTL of %v", left, nodetest.TTL)
 		}
 	})
+}
+
+// G4: the wait for a permit or a set does not count against the TTL, also through a leader change, and never extends it.
+func TestClient_QueueTimeOfAPermitOrASet(t *testing.T) {
+	const ttl = 10 * time.Second
+	for _, group := range []leasename.Group{{Semaphore: "p", Permits: 1}, {Names: []string{"other", "p/slot/1"}}} {
+		nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+			ctx := nodetest.Context(t)
+			held, err := c.Leader().Acquire(ctx, "p/slot/1", "holder", time.Minute)
+			if err != nil {
+				t.Fatal(err)
+			}
+			leader := c.Leader()
+			time.AfterFunc(5*time.Second, func() { _, _ = leader.Transfer(ctx, "") })
+			time.AfterFunc(8*time.Second, func() { _ = leader.Release(ctx, held) })
+			await, _ := fastpath.For[fastpath.GroupWaiter[lease.Grant]](c.Client(client.Config{Addrs: []string{c.Follower().Addr()}}))
+			grants, err := await(ctx, group, "waiter", ttl)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, g := range grants {
+				if left := g.Remaining(); left < ttl-100*time.Millisecond || left > ttl {
+					t.Errorf("%s has %v left, want nearly %v", g.Name, left, ttl)
+				}
+			}
+		})
+	}
 }

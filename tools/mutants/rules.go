@@ -186,4 +186,7 @@ var mutants = []mutant{
 	{rule: 48, faults: "cut off,split,close,crash", patches: []overlay.Patch{
 		patch("internal/leases/owed/queue.go", "\tmark := renewal.GivenUpIn(ctx)\n", "\tmark := renewal.GiveUp(ctx, r.Owner, r.Token)\n"),
 	}},
+	{rule: 49, patches: []overlay.Patch{
+		patch("internal/leases/granter/await_permit.go", "case s != nil && s.involves(c.Owner):", "case false:"),
+	}},
 }

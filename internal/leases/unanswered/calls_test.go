@@ -8,8 +8,8 @@ import (
 // G3: a call ends only with the last of its grants.
 func TestCalls_EndWithTheirLastGrant(t *testing.T) {
 	var c Calls
-	c.Add(Call{1, "me", []string{"a", "b"}}, []uint64{10, 11})
-	c.Add(Call{2, "me", []string{"a"}}, []uint64{10})
+	c.Add(Call{ID: 1, Owner: "me"}, map[string]uint64{"a": 10, "b": 11})
+	c.Add(Call{ID: 2, Owner: "me"}, map[string]uint64{"a": 10})
 	for i, step := range []struct {
 		grant
 		want []uint64
@@ -35,9 +35,9 @@ func TestCalls_EndWithTheirLastGrant(t *testing.T) {
 func TestCalls_ForgetTheOldest(t *testing.T) {
 	const last = 5 * grantsKept
 	var c Calls
-	c.Add(Call{0, "me", []string{"a", "still held"}}, []uint64{1, 2})
+	c.Add(Call{Owner: "me"}, map[string]uint64{"a": 1, "still held": 2})
 	for id := range uint64(last) {
-		c.Add(Call{id + 1, "me", []string{"a"}}, []uint64{1})
+		c.Add(Call{ID: id + 1, Owner: "me"}, map[string]uint64{"a": 1})
 	}
 	ended := c.NoteRelease("a", "me", 1)
 	if n := len(ended); n < grantsKept || n > 2*grantsKept || ended[0].ID != uint64(last-n+1) {

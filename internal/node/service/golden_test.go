@@ -36,7 +36,8 @@ func wireLayout(m protoreflect.MessageDescriptor) (lines []string) {
 // The fields that members of earlier versions send keep their numbers and types. Fields may be added.
 func TestPeers_GoldenFields(t *testing.T) {
 	got := []string{fmt.Sprintln("verbs", granter.Acquire, granter.Renew, granter.Release, granter.Put, granter.Get,
-		granter.List, granter.Break, granter.Handover, granter.Waiters, granter.AcquireAll)}
+		granter.List, granter.Break, granter.Handover, granter.Waiters, granter.AcquireAll),
+		fmt.Sprintln("verbs", granter.Abandon, granter.AwaitPermit, granter.AwaitAll)}
 	messages := pb.File_raftlease_v1_peer_proto.Messages()
 	for i := range messages.Len() {
 		got = append(got, wireLayout(messages.Get(i))...)

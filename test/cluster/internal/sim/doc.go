@@ -7,6 +7,7 @@
 // cluster must make progress. Package oracle checks what holders and callers observed. Each run requires that:
 //
 //   - no two holders overlap on the reference clock, and tokens increase;
+//   - an owner that repeats its wait for a permit gets only one;
 //   - a grant that has failed Check never passes it again;
 //   - each name's history is linearizable, as checked by Porcupine, and the grant of a crashed holder lasts for its TTL;
 //   - whenever the conditions of G9 hold, the majority grants a lease on each of its nodes within the bound, and

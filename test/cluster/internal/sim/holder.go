@@ -18,11 +18,12 @@ var discardLogger = slog.New(slog.DiscardHandler)
 
 // holder is one caller in a process. It performs its operations sequentially.
 type holder struct {
-	world     *world
-	process   *process
-	rng       *rand.Rand
-	ownerName string // the holder's owner name, which is usually unique
-	putCount  int
+	world      *world
+	process    *process
+	rng        *rand.Rand
+	ownerName  string // the holder's owner name, which is usually unique
+	putCount   int
+	groupCount int
 }
 
 func (w *world) newHolder(p *process, name string) *holder {
@@ -32,22 +33,16 @@ func (w *world) newHolder(p *process, name string) *holder {
 // store returns the process's current node or client, wrapped in a recorder.
 func (h *holder) store() recorder { return recorder{h.process.store(), h.world, h.process} }
 
-// jobStore is like store, but for a node it also implements lease.Drainer, which lease.Run uses.
-func (h *holder) jobStore() lease.Store {
-	if node := h.process.node(); node != nil {
-		return drainingRecorder{h.store(), node}
-	}
-	return h.store()
-}
-
 func (h *holder) runWorkload() {
 	for h.sleep(h.randomDuration(0, time.Second)) {
 		name, ttl := h.world.leaseNames[h.rng.IntN(len(h.world.leaseNames))], ttls[h.rng.IntN(len(ttls))]
-		switch h.rng.IntN(6) {
+		switch h.rng.IntN(7) {
 		case 0, 1, 2:
 			h.holdManually(name, ttl)
 		case 3, 4:
 			h.runJob(name, ttl)
+		case 5:
+			h.holdGroup(name, ttl)
 		default:
 			ctx, cancel := context.WithTimeout(h.process.ctx, h.randomDuration(0, 5*time.Second))
 			_, _ = h.store().Get(ctx, name) // the oracle checks the result
@@ -56,7 +51,7 @@ func (h *holder) runWorkload() {
 	}
 }
 
-// runJob holds the lease through lease.Run or lease.RunAll, as services do.
+// runJob holds the lease or a permit through lease.Run or lease.RunAll, as services do.
 func (h *holder) runJob(name string, ttl time.Duration) {
 	job := lease.Job{Name: name, Owner: h.ownerName + "/job", TTL: ttl, MaxWait: h.randomDuration(time.Millisecond, 10*time.Second), Logger: discardLogger}
 	length := h.randomDuration(0, 3*ttl)
@@ -79,6 +74,9 @@ func (h *holder) runJob(name string, ttl time.Duration) {
 		job.Name, job.Owner = "", ""
 		_ = lease.RunAll(h.process.ctx, h.jobStore(), job, []string{name, other}, func(ctx context.Context, all []lease.Grant) error { return work(ctx, all...) })
 		return
+	}
+	if h.rng.IntN(5) == 0 {
+		job.Name, job.Slots = semaphore.Semaphore, semaphore.Permits
 	}
 	_ = lease.Run(h.process.ctx, h.jobStore(), job, func(ctx context.Context, g lease.Grant) error { return work(ctx, g) })
 }

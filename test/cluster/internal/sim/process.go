@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,7 @@ type process struct {
 	cancel      context.CancelFunc
 	currentNode atomic.Pointer[raftlease.Node] // the most recently opened node; nil in a client process
 	client      *client.Client
+	jobStores   sync.Map // the *jobRecorder of each node or client
 
 	era       int           // the era in which the process started; see tokenChecker
 	dateError time.Duration // how far off the date is that its node reads

@@ -20,6 +20,8 @@ type Result struct {
 	LeasesLost         int // leases that steady holders lost while their process was running
 	LateAcquires       int // acquires with a delayed first attempt, whose grants were released
 	OrphanedGrants     int // grants that those attempts have left, which no caller has
+	QueuedPermits      int // permits that the leader's queue has granted
+	QueuedSets         int // the same for sets of names
 	Installs           Installs
 	Violations         []error
 	Trace              []string // the faults and the cluster's events, in order

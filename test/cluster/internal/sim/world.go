@@ -67,6 +67,7 @@ type world struct {
 	siteDistance        atomic.Int64 // the one-way delay between machines on different sites, as a time.Duration
 
 	lateAcquires, orphanedGrants atomic.Int64 // see Result
+	queuedPermits, queuedSets    atomic.Int64 // likewise
 
 	registry *clustertest.Memory // nil in runs with a list of founders
 
@@ -137,6 +138,7 @@ func Run(o Options) Result {
 	r.holds, r.ops, r.LeasesLost, r.Installs = w.holds, append(w.eraseOperations(), w.ops...), w.leasesLost, w.replicas.snapshotInstalls
 	r.Holds, r.Operations = len(w.holds), len(w.ops)
 	r.LateAcquires, r.OrphanedGrants = int(w.lateAcquires.Load()), int(w.orphanedGrants.Load())
+	r.QueuedPermits, r.QueuedSets = int(w.queuedPermits.Load()), int(w.queuedSets.Load())
 	r.Violations, r.Trace = w.violations, w.trace
 	return r
 }

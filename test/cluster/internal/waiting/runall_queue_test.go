@@ -16,9 +16,8 @@ import (
 	"github.com/raftlease/raftlease/lease"
 )
 
-// Calls of RunAll share a queue only if they have the same names, so calls that share just one name can starve. These
-// tests show what the remedies for that would break: TestRunAllQueue for queueing under the name that refused a call,
-// and TestOwnRelease for asking again as soon as the process has released a name.
+// Calls of RunAll share a queue in the process only if they have the same names. TestRunAllQueue shows what it would break to
+// queue them under the name that refused a call, and TestOwnRelease to ask again as soon as the process has released a name.
 
 // queueRig is a cluster in virtual time.
 type queueRig struct {
@@ -161,7 +160,7 @@ func TestRunAllQueue_FreeNamesBehindBlockedCallers(t *testing.T) {
 	})
 }
 
-// The error must name the lease that is still held.
+// A caller that polls names the lease that is still held. One in the leader's queue says that its refusal is from the beginning.
 func TestRunAllQueue_ErrorNamesAHeldLease(t *testing.T) {
 	withQueueRig(t, 5*time.Millisecond, "follower client polled", func(r *queueRig, s lease.Store) {
 		release := r.take("a")
@@ -169,8 +168,12 @@ func TestRunAllQueue_ErrorNamesAHeldLease(t *testing.T) {
 		r.backlog(s, 100, "a", "b")
 		time.AfterFunc(100*time.Millisecond, release)
 		err := r.call(s, time.Second, nil, "a", "b")
-		if held, ok := errors.AsType[*lease.HeldError](err); !ok || held.Name != "b" {
-			r.Errorf("got %v; want a refusal of b", err)
+		want := `"a" was held by "outsider"`
+		if s == r.stores["polled"] {
+			want = `"b" is held by "outsider"`
+		}
+		if !errors.Is(err, lease.ErrHeld) || !strings.Contains(err.Error(), want) {
+			r.Errorf("got %v; want that %s", err, want)
 		}
 	})
 }

@@ -63,10 +63,10 @@ type lastingLoad struct {
 }
 
 // percentServed returns the share of the capacity that is served once the queue has filled.
-func (l lastingLoad) percentServed(t *testing.T, kind storeKind, maxWait time.Duration) int64 {
+func (l lastingLoad) percentServed(t *testing.T, kind storeKind, job lease.Job) int64 {
 	const usualWork, warmUp, window = 50 * time.Millisecond, 200, 300 // the last two are multiples of the first
 	var served atomic.Int64
-	job := lease.Job{Name: "key", MaxWait: maxWait, Logger: slog.New(slog.DiscardHandler)}
+	job.Name, job.Logger = "key", slog.New(slog.DiscardHandler)
 	synctest.Test(t, func(t *testing.T) {
 		var b testbed
 		defer b.close()
@@ -95,9 +95,12 @@ func (l lastingLoad) percentServed(t *testing.T, kind storeKind, maxWait time.Du
 	return 100 * served.Load() / window
 }
 
-// MaxWait keeps a lock serving, also under loads that the leader's overload rule misses. With -v, the test also prints
-// what a deadline alone achieves, for bench/README.md.
-func TestMaxWait_KeepsServingInAnOverload(t *testing.T) {
+// A lock keeps serving in an overload, whether or not its callers set MaxWait. With -v, the test prints the figures for
+// bench/README.md.
+func TestOverload_LockKeepsServing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: makes thousands of calls")
+	}
 	for _, load := range []lastingLoad{
 		{"Run fails at its commit", 3, false, failAtCommit},
 		{"Run rolls back", 1.1, true, rollBackSlowly},
@@ -105,16 +108,73 @@ func TestMaxWait_KeepsServingInAnOverload(t *testing.T) {
 		{"Lock", 1.2, true, workUnderHandle},
 		{"Lock", 1.5, true, workUnderHandle},
 	} {
-		for kind, want := range map[storeKind]int64{embedded: 90, listeningSQL: 75} {
-			t.Run(fmt.Sprint(load.name, " at ", load.factor, "/", kind), func(t *testing.T) {
-				got := load.percentServed(t, kind, 600*time.Millisecond)
-				if got < want {
-					t.Errorf("%d%% of the capacity is served, want at least %d%%", got, want)
-				}
-				if testing.Verbose() {
-					t.Logf("%d%% with MaxWait, and %d%% without", got, load.percentServed(t, kind, 0))
+		for _, c := range []struct {
+			kind    storeKind
+			maxWait time.Duration
+			want    int64
+		}{{embedded, 0, 80}, {clients, 0, 80}, {listeningSQL, 0, 75}, {embedded, 600 * time.Millisecond, 90}, {listeningSQL, 600 * time.Millisecond, 75}} {
+			t.Run(fmt.Sprint(load.name, " at ", load.factor, "/", c.kind, "/MaxWait ", c.maxWait), func(t *testing.T) {
+				got := load.percentServed(t, c.kind, lease.Job{MaxWait: c.maxWait})
+				t.Logf("%d%% of the capacity is served", got)
+				if got < c.want {
+					t.Errorf("want at least %d%%", c.want)
 				}
 			})
 		}
 	}
+}
+
+func TestOverload_PermitKeepsServing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: makes thousands of calls")
+	}
+	for _, load := range []lastingLoad{{"Run fails at its commit", 3, false, failAtCommit}, {"Run rolls back", 1.1, true, rollBackSlowly}, {"Lock", 1.5, true, workUnderHandle}} {
+		for _, kind := range []storeKind{embedded, clients} {
+			t.Run(fmt.Sprint(load.name, " at ", load.factor, "/", kind), func(t *testing.T) {
+				got := load.percentServed(t, kind, lease.Job{Slots: 1})
+				t.Logf("%d%% of the capacity is served", got)
+				if got < 80 {
+					t.Error("want at least 80%")
+				}
+			})
+		}
+	}
+}
+
+func TestOverload_HistoryShowsCutOffWorkAsInterrupted(t *testing.T) {
+	withBusyRig(t, time.Millisecond, func(r *busyRig) {
+		ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+		defer cancel()
+		_ = lease.Run(ctx, r.nodes[1], orderJob(0), func(ctx context.Context, _ lease.Grant) error { <-ctx.Done(); return nil })
+		if h, _ := r.nodes[0].History(r.ctx, "order", 0); len(h) != 1 || h[0].Outcome != lease.OutcomeInterrupted {
+			r.Errorf("got %+v", h)
+		}
+	})
+}
+
+// No deadline stops the work of this pool, which always fails. In strict order every call gets the lock.
+func TestOverload_IsNotSeenInAPoolThatWastesNoGrant(t *testing.T) {
+	withBusyRig(t, 500*time.Microsecond, func(r *busyRig) {
+		const workers, total = 19, 1000
+		var calls, started atomic.Int64
+		for i := range workers {
+			r.workers.Go(func() {
+				for rng := rand.New(rand.NewPCG(uint64(i), 2)); calls.Add(1) <= total; {
+					ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+					_ = lease.Run(ctx, r.nodes[i%replicas], orderJob(0), func(context.Context, lease.Grant) error {
+						started.Add(1)
+						time.Sleep(time.Duration((1 + rng.NormFloat64()/20) * float64(50*time.Millisecond)))
+						return errors.New("declined")
+					})
+					cancel()
+				}
+			})
+		}
+		r.workers.Wait()
+		refused := total - started.Load()
+		r.Logf("%d of %d calls never got the lock", refused, total)
+		if refused > 15 {
+			r.Error("want at most 15")
+		}
+	})
 }
