@@ -131,6 +131,20 @@ func (d *Detector) LastResponse(id string) time.Time {
 	return time.Time{}
 }
 
+// heartbeatGrace is how late the response to a heartbeat may be before IsOverdue reports it. It covers one retransmission by TCP.
+const heartbeatGrace = 200 * time.Millisecond
+
+// IsOverdue reports whether a member has missed the latest heartbeat of this server. That is a weak sign of a failure, for
+// decisions that cost little if it is wrong. The next heartbeat waits for the response to the previous one, so a distant member
+// responds more rarely.
+func (d *Detector) IsOverdue(id string) bool {
+	limit := d.heartbeatInterval + heartbeatGrace + d.cfg.Lag.Extra()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	p := d.peers[id]
+	return p == nil || time.Since(p.lastResponse) > limit+d.roundTripTime(id, 1)
+}
+
 // votingTimes holds, by server ID, when the leader first saw each voter in its term. A voter's silence counts from
 // then, because a new member can be promoted before it has had the time to respond to a heartbeat.
 type votingTimes map[string]time.Time
