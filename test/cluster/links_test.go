@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/netns"
 	"github.com/raftlease/raftlease/internal/testkit/relay"
-	"github.com/raftlease/raftlease/test/cluster/internal/netns"
 	"github.com/raftlease/raftlease/transport"
 )
 

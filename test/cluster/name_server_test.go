@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/testkit/netns"
 	"github.com/raftlease/raftlease/internal/testkit/process"
-	"github.com/raftlease/raftlease/test/cluster/internal/netns"
 )
 
 // nameServerHost is the host that runs dnsmasq.

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/testkit/netns"
 	"github.com/raftlease/raftlease/internal/testkit/oracle"
 	"github.com/raftlease/raftlease/internal/testkit/seed"
 	"github.com/raftlease/raftlease/lease"
-	"github.com/raftlease/raftlease/test/cluster/internal/netns"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/internal/testkit/loopback"
-	"github.com/raftlease/raftlease/test/cluster/internal/netns"
+	"github.com/raftlease/raftlease/internal/testkit/netns"
 )
 
 // serviceHosts names the network namespaces. Six are enough for a rolling update of five nodes.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftlease/raftlease/test/cluster/internal/netns"
+	"github.com/raftlease/raftlease/internal/testkit/netns"
 )
 
 func newNetOrSkip(t *testing.T, hosts ...string) *netns.Net {
