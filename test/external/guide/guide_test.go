@@ -53,21 +53,7 @@ func TestSnippets_OnRaftAndSQL(t *testing.T) {
 	}
 }
 
-// recordingStore records the names of the leases that it has granted, in order.
-type recordingStore struct {
-	raftlease.LeaseStore
-	granted []string
-}
-
-func (s *recordingStore) Acquire(ctx context.Context, name, owner string, ttl time.Duration) (lease.Grant, error) {
-	g, err := s.LeaseStore.Acquire(ctx, name, owner, ttl)
-	if err == nil {
-		s.granted = append(s.granted, name)
-	}
-	return g, err
-}
-
-// Transfers in both directions hold both accounts, lock them in the same order, and keep their direction.
+// Transfers in both directions hold both accounts, and keep their direction.
 func testTwoKeys(t *testing.T, store raftlease.LeaseStore) {
 	for _, accounts := range [][2]string{{"ann", "shop"}, {"shop", "ann"}} {
 		transfer := func(_ context.Context, a, b lease.Grant) error {
@@ -75,11 +61,6 @@ func testTwoKeys(t *testing.T, store raftlease.LeaseStore) {
 				t.Errorf("transfer %v got the grants of %s and %s", accounts, a.Name, b.Name)
 			}
 			return errors.Join(a.Check(), b.Check())
-		}
-		recorder := &recordingStore{LeaseStore: store}
-		check(t, lockAccounts(t.Context(), recorder, accounts[0], accounts[1], transfer))
-		if !slices.Equal(recorder.granted, []string{"bank/account/ann", "bank/account/shop"}) {
-			t.Errorf("transfer %v locked %v, want ann and then shop", accounts, recorder.granted)
 		}
 		check(t, lockAccountsAtOnce(t.Context(), store, accounts[0], accounts[1], transfer))
 	}

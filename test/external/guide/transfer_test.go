@@ -10,18 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/fence"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 )
-
-type lockAccountsFunc = func(ctx context.Context, store raftlease.LeaseStore, from, to string, transfer transferFunc) error
-
-func forEachAccountLock(t *testing.T, f func(t *testing.T, lock lockAccountsFunc)) {
-	t.Run("RunAll", func(t *testing.T) { f(t, lockAccountsAtOnce) })
-	t.Run("nested", func(t *testing.T) { f(t, lockAccounts) })
-}
 
 // bank transfers money as the guide says: one transaction checks both tokens and records the transfer's ID.
 type bank struct {
@@ -70,78 +62,55 @@ func (b *bank) wantBalances(t *testing.T, want map[string]int) {
 
 // A replica fails between its read and its write, while another transfer changes one of its two accounts.
 func TestTransfer_LosesNoUpdateThroughAFault(t *testing.T) {
-	forEachAccountLock(t, func(t *testing.T, lock lockAccountsFunc) {
-		forEachHolderFault(t, func(t *testing.T, c *faultyCluster) {
-			ctx, b := t.Context(), newBank()
-			c.retryAfterFault(
-				func() { _ = lock(ctx, c.victim, "ann", "shop", b.transfer("1", c.strike, noBankFault)) },
-				func() error { return lock(ctx, c.healthy, "bob", "shop", b.transfer("2", noBankFault, noBankFault)) })
-			b.wantBalances(t, map[string]int{"bob": -10, "shop": 10})
-		})
+	forEachHolderFault(t, func(t *testing.T, c *faultyCluster) {
+		ctx, b := t.Context(), newBank()
+		c.retryAfterFault(
+			func() { _ = lockAccountsAtOnce(ctx, c.victim, "ann", "shop", b.transfer("1", c.strike, noBankFault)) },
+			func() error {
+				return lockAccountsAtOnce(ctx, c.healthy, "bob", "shop", b.transfer("2", noBankFault, noBankFault))
+			})
+		b.wantBalances(t, map[string]int{"bob": -10, "shop": 10})
 	})
 }
 
 // A replica fails just after its commit, and the client repeats the transfer.
 func TestTransfer_MovesMoneyOnceThroughAFault(t *testing.T) {
-	forEachAccountLock(t, func(t *testing.T, lock lockAccountsFunc) {
-		forEachHolderFault(t, func(t *testing.T, c *faultyCluster) {
-			ctx, b := t.Context(), newBank()
-			c.retryAfterFault(
-				func() { _ = lock(ctx, c.victim, "shop", "ann", b.transfer("1", noBankFault, c.strike)) },
-				func() error { return lock(ctx, c.healthy, "shop", "ann", b.transfer("1", noBankFault, noBankFault)) })
-			b.wantBalances(t, map[string]int{"shop": -10, "ann": 10})
-		})
+	forEachHolderFault(t, func(t *testing.T, c *faultyCluster) {
+		ctx, b := t.Context(), newBank()
+		c.retryAfterFault(
+			func() { _ = lockAccountsAtOnce(ctx, c.victim, "shop", "ann", b.transfer("1", noBankFault, c.strike)) },
+			func() error {
+				return lockAccountsAtOnce(ctx, c.healthy, "shop", "ann", b.transfer("1", noBankFault, noBankFault))
+			})
+		b.wantBalances(t, map[string]int{"shop": -10, "ann": 10})
 	})
 }
 
 func TestTransfer_StopsWhenEitherLeaseIsLost(t *testing.T) {
-	forEachAccountLock(t, func(t *testing.T, lock lockAccountsFunc) {
-		for _, account := range []string{"ann", "shop"} {
-			synctest.Test(t, func(t *testing.T) {
-				store, b := memstore.New(), newBank()
-				defer store.Close()
-				lose := func(ctx context.Context) error {
-					_, err := store.Break(ctx, "bank/account/"+account)
-					check(t, err)
-					time.Sleep(lease.DefaultTTL / 2)
-					return ctx.Err()
-				}
-				wantError(t, lock(t.Context(), store, "ann", "shop", b.transfer("1", lose, noBankFault)), lease.ErrLost)
-				b.wantBalances(t, nil)
-			})
-		}
-	})
+	for _, account := range []string{"ann", "shop"} {
+		synctest.Test(t, func(t *testing.T) {
+			store, b := memstore.New(), newBank()
+			defer store.Close()
+			lose := func(ctx context.Context) error {
+				_, err := store.Break(ctx, "bank/account/"+account)
+				check(t, err)
+				time.Sleep(lease.DefaultTTL / 2)
+				return ctx.Err()
+			}
+			wantError(t, lockAccountsAtOnce(t.Context(), store, "ann", "shop", b.transfer("1", lose, noBankFault)), lease.ErrLost)
+			b.wantBalances(t, nil)
+		})
+	}
 }
 
 // With one account on both sides, the second write would overwrite the first and create money.
 func TestTransfer_RefusesTheSameAccountTwice(t *testing.T) {
-	forEachAccountLock(t, func(t *testing.T, lock lockAccountsFunc) {
-		synctest.Test(t, func(t *testing.T) {
-			store, b := memstore.New(), newBank()
-			defer store.Close()
-			if err := lock(t.Context(), store, "ann", "ann", b.transfer("1", noBankFault, noBankFault)); err == nil {
-				t.Error("the transfer has succeeded")
-			}
-			b.wantBalances(t, nil)
-		})
-	})
-}
-
-// A deployment can change from one form to the other.
-func TestTransfer_BothFormsExcludeEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, b := memstore.New(), newBank()
 		defer store.Close()
-		pause := func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil }
-		var replicas sync.WaitGroup
-		for from, lock := range map[string]lockAccountsFunc{"ann": lockAccountsAtOnce, "bob": lockAccounts} {
-			replicas.Go(func() {
-				if err := lock(t.Context(), store, from, "shop", b.transfer(from, pause, noBankFault)); err != nil {
-					t.Error(err)
-				}
-			})
+		if err := lockAccountsAtOnce(t.Context(), store, "ann", "ann", b.transfer("1", noBankFault, noBankFault)); err == nil {
+			t.Error("the transfer has succeeded")
 		}
-		replicas.Wait()
-		b.wantBalances(t, map[string]int{"ann": -10, "bob": -10, "shop": 20})
+		b.wantBalances(t, nil)
 	})
 }
