@@ -1,6 +1,10 @@
 package raftstore
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/raftlease/raftlease/internal/base/errchain"
+)
 
 // These errors classify the problems with a data directory that a restart does not fix.
 var (
@@ -13,12 +17,4 @@ var (
 )
 
 // Mark returns an error that has the text of err and matches both err and kind in errors.Is.
-func Mark(kind, err error) error { return markedError{err, kind} }
-
-type markedError struct {
-	error
-	kind error
-}
-
-// Unwrap returns the error and its kind.
-func (m markedError) Unwrap() []error { return []error{m.error, m.kind} }
+func Mark(kind, err error) error { return errchain.Attach(err, kind) }
