@@ -43,11 +43,8 @@ export function rejectsCredentials(error: Error & { code?: unknown }, sent: bool
 }
 
 /** Reports whether a response is that of a node or a proxy to an unauthenticated caller, and not of an access rule. */
-export function demandsCredentials(status: number, reason: string | undefined, text: string): boolean {
-  if (status === 401 || reason === "credentials") return true;
-  // Nodes of earlier releases send no reason, and run would wait for ever for them to accept the caller.
-  if (status === 400) return text.startsWith("This node requires TLS");
-  return status === 403 && text.includes('"an unauthenticated peer (');
+export function demandsCredentials(status: number, reason: string | undefined): boolean {
+  return status === 401 || reason === "credentials";
 }
 
 /** Describes why a request has no response. */

@@ -62,14 +62,9 @@ def rejects_credentials(error: Exception, sent: bool) -> bool:
     return isinstance(error, ssl.SSLError) and re.search(pattern, str(error)) is not None
 
 
-def demands_credentials(status: int, reason: object, text: bytes) -> bool:
+def demands_credentials(status: int, reason: object) -> bool:
     """Reports whether a response is that of a node or a proxy to an unauthenticated caller, and not of an access rule."""
-    if status == HTTPStatus.UNAUTHORIZED or reason == "credentials":
-        return True
-    # Nodes of earlier releases send no reason, and run would wait for ever for them to accept the caller.
-    if status == HTTPStatus.BAD_REQUEST:
-        return text.startswith(b"This node requires TLS")
-    return status == HTTPStatus.FORBIDDEN and b'"an unauthenticated peer (' in text
+    return status == HTTPStatus.UNAUTHORIZED or reason == "credentials"
 
 
 def describe_failure(error: Exception) -> str:

@@ -1,4 +1,4 @@
-// The error of a run whose job fails after the loss of its lease.
+// The error of a run whose job fails after the loss of its lease, and the signal of an inner run.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -41,3 +41,14 @@ for (const [name, wrap] of Object.entries({
 }
 
 test("a job's error may have a cycle of its own", (t) => lose(t, (error) => Object.assign(error, { cause: error })));
+
+test("an inner run sees the loss of the outer lease without a turn of the event loop", async (t) => {
+  const client = new Client([(await fakeMember(t)).address], { logger: recorder() });
+  let aborted;
+  const outer = (signal, grant) => client.run("inner", (innerSignal) => {
+    t.mock.method(grant, "remaining", () => 0);
+    aborted = innerSignal.aborted;
+  }, { ttlMs: 600_000, signal });
+  await assert.rejects(client.run("outer", outer, { ttlMs: 600_000 }), { code: "lost" });
+  assert(aborted);
+});

@@ -92,6 +92,21 @@ class Run(unittest.IsolatedAsyncioTestCase):
             await self.client.run(self.name, job, ttl_ms=3_000)
         self.assertEqual((self.events, asyncio.current_task().cancelling()), (["cancelled"], 0))
 
+    async def test_a_loss_cancels_an_inner_run(self):
+        inner_name = new_name()
+
+        async def outer(grant):
+            async def inner(inner_grant):
+                await self.client.release(self.name, grant.owner, grant.token)
+                await self.forever(inner_grant)
+
+            await self.client.run(inner_name, inner, ttl_ms=600_000)
+
+        with self.assertLogs("raftlease", "ERROR"), self.assertRaisesRegex(RefusedError, "lost"):
+            await self.client.run(self.name, outer, ttl_ms=3_000)
+        self.assertEqual(self.events, ["cancelled"])
+        wait_for(lambda: not holder(inner_name))
+
     async def test_a_job_takes_no_step_after_a_freeze(self):
         async def job(_):
             self.enterContext(mock.patch("time.time", lambda now=time.time: now() + 3_600))

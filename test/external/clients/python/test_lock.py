@@ -8,7 +8,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from raftlease import Client, Grant, RefusedError
+from raftlease import Client, Grant, RefusedError, Signal
 from support import ADDRESSES, PATIENCE, call, holder, new_name, outcomes, wait_for
 
 
@@ -36,6 +36,20 @@ class Lock(unittest.TestCase):
             list(pool.map(add, range(40)))
         self.assertEqual(total, 40)
         self.assertFalse(holder(self.name))
+
+    def test_an_inner_run_follows_the_outer_signal(self) -> None:
+        def outer(signal: Signal, grant: Grant) -> None:
+            def inner(inner_signal: Signal, _: Grant) -> None:
+                lose(grant)
+                self.assertTrue(inner_signal.is_set())
+                followed.append(True)
+
+            self.client.run(new_name(), inner, ttl_ms=600_000, stop=signal)
+
+        followed: list[bool] = []
+        with self.assertLogs("raftlease", "ERROR"), self.assertRaisesRegex(RefusedError, "lost"):
+            self.client.run(self.name, outer, ttl_ms=3_000)
+        self.assertTrue(followed)
 
     def test_the_lease_is_renewed_until_the_block_ends(self) -> None:
         with self.client.lock(self.name, ttl_ms=3_000) as grant:
