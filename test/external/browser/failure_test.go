@@ -91,7 +91,7 @@ func TestPages_ARolledBackStartupTaskBlocksOnlyItsVersion(t *testing.T) {
 func TestPages_TheOutputOfAProgramStaysText(t *testing.T) {
 	s, onEach := openBothPages(t)
 	const markup = `</p><img src=x onerror="document.title='ran'">`
-	output := "the program exited with code 3:\nTraceback:\r\n\tin main\n" + markup + "\x1b[2J\u202e\n" + strings.Repeat("x", 200) + "\nno space left"
+	output := "the program exited with code 3:\nTraceback:\r\n\tin main\n" + markup + "\x1bc\u202e\n" + strings.Repeat("x", 200) + "\nno space left"
 	startRunner(t, s.Store, "<u>web-1", func(r *jobs.Runner) {
 		r.Cron("backup", "@yearly", func(context.Context, *jobs.Run) error { return errors.New(output) })
 	})
