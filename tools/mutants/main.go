@@ -143,8 +143,8 @@ func firstViolation(last int, simulate func(from, runs int) (string, error)) (se
 // failureLine matches the line that the simulation prints for a failed run.
 var failureLine = regexp.MustCompile(`seed (\d+): .* operations: (.*)`)
 
-// safetyViolation matches the failures that show two holders, a wrong token or a wrong response.
-var safetyViolation = regexp.MustCompile(`^G[1-4]: |: no order of them explains the result`)
+// safetyViolation matches the failures that show two holders or permits, a wrong token or a wrong response.
+var safetyViolation = regexp.MustCompile(`^G[1-46]: |: no order of them explains the result`)
 
 func survivorError(out string, err error) error {
 	if err != nil {

@@ -91,6 +91,6 @@ func (h *holder) holdGroup(name string, ttl time.Duration) {
 	defer cancel()
 	permits, _ := h.store().List(ctx, semaphore.Semaphore) // after an error there is nothing to check
 	if own := slices.DeleteFunc(permits, func(r lease.Record) bool { return r.Owner != owner }); len(own) > 1 {
-		h.world.reportViolation(fmt.Errorf("%s has two permits: %+v", owner, own))
+		h.world.reportViolation(fmt.Errorf("G6: %s has two permits: %+v", owner, own))
 	}
 }
