@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,21 +44,6 @@ func (r *busyRig) hold(s lease.Store, job lease.Job, d time.Duration, names ...s
 	}
 	job.Name = names[0]
 	return lease.Run(r.ctx, s, job, workFor(d))
-}
-
-// loop starts n workers, and returns the count of their successes.
-func (r *busyRig) loop(n int, s lease.Store, job lease.Job, d time.Duration, names ...string) *atomic.Int64 {
-	var served atomic.Int64
-	for range n {
-		r.workers.Go(func() {
-			for time.Sleep(rand.N(d)); r.ctx.Err() == nil; {
-				if r.hold(s, job, d, names...) == nil {
-					served.Add(1)
-				}
-			}
-		})
-	}
-	return &served
 }
 
 func (r *busyRig) setLinksOf(node int, link memnet.Link) {
