@@ -153,13 +153,13 @@ func testKeepsBackupsOfAnotherDatabase(d *backupDirectory, production, staging m
 }
 
 func TestSnapshotSave_KeepsBackupsOfAnotherSQLiteFile(t *testing.T) {
-	testKeepsBackupsOfAnotherDatabase(newBackupDirectory(t), createTable(t, "production.db"), createTable(t, "staging.db"))
+	testKeepsBackupsOfAnotherDatabase(newBackupDirectory(t), createTable(t, "production/app.db"), createTable(t, "staging/app.db"))
 }
 
 func TestSnapshotSave_KeepsBackupsOfAnotherDatabase(t *testing.T) {
-	test := func(t *testing.T, s *servers.Server, store string) {
+	test := func(t *testing.T, s *servers.Server, kind, store string) {
 		createDatabase := func(name string) map[string]string {
-			execAsAdmin(t, s, "CREATE DATABASE "+name)
+			execAsAdmin(t, s, "CREATE "+kind+" "+name)
 			env := map[string]string{"RAFTLEASE_STORE": strings.Replace(store, "NAME", name, 1)}
 			clitest.Run(t, env, "sql", "create").Want(t, cli.ExitOK)
 			return env
@@ -168,21 +168,16 @@ func TestSnapshotSave_KeepsBackupsOfAnotherDatabase(t *testing.T) {
 	}
 	t.Run("postgres", func(t *testing.T) {
 		s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
-		test(t, s, "postgres://raftlease@"+url.QueryEscape(s.Dir)+"/NAME")
+		test(t, s, "DATABASE", "postgres://raftlease@"+url.QueryEscape(s.Dir)+"/NAME")
+	})
+	t.Run("postgres with two schemas", func(t *testing.T) {
+		s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+		test(t, s, "SCHEMA", "postgres://raftlease@"+url.QueryEscape(s.Dir)+"/postgres?search_path=NAME")
 	})
 	t.Run("mariadb", func(t *testing.T) {
 		s := startServer(t, servers.MariaDB)
-		test(t, s, "mysql://root@/NAME?socket="+url.QueryEscape(filepath.Join(s.Dir, "socket")))
+		test(t, s, "DATABASE", "mysql://root@/NAME?socket="+url.QueryEscape(filepath.Join(s.Dir, "socket")))
 	})
-}
-
-// A mount or a container gives the same file another path.
-func TestSnapshotSave_FollowsASQLiteFileToAnotherDirectory(t *testing.T) {
-	d := newBackupDirectory(t)
-	d.writeAndSave(createTable(t, "data/leases.db"), 2, "--keep", "2")
-	noError(t, os.Rename("data", "mount"))
-	d.writeAndSave(map[string]string{"RAFTLEASE_STORE": "sqlite:mount/leases.db"}, 2, "--keep", "2")
-	d.wantNights(3, 4)
 }
 
 // A restart is no loss. A disk that was rolled back is one, and so is a cluster that has started empty.
