@@ -21,8 +21,8 @@ const shardsHeldSince = new Map
 // statusPageOf returns the target of a response's link with the relation "status", or ''.
 function statusPageOf(response) {
   const target = response.headers.get('Link')?.match(/<([^>]*)>[^<]*;\s*rel="?status\b/i)?.[1]
-  const url = target && URL.parse(target, endpoint)
-  return url && /^https?:$/.test(url.protocol) ? url.href : ''
+  const link = Object.assign(document.createElement('a'), { href: target }) // older browsers lack URL.parse
+  return target && /^https?:$/.test(link.protocol) ? link.href : ''
 }
 
 async function fetchJobs() {
