@@ -2,9 +2,7 @@
 
 import contextlib
 import ctypes
-import gc
 import os
-import pickle
 import socket
 import threading
 import time
@@ -30,10 +28,6 @@ class Relay:
         want = sum(list(self.renewals.values())) + more
         wait_for(lambda: signal.is_set() or sum(list(self.renewals.values())) >= want)
 
-    def await_open(self, count: int) -> None:
-        """The connections of a client are closed when it is collected."""
-        wait_for(lambda: gc.collect() >= 0 and len(self.open) == count)
-
     def _accept(self) -> None:
         host, _, port = ADDRESSES[0].rpartition(":")
         with contextlib.suppress(OSError):
@@ -55,71 +49,15 @@ class Relay:
 
 
 class Connections(unittest.TestCase):
-    def keep_connections_fresh(self) -> None:
-        """On a busy machine, no run is short."""
-        for module in "raftlease", "raftlease._kept_connection":
-            self.enterContext(mock.patch(f"{module}.FRESH_CONNECTION_MS", PATIENCE * 1000))
-
-    def test_short_runs_share_one_connection_that_ends_with_the_client(self) -> None:
-        self.keep_connections_fresh()
+    def test_a_short_run_needs_one_connection(self) -> None:
         relay = Relay(self)
         client = Client([relay.address])
-        client.run(new_name(), lambda *_: None)
-        with client.lock(new_name()):
-            pass
-        self.assertEqual(len(relay.renewals), 1)
-        del client
-        relay.await_open(0)
-
-    def test_an_idle_client_keeps_one_connection(self) -> None:
-        self.keep_connections_fresh()
-        relay = Relay(self)
-        client = Client([relay.address])
-        with client.lock(new_name()), client.lock(new_name()), client.lock(new_name()):
-            pass
-        relay.await_open(1)
-
-    def test_a_run_avoids_a_connection_that_has_been_idle(self) -> None:
-        relay = Relay(self)
-        client = Client([relay.address], timeout_ms=5_000)  # it has the time for only one attempt
-        client.run(new_name(), lambda *_: None)
-        time.sleep(1.1)
-        relay.forgotten |= relay.open
-        client.run(new_name(), lambda *_: None, wait=False)
-
-    def test_a_run_replaces_a_connection_that_the_member_has_closed(self) -> None:
-        self.keep_connections_fresh()
-        relay = Relay(self)
-        client = Client([relay.address])
-        client.run(new_name(), lambda *_: None)
-        for connection in list(relay.open):
-            connection.shutdown(socket.SHUT_RDWR)
-        client.run(new_name(), lambda *_: None, wait=False)
-        self.assertEqual(len(relay.renewals), 2)
-
-    def test_the_connection_of_an_earlier_run_crosses_no_fork(self) -> None:  # G1
-        self.keep_connections_fresh()
-        for fork in os.fork, ctypes.PyDLL(None).fork:  # the second bypasses Python's hooks
-            relay = Relay(self)
-            client = Client([relay.address])
+        with mock.patch("raftlease._FRESH_CONNECTION_MS", PATIENCE * 1000):  # on a busy machine, no run is short
             client.run(new_name(), lambda *_: None)
-            if not (child := fork()):
-                try:
-                    client.run(new_name(), lambda *_: None)
-                    os._exit(0)
-                finally:
-                    os._exit(1)
-            self.assertEqual(os.waitpid(child, 0)[1], 0)
-            client.run(new_name(), lambda *_: None)
-            self.assertEqual(len(relay.renewals), 2, "the child opens a connection, and the parent keeps its own")
-
-    def test_a_copy_of_a_client_opens_its_own_connection(self) -> None:
-        self.keep_connections_fresh()
-        relay = Relay(self)
-        client = Client([relay.address])
-        client.run(new_name(), lambda *_: None)
-        pickle.loads(pickle.dumps(client)).run(new_name(), lambda *_: None)
+            with client.lock(new_name()):
+                pass
         self.assertEqual(len(relay.renewals), 2)
+        wait_for(lambda: not relay.open)
 
     def test_a_release_avoids_a_connection_that_has_been_idle(self) -> None:
         relay, name = Relay(self), new_name()
@@ -142,11 +80,11 @@ class Connections(unittest.TestCase):
                 os._exit(0)
         self.assertFalse(holder(name))
 
-    def test_renewals_share_a_connection_that_ends_with_the_client(self) -> None:
+    def test_renewals_share_a_connection_that_ends_with_the_run(self) -> None:
         relay = Relay(self)
         Client([relay.address]).run(new_name(), lambda signal, _: relay.await_renewals(3, signal), ttl_ms=4_000)
         self.assertGreaterEqual(max(relay.renewals.values()), 2)
-        relay.await_open(0)
+        wait_for(lambda: not relay.open)
 
     def test_a_lease_outlasts_a_connection_that_is_forgotten_or_closed(self) -> None:
         relay = Relay(self)
@@ -167,7 +105,8 @@ class Connections(unittest.TestCase):
             Client([relay.address]).run(new_name(), lambda signal, _: relay.await_renewals(2, signal), ttl_ms=4_000)
         self.assertEqual(max(relay.renewals.values()), 1)
 
-    def test_other_calls_share_no_connection(self) -> None:
+    def test_other_calls_share_no_connection(self) -> None:  # G1
+        """A fork that bypasses Python's hooks would let one process read the grant of another from it."""
         relay, name = Relay(self), new_name()
         client = Client([relay.address])
         grant = client.acquire(name, "me", 60_000)
