@@ -21,7 +21,7 @@ const shardsHeldSince = new Map
 // statusPageOf returns the target of a response's link with the relation "status", or ''.
 function statusPageOf(response) {
   const target = response.headers.get('Link')?.match(/<([^>]*)>[^<]*;\s*rel="?status\b/i)?.[1]
-  const link = Object.assign(document.createElement('a'), { href: target }) // older browsers lack URL.parse
+  const link = Object.assign(document.createElement('a'), { href: target, username: '', password: '' }) // older browsers lack URL.parse
   return target && /^https?:$/.test(link.protocol) ? link.href : ''
 }
 
