@@ -18,7 +18,7 @@ import (
 
 // MarkupError is an error text that must be escaped. It contains HTML, a terminal escape sequence, a C1 control, a text
 // direction override and a forged table row.
-const MarkupError = "<b>x</b> \x1b[2J\u009b31m\u202e\tbad\r\nfake  idle"
+const MarkupError = "<b>x</b> \x1bc\u009b31m\u202e\tbad\r\nfake  idle"
 
 // ForEachJobStore runs test twice: with the flags that select a cluster, and with the flags that select a SQL store.
 func ForEachJobStore(t *testing.T, test func(t *testing.T, storeFlags []string)) {

@@ -20,7 +20,7 @@ func assertPlainText(t *testing.T, what, text string) {
 	if strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || strings.Contains(text, "\nfake") {
 		t.Errorf("%s has control characters: %q", what, text)
 	}
-	if !strings.Contains(text, "[2J") {
+	if !strings.Contains(text, "31m") {
 		t.Errorf("%s lacks the error: %s", what, text)
 	}
 }
