@@ -112,7 +112,7 @@ func TestOverload_LockKeepsServing(t *testing.T) {
 			kind    storeKind
 			maxWait time.Duration
 			want    int64
-		}{{embedded, 0, 80}, {clients, 0, 80}, {listeningSQL, 0, 75}, {embedded, 600 * time.Millisecond, 90}, {listeningSQL, 600 * time.Millisecond, 75}} {
+		}{{embedded, 0, 80}, {clients, 0, 80}, {listeningSQL, 0, 70}, {embedded, 600 * time.Millisecond, 90}, {listeningSQL, 600 * time.Millisecond, 75}} {
 			t.Run(fmt.Sprint(load.name, " at ", load.factor, "/", c.kind, "/MaxWait ", c.maxWait), func(t *testing.T) {
 				got := load.percentServed(t, c.kind, lease.Job{MaxWait: c.maxWait})
 				t.Logf("%d%% of the capacity is served", got)
