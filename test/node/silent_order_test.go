@@ -58,6 +58,9 @@ func wantOrder(t *testing.T, got []int, want ...int) {
 }
 
 func TestSilentMember_IdleStandbyKeepsItsTurn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: minutes of heartbeats")
+	}
 	nodetest.InReplicas(t, func(t *testing.T, s *nodetest.Replicas) {
 		s.StartReplicas("a", "b", "c", "d")
 		s.Ready()
@@ -80,6 +83,9 @@ func TestSilentMember_ClientOfAFollowerKeepsItsTurn(t *testing.T) {
 }
 
 func TestSilentMember_KeepsItsTurnAtANewLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: minutes of heartbeats")
+	}
 	nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
 		for range 6 {
 			time.Sleep(3 * time.Second)
@@ -95,6 +101,9 @@ func TestSilentMember_KeepsItsTurnAtANewLeader(t *testing.T) {
 // A distant member responds rarely, but is not silent. It can lose one turn after its path has slowed down, when a heartbeat has
 // to open a connection; see Detector.connect in package failover.
 func TestSilentMember_DistantMemberKeepsItsTurn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: minutes of heartbeats")
+	}
 	for _, oneWay := range []time.Duration{40 * time.Millisecond, 450 * time.Millisecond} {
 		t.Run(oneWay.String(), func(t *testing.T) {
 			nodetest.InCluster(t, func(t *testing.T, c *nodetest.Cluster) {
