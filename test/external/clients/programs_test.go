@@ -40,7 +40,7 @@ func requirePython(t testing.TB, modules string) string {
 var supportedPythons = []string{"3.11", "3.15"}
 
 // requirePythonVersion returns the path of an interpreter of that version that has APScheduler.
-func requirePythonVersion(t *testing.T, version string) string {
+func requirePythonVersion(t testing.TB, version string) string {
 	t.Helper()
 	name := "python" + version
 	for _, python := range []string{filepath.Join("/opt/raftlease", name, "bin", name), name} {
@@ -113,7 +113,11 @@ func prepareNodeProgram(t testing.TB, checkout, file string) []string {
 
 // preparePythonProgram returns the command that runs file with the client in checkout.
 func preparePythonProgram(t testing.TB, checkout, file string) []string {
-	return []string{"env", "PYTHONPATH=" + filepath.Join(checkout, "clients/python"), requirePython(t, "ssl"), "-B", file}
+	return pythonCommand(requirePython(t, "ssl"), checkout, file)
+}
+
+func pythonCommand(python, checkout, file string) []string {
+	return []string{"env", "PYTHONPATH=" + filepath.Join(checkout, "clients/python"), python, "-B", file}
 }
 
 // copyOutsideCheckout returns a copy of dir outside the checkout, without the files that git ignores.
