@@ -70,7 +70,7 @@ func TestSpread(t *testing.T) {
 					for _, m := range w.replicas {
 						m.reconnect()
 					}
-					time.Sleep(7 * time.Second) // a holder has 9 s to renew, and waits up to 1.5 s after a failed attempt
+					time.Sleep(8 * time.Second)
 					w.unavailable.Store(false)
 				})
 			})
