@@ -48,3 +48,31 @@ func TestRun_RetriesASlowRenewalConcurrently(t *testing.T) {
 		})
 	}
 }
+
+// However long the backoff has become, a holder notices a store that returns shortly before the deadline. That takes
+// only a few more renewals than the backoff alone would send.
+func TestRun_RetriesARenewalUntilTheDeadline(t *testing.T) {
+	const lastMoment = 200 * time.Millisecond
+	for ttl, maxRenewals := range map[time.Duration]int{5 * time.Second: 20, lease.DefaultTTL: 25, time.Minute: 30} {
+		for range 20 { // the backoff has jitter
+			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
+				var held atomic.Pointer[lease.Grant]
+				renewals := 0
+				s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
+					if renewals++; held.Load().Remaining() > lastMoment {
+						return failCall(ctx, call)
+					}
+					return call(ctx)
+				}
+				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
+					held.Store(&g)
+					time.Sleep(g.Remaining() + lastMoment)
+					return context.Cause(ctx)
+				})
+				if err != nil || renewals > maxRenewals {
+					t.Fatalf("TTL %v: got %v after %d renewals, want no error after at most %d", ttl, err, renewals, maxRenewals)
+				}
+			})
+		}
+	}
+}
