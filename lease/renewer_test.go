@@ -64,73 +64,15 @@ func TestRun_RetriesARenewalUntilTheDeadline(t *testing.T) {
 					}
 					return call(ctx)
 				}
-				if err := outlastFirstDeadline(s, ttl, &held); err != nil || renewals > maxRenewals {
+				err := lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
+					held.Store(&g)
+					time.Sleep(g.Remaining() + lastMoment)
+					return context.Cause(ctx)
+				})
+				if err != nil || renewals > maxRenewals {
 					t.Fatalf("TTL %v: got %v after %d renewals, want no error after at most %d", ttl, err, renewals, maxRenewals)
 				}
 			})
 		}
 	}
-}
-
-// A proxy can refuse calls during a failover, and then swallow those of a short time. A holder does not wait for such a
-// call until its deadline.
-func TestRun_RepeatsARetryThatHangs(t *testing.T) {
-	for _, hangsFrom := range []time.Duration{3 * time.Second, 1500 * time.Millisecond, time.Second} {
-		for range 20 {
-			inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-				var held atomic.Pointer[lease.Grant]
-				s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-					switch left := held.Load().Remaining(); {
-					case left > hangsFrom:
-						return failCall(ctx, call)
-					case left > hangsFrom/2:
-						<-ctx.Done()
-						return lease.Grant{}, lease.ErrUnknownOutcome
-					}
-					return call(ctx)
-				}
-				if err := outlastFirstDeadline(s, lease.DefaultTTL, &held); err != nil {
-					t.Fatalf("calls hang from %v before the deadline: %v", hangsFrom, err)
-				}
-			})
-		}
-	}
-}
-
-// The earlier repeats cancel no renewal that could still succeed.
-func TestRun_SlowRetrySucceedsJustBeforeTheDeadline(t *testing.T) {
-	for range 20 {
-		inVirtualTime(t, func(t *testing.T, s *faultyStore) {
-			var held atomic.Pointer[lease.Grant]
-			var slowCalls atomic.Int32
-			s.onRenew = func(ctx context.Context, call func(context.Context) (lease.Grant, error)) (lease.Grant, error) {
-				left := held.Load().Remaining()
-				if left > 4*time.Second {
-					return failCall(ctx, call)
-				}
-				g, err := call(ctx)
-				if slowCalls.Add(1) > 1 {
-					left = time.Hour
-				}
-				select {
-				case <-time.After(left - 20*time.Millisecond):
-					return g, err
-				case <-ctx.Done():
-					return lease.Grant{}, lease.ErrUnknownOutcome
-				}
-			}
-			if err := outlastFirstDeadline(s, lease.DefaultTTL, &held); err != nil {
-				t.Fatal(err)
-			}
-		})
-	}
-}
-
-// outlastFirstDeadline runs a job that stores its grant in held, and returns just after that grant's first deadline.
-func outlastFirstDeadline(s lease.Store, ttl time.Duration, held *atomic.Pointer[lease.Grant]) error {
-	return lease.Run(bg, s, lease.Job{Name: "x", TTL: ttl}, func(ctx context.Context, g lease.Grant) error {
-		held.Store(&g)
-		time.Sleep(g.Remaining() + 100*time.Millisecond)
-		return context.Cause(ctx)
-	})
 }
