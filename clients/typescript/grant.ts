@@ -22,7 +22,7 @@ export class Clock {
   }
 }
 
-/** What an owner got. */
+/** An owner's right to a lease for a limited time. Its token is the fencing token, which rises with every new grant of the lease. */
 export class Grant {
   #clock: Clock;
   #lasts: number;
@@ -38,7 +38,10 @@ export class Grant {
     this.#lasts = this.#counted(parked);
   }
 
-  /** Milliseconds for which the holder may still act, by its own clock; 0 when the grant is over. Only run keeps it up to date. */
+  /**
+   * Returns the milliseconds for which the holder may still act, by its own clock, or 0 if the grant has ended.
+   * The renewals of run and once extend this time, but Client.renew does not.
+   */
   remaining(): number {
     this.refresh();
     const left = this.#lasts - this.marginMs - this.#clock.elapsed();
