@@ -20,7 +20,7 @@ var (
 	jobStateDesc = prometheus.NewDesc("raftlease_job_state",
 		`1 for the job's current state, as in "raftlease jobs".`, []string{"name", "state"}, nil)
 	problemDesc = prometheus.NewDesc("raftlease_job_problem",
-		`1 for each reason why the job needs attention: a state such as "failed", or "unfinished" or "conflict". Absent for a healthy job.`, []string{"name", "problem"}, nil)
+		`1 for each reason why the job needs attention: a state such as "failed", or "unfinished" (a scheduled time needs a rerun), or "conflict" (the replicas disagree about the job's definition). Absent for a healthy job.`, []string{"name", "problem"}, nil)
 	lastSuccessDesc = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
 		"When the last successful run ended. Absent if there was none.", []string{"name"}, nil)
 	nextRunDesc = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
