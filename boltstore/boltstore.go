@@ -2,12 +2,16 @@
 // store of Consul and Nomad, instead of the journal, which is raftlease's built-in log store.
 // To select it, set [raftlease.Config.LogStore] to the result of [New].
 //
-// Each member chooses its own log store, and a data directory is converted at start in either
-// direction. Entries keep their checksums. An append takes two disk flushes where the journal takes
-// one, and a damaged file is refused where the journal would read its second copy.
+// Each member chooses its own log store. When a node starts on a data directory that uses the other log
+// store, it converts the directory.
 //
-// Only programs that import this package compile raft-boltdb. They must keep it at v2.3.0: v2.3.1
-// imports a package that the go-metrics version required by hashicorp/raft v1.8.0 no longer has.
+// Both log stores keep a checksum with each entry. An append takes two disk flushes with raft-boltdb,
+// and one with the journal. If a recent write is damaged, the journal reads its second copy of that
+// write. raft-boltdb has no such copy, so the node either rejoins its cluster or refuses to start.
+//
+// Only programs that import this package compile raft-boltdb. They must keep it at v2.3.0. Version
+// v2.3.1 imports a package of go-metrics that no longer exists in the version of go-metrics that
+// hashicorp/raft v1.8.0 requires.
 package boltstore
 
 import (

@@ -24,12 +24,13 @@ import (
 //  3. Those in RAFTLEASE_ADDR.
 //  4. The node's own Listen address, or its port on loopback if it listens on all addresses.
 //
-// So a cluster without founders needs RAFTLEASE_ADDR if the command runs on another host or in another container
-// network than a replica. In the first two cases, that variable is ignored.
+// RAFTLEASE_ADDR is thus ignored in the first two cases. If the cluster has no founders, and the
+// command does not share the network of a replica's host or container, you must set RAFTLEASE_ADDR.
 //
-// LoadClient fails if neither RAFTLEASE_CLUSTER nor defaults names a cluster. If defaults has one, such as
-// [raftlease.Alone], it applies even when sudo or cron has dropped the variables. LoadClient does not use the network or
-// the data directory.
+// LoadClient fails if neither RAFTLEASE_CLUSTER nor defaults names a cluster. If defaults names a
+// cluster, such as [raftlease.Alone], LoadClient uses that cluster whenever RAFTLEASE_CLUSTER is unset,
+// even if that is only because sudo or cron has dropped the variable. LoadClient does not use the
+// network or the data directory.
 //
 // The result is validated, and ready for [client.Open]. Errors are like those of Load.
 func LoadClient(defaults raftlease.Config) (client.Config, error) {

@@ -15,8 +15,8 @@ type Config struct {
 	// Limits is the range of allowed TTLs. The zero value allows 1 s to 24 h.
 	Limits lease.Limits
 
-	// Holder is the clock that measures the deadlines of grants. It is plumbing for this module's
-	// tests; leave it nil to use the system clock.
+	// Holder is the clock that measures the deadlines of grants. It exists for this module's tests; leave
+	// it nil to use the system clock.
 	Holder clock.Holder
 }
 
