@@ -170,7 +170,7 @@ func TestBinaries_ReplicasSharePermitsAndAName(t *testing.T) {
 		s.makeLeader(leader)
 		everyWorkerIsServed()
 	}
-	replace("b", "current") // the client of a now reaches a member that knows its call, under a leader that does not
+	replace("b", "current")
 	s.makeLeader("c")
 	everyWorkerIsServed()
 	replace("c", "current")
