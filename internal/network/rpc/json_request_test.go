@@ -23,6 +23,7 @@ func TestJSONCodec_Unmarshal(t *testing.T) {
 			`{"ttl":1.5e3,"wait":true}`, `{"ttl":"1500","wait":"true"}`, `{"ttl":"1500 ms","wait":true,"Wait":false,"waits":1}`,
 			"\ufeff{\"ttl\":1500,\r\n\"wait\":true}\r\n",
 		},
+		&pb.ReleaseRequest{Token: 7}:          {`{"token":7,"tokens":[7],"permit":1,"parked":0,"ttl":1500}`}, // with the response to Await
 		&pb.WatchRequest{ClusterId: "c"}:      {`{"clusterId":"c"}`, `{"cluster_id":"c"}`, `{"ClusterID":"c"}`},
 		&pb.PutRequest{Data: []byte("row 7")}: {`{"data":"cm93IDc="}`, `{"Data":"cm93IDc"}`, `{"data":"cm93IDc=","comment":"x"}`},
 		&pb.PutRequest{Name: "x"}:             {`{"name":"x"}`, `{"name":"x","data":"","comment":"x"}`, `{"name":"x","data":null}`},
@@ -49,7 +50,8 @@ func TestJSONCodec_UnmarshalRejects(t *testing.T) {
 			`{"date":"eA=="}`: `"data" is missing`, `{"value":"eA=="}`: `"data" is missing`, `{"data":"row 7"}`: "want base64",
 			`{"name":"x"},"data":"eA=="}`: "want a JSON object",
 		},
-		&pb.BreakRequest{}: {`{"name":"x","tokn":7}`: `did you mean "token"`},
+		&pb.ReleaseRequest{}: {`{"name":"x","callId":7,"permit":3}`: `did you mean "permits"`},
+		&pb.BreakRequest{}:   {`{"name":"x","tokn":7}`: `did you mean "token"`},
 	} {
 		for text, want := range cases {
 			if err := (jsonCodec{}).Unmarshal([]byte(text), m); err == nil || !strings.Contains(err.Error(), want) {
