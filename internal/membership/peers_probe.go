@@ -42,7 +42,7 @@ type ProbeResponse struct {
 
 	GrantDelay time.Duration // the responder leads a new cluster, and grants nothing for this long
 
-	// These three are for tokenLine, and are zero from an older version.
+	// These three are for tokenLine.
 	Clock        uint64 // the responder's time of day, as a token
 	TokenBase    uint64 // see raftstore.Identity.TokenBase
 	TokensRaised bool   // the counter has reached the line since all voters were last stopped

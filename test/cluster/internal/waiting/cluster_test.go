@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,19 +21,25 @@ type distantCluster struct {
 	*testing.T
 	nodes   []*raftlease.Node
 	network *memnet.Network
+	logger  *slog.Logger
 }
 
 // withCluster calls f in virtual time, with a cluster in which each message and each write takes the given time.
 func withCluster(t *testing.T, message, write time.Duration, f func(*distantCluster)) {
+	withLoggingCluster(t, message, write, newLogger(), f)
+}
+
+// withLoggingCluster is withCluster with the logger of the nodes and of their clients.
+func withLoggingCluster(t *testing.T, message, write time.Duration, logger *slog.Logger, f func(*distantCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, network, err := scenario.OpenCluster(t.Context(), replicas, write, newLogger())
+		nodes, network, err := scenario.OpenCluster(t.Context(), replicas, write, logger)
 		for _, n := range nodes {
 			t.Cleanup(func() { n.Close() })
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &distantCluster{t, nodes, network}
+		c := &distantCluster{t, nodes, network, logger}
 		c.setDelay(message)
 		f(c)
 		time.Sleep(2 * settleTime)
@@ -79,7 +86,7 @@ var (
 func (c *distantCluster) openStore(r route) lease.Store {
 	var store lease.Store = c.nodes[r.node]
 	if r.isClient {
-		remote, err := client.Open(client.Config{Addrs: []string{c.nodes[r.node].Addr()}, Dial: c.network.Host(clientHost).Dial, Logger: newLogger()})
+		remote, err := client.Open(client.Config{Addrs: []string{c.nodes[r.node].Addr()}, Dial: c.network.Host(clientHost).Dial, Logger: c.logger})
 		if err != nil {
 			c.Fatal(err)
 		}

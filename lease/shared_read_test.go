@@ -1,0 +1,49 @@
+package lease_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/raftlease/raftlease/lease"
+)
+
+// A caller that joins a read neither inherits the end of the first caller's context, nor waits beyond its own.
+func TestShareRead(t *testing.T) {
+	const readTime = 10 * time.Second
+	for name, c := range map[string]struct {
+		firstLimit, ownLimit time.Duration
+		wantReader           string
+		wantErr              error
+		wantAfter            time.Duration
+	}{
+		"the first read succeeds":   {time.Hour, time.Hour, "first", nil, readTime},
+		"the first caller gives up": {time.Second, time.Hour, "second", nil, time.Second + readTime},
+		"this caller gives up":      {time.Hour, time.Second, "", lease.ErrUnavailable, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(readTime)
+			read := func(reader string, limit time.Duration) ([]lease.Record, error) {
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				return lease.ShareRead(ctx, "store", "topic", func() ([]lease.Record, error) {
+					select {
+					case <-time.After(readTime):
+						return []lease.Record{{Name: reader}}, nil
+					case <-ctx.Done():
+						return nil, ctx.Err()
+					}
+				})
+			}
+			go func() { _, _ = read("first", c.firstLimit) }()
+			synctest.Wait()
+			began := time.Now()
+			records, err := read("second", c.ownLimit)
+			if !errors.Is(err, c.wantErr) || (err == nil && records[0].Name != c.wantReader) || time.Since(began) != c.wantAfter {
+				t.Errorf("%s: got %v and %v after %v", name, records, err, time.Since(began))
+			}
+		})
+	}
+}
