@@ -55,7 +55,7 @@ type ClusterServiceClient interface {
 	// Status returns the member's own view of itself and its cluster.
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
 	// Follow is a long poll for the members' addresses. It returns when they change, when the member
-	// shuts down, or after 30 seconds.
+	// shuts down, when it has a leader again after an outage, or after 30 seconds.
 	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
 	// RemoveMember removes a node from the cluster. Its leases remain valid until they expire.
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
@@ -201,7 +201,7 @@ type ClusterServiceHandler interface {
 	// Status returns the member's own view of itself and its cluster.
 	Status(context.Context, *raftleasev1.StatusRequest) (*raftleasev1.StatusResponse, error)
 	// Follow is a long poll for the members' addresses. It returns when they change, when the member
-	// shuts down, or after 30 seconds.
+	// shuts down, when it has a leader again after an outage, or after 30 seconds.
 	Follow(context.Context, *raftleasev1.FollowRequest) (*raftleasev1.FollowResponse, error)
 	// RemoveMember removes a node from the cluster. Its leases remain valid until they expire.
 	RemoveMember(context.Context, *raftleasev1.RemoveMemberRequest) (*raftleasev1.RemoveMemberResponse, error)
