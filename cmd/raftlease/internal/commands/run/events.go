@@ -19,6 +19,8 @@ const outageGrace = 30 * time.Second
 // database that starts just after the command causes no error text. It is not safe for concurrent use.
 type eventPrinter struct {
 	show        func(lease.HoldEvent)
+	showEnd     func() // reports the end of an outage that show has printed; may be nil
+	outageShown bool   // the latest event that show has printed was an error of the store
 	graceEnd    time.Time
 	outageStart time.Time // when addQuietly got the first error of the current outage; zero if there is none
 	cancel      func()    // drops the event that is held back, or waits until it is printed; nil if there is none
@@ -31,8 +33,9 @@ func newEventPrinter(show func(lease.HoldEvent)) *eventPrinter {
 // add prints e, now or when the grace ends. It replaces an event that is still held back.
 func (p *eventPrinter) add(e lease.HoldEvent) {
 	p.dropPending()
+	p.endOutage(e)
 	if e.Kind != lease.HoldWaiting || !errors.Is(e.Err, lease.ErrUnavailable) {
-		p.show(e)
+		p.print(e)
 		return
 	}
 	p.showAt(p.graceEnd, e)
@@ -42,9 +45,10 @@ func (p *eventPrinter) add(e lease.HoldEvent) {
 // holds back an error of the store until the outage has lasted for outageGrace.
 func (p *eventPrinter) addQuietly(e lease.HoldEvent) {
 	p.dropPending()
+	p.endOutage(e)
 	switch {
 	case e.Kind != lease.HoldWaiting:
-		p.show(e)
+		p.print(e)
 	case errors.Is(e.Err, lease.ErrHeld):
 		p.outageStart = time.Time{}
 	default:
@@ -53,17 +57,34 @@ func (p *eventPrinter) addQuietly(e lease.HoldEvent) {
 	}
 }
 
+func (p *eventPrinter) print(e lease.HoldEvent) {
+	p.outageShown = isOutage(e)
+	p.show(e)
+}
+
+// endOutage calls showEnd if e is the first response of the store after an outage that was printed.
+func (p *eventPrinter) endOutage(e lease.HoldEvent) {
+	if p.outageShown && !isOutage(e) && p.showEnd != nil {
+		p.outageShown = false
+		p.showEnd()
+	}
+}
+
+func isOutage(e lease.HoldEvent) bool {
+	return e.Kind == lease.HoldWaiting && !errors.Is(e.Err, lease.ErrHeld)
+}
+
 // showAt prints e at the given time, unless dropPending is called before. If the time has passed, it prints e at once.
 func (p *eventPrinter) showAt(at time.Time, e lease.HoldEvent) {
 	left := time.Until(at)
 	if left <= 0 {
-		p.show(e)
+		p.print(e)
 		return
 	}
 	printed := make(chan struct{})
 	timer := time.AfterFunc(left, func() {
 		defer close(printed)
-		p.show(e)
+		p.print(e)
 	})
 	p.cancel = func() {
 		if !timer.Stop() {

@@ -69,3 +69,25 @@ func TestEventPrinter_QuietlyPrintsOnlyALastingOutage(t *testing.T) {
 		})
 	}
 }
+
+// The end of an outage is reported once, and only if the outage itself was printed.
+func TestEventPrinter_ReportsTheEndOfAnOutage(t *testing.T) {
+	for name, add := range map[string]func(*eventPrinter, lease.HoldEvent){"add": (*eventPrinter).add, "addQuietly": (*eventPrinter).addQuietly} {
+		for _, next := range []lease.HoldEvent{{Kind: lease.HoldWaiting, Err: lease.ErrHeld}, {Kind: lease.HoldAcquired}} {
+			for outage, want := range map[time.Duration]int{startGrace / 2: 0, time.Minute: 1} {
+				synctest.Test(t, func(t *testing.T) {
+					p, ends := newEventPrinter(func(lease.HoldEvent) {}), 0
+					p.showEnd = func() { ends++ }
+					add(p, lease.HoldEvent{Kind: lease.HoldWaiting, Err: lease.ErrUnavailable})
+					time.Sleep(outage)
+					add(p, lease.HoldEvent{Kind: lease.HoldWaiting, Err: lease.ErrUnavailable})
+					add(p, next)
+					add(p, lease.HoldEvent{Kind: lease.HoldAcquired})
+					if ends != want {
+						t.Errorf("%s, %s after an outage of %v: its end was reported %d times, want %d", name, next.Kind, outage, ends, want)
+					}
+				})
+			}
+		}
+	}
+}
