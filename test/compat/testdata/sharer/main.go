@@ -3,9 +3,13 @@
 // the latest release.
 //
 // It prints a JSON line when a worker gets or gives up a lease, and when a call is refused as invalid.
+//
+// With -await, it has no such workers. It waits for one lease through its node instead, and once more for each limit that it
+// reads from standard input. It prints a line with the result of each wait.
 package main
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +34,7 @@ var (
 	listen   = flag.String("listen", "", "its address")
 	founders = flag.String("founders", "", "addresses of all nodes, separated by commas")
 	member   = flag.String("member", "", "address at which the client starts")
+	await    = flag.String("await", "", "name of a lease to wait for")
 )
 
 func main() {
@@ -46,14 +51,25 @@ func run() error {
 		return err
 	}
 	defer node.Close()
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	if *await != "" {
+		go wait(ctx, node, 0)
+		go func() {
+			for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+				limit, _ := time.ParseDuration(lines.Text())
+				wait(ctx, node, limit)
+			}
+		}()
+		<-ctx.Done()
+		return nil
+	}
 	remote, err := client.Open(client.Config{Addrs: []string{*member}, Insecure: true})
 	if err != nil {
 		return err
 	}
 	defer remote.Close()
 
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
 	var workers sync.WaitGroup
 	for via, store := range map[string]lease.Store{"node": node, "client": remote} {
 		caller := *id + "/" + via
@@ -68,6 +84,18 @@ func run() error {
 	}
 	workers.Wait()
 	return nil
+}
+
+// wait waits for the lease of -await, and prints the result.
+func wait(ctx context.Context, store lease.Store, limit time.Duration) {
+	err := lease.Run(ctx, store, lease.Job{Name: *await, MaxWait: limit}, func(context.Context, lease.Grant) error { return nil })
+	result := "granted"
+	if errors.Is(err, lease.ErrHeld) {
+		result = "held"
+	} else if err != nil {
+		result = "failed"
+	}
+	fmt.Printf("the wait with the limit %v is %s: %v\n", limit, result, err)
 }
 
 // work keeps holding a permit of the one name, or without slots all names, until ctx ends.
