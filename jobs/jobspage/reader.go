@@ -26,7 +26,7 @@ const (
 type snapshot struct {
 	jobs     []jobs.Status // in the order of the page
 	warnings []cluster.Warning
-	readAt   time.Time
+	readAt   time.Time // when the read began, because it can miss a later request, which a dismissal must spare
 	err      error
 }
 
@@ -97,7 +97,7 @@ func (r *reader) refresh(ctx context.Context, changes int) snapshot {
 		return s
 	}
 	jobweb.Sort(all)
-	s = snapshot{jobs: all, readAt: time.Now(), warnings: fetchDataLoss(ctx, r.store)}
+	s = snapshot{jobs: all, readAt: began, warnings: fetchDataLoss(ctx, r.store)}
 	return s
 }
 
