@@ -33,6 +33,15 @@ func TestContainer_DockerfilesParse(t *testing.T) {
 	}
 }
 
+// If an image declares no stop signal, Docker takes every signal for a stop, and cancels the restart policy. A node that
+// SIGHUP has ended would then stay down.
+func TestContainer_DeclaresItsStopSignal(t *testing.T) {
+	b, err := os.ReadFile(filepath.Join(containerDir, "Dockerfile"))
+	if err != nil || !regexp.MustCompile(`(?m)^STOPSIGNAL SIGTERM$`).Match(b) {
+		t.Errorf("the Dockerfile lacks STOPSIGNAL SIGTERM, error %v", err)
+	}
+}
+
 // An image without a base has no time zone database.
 func TestContainer_ExampleEmbedsTimeZones(t *testing.T) {
 	b, err := os.ReadFile("../../../examples/orders/Dockerfile")

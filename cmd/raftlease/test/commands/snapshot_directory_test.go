@@ -174,6 +174,12 @@ func TestSnapshotSave_KeepsBackupsOfAnotherDatabase(t *testing.T) {
 		s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
 		test(t, s, "SCHEMA", "postgres://raftlease@"+url.QueryEscape(s.Dir)+"/postgres?search_path=NAME")
 	})
+	t.Run("postgres with roles that may not read the catalog", func(t *testing.T) {
+		s := startServer(t, func() (*servers.Server, error) { return servers.Postgres("fsync=off") })
+		execAsAdmin(t, s, "CREATE ROLE production LOGIN", "CREATE ROLE staging LOGIN",
+			"REVOKE SELECT ON ALL TABLES IN SCHEMA pg_catalog, information_schema FROM PUBLIC")
+		test(t, s, "SCHEMA AUTHORIZATION", "postgres://NAME@"+url.QueryEscape(s.Dir)+"/postgres")
+	})
 	t.Run("mariadb", func(t *testing.T) {
 		s := startServer(t, servers.MariaDB)
 		test(t, s, "DATABASE", "mysql://root@/NAME?socket="+url.QueryEscape(filepath.Join(s.Dir, "socket")))

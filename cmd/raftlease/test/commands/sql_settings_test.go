@@ -43,6 +43,10 @@ func TestSQLCheck_NamesUnsafeSettings(t *testing.T) {
 		noError(t, s.Stop())
 		noError(t, s.Start("-c", "fsync=on"))
 		wantUnsafeSettings(t, store)
+		// Neon always runs without fsync, because its own storage keeps each commit. This setting identifies it.
+		noError(t, s.Stop())
+		noError(t, s.Start("-c", "fsync=off", "-c", "neon.timeline_id=00000000000000000000000000000001"))
+		wantUnsafeSettings(t, store)
 	})
 	t.Run("mariadb", func(t *testing.T) {
 		s := startServer(t, servers.MariaDB)
