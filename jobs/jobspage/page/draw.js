@@ -44,13 +44,13 @@ function filters() {
 
 // unrecordedUntil returns the time before which the record of a job has forgotten its runs, or 0.
 function unrecordedUntil(j, runs) {
-  const outcomes = Object.values(j.counts).reduce((a, b) => a + b, 0), kept = (j.recent || []).reduce((n, r) => n + (r.times || 1), 0)
-  return j.shardsHeld ? shardsHeldSince.get(j.name) : outcomes > kept && runs.length ? min(...runs.map(r => r.a)) : 0
+  return j.shardsHeld ? shardsHeldSince.get(j.name) : countForgotten(j) > 0 && runs.length ? min(...runs.map(r => r.a)) : 0
 }
 
 function draw() {
   S.live = S.heard > 0 && !S.storeFailure && !S.serverError && performance.now() - S.heard < PATIENCE
   frame()
+  hideCoveredList()
   const [sign, headline, why] = verdict()
   drawHeader(sign, headline, why)
   drawTab(sign, headline + ' · Jobs')

@@ -9,7 +9,24 @@ function showAddress(param) {
   if (!openJob) loadJobs()
 }
 
-// pick opens the panel of a job, and closes it without one. This page shows no leases.
+// hideCoveredList keeps the focus out of the list while the panel covers it, as on a phone.
+function hideCoveredList() {
+  $('main').inert = !!openJob && phone.matches
+}
+
+function focusPanel() {
+  const side = $('#side') // it cannot take the focus while its transition still hides it
+  for (const a of side.getAnimations()) if (a.transitionProperty === 'visibility') a.finish()
+  side.focus({ preventScroll: true })
+}
+
+// focusRow focuses the row of a job, or the first row if the list does not show that job.
+function focusRow(job) {
+  const buttons = jobRowButtons(), row = buttons.find(b => b.parentNode.dataset.job === job) || buttons[0]
+  row?.focus()
+}
+
+// pick opens the panel of a job and gives it the focus, and closes it without a job. This page shows no leases.
 function pick(_, job = '') {
   const before = openJob
   openJob = job
@@ -17,7 +34,9 @@ function pick(_, job = '') {
   if (job) loadJobs()
   for (const name of ['one', 'open']) $('#side').classList.toggle(name, !!job)
   $('#side').scrollTop = 0
-  if (!job) jobRowButtons().find(b => b.parentNode.dataset.job === before)?.focus({ preventScroll: true })
+  hideCoveredList()
+  if (job) focusPanel()
+  else if (before) focusRow(before)
   wake()
   saveAddress()
 }
@@ -46,7 +65,13 @@ function moveFocus(step) {
   buttons[max(0, buttons.indexOf(document.activeElement) + step)]?.focus()
 }
 
-const KEYS = { '/': () => $('#q').focus(), ArrowDown: () => moveFocus(1), ArrowUp: () => moveFocus(-1), Escape: () => pick(''), ...AXIS_KEYS }
+function focusSearch() {
+  if ($('main').inert) pick('')
+  $('#q').focus()
+}
+
+const PANEL_KEYS = { '/': focusSearch, Escape: () => pick(''), ...AXIS_KEYS } // the browser scrolls the panel with the other keys
+const LIST_KEYS = { ...PANEL_KEYS, ArrowDown: () => moveFocus(1), ArrowUp: () => moveFocus(-1) }
 const SEARCH_KEYS = {
   ArrowDown: () => moveFocus(1), Enter: () => moveFocus(1),
   Escape: e => {
@@ -56,11 +81,7 @@ const SEARCH_KEYS = {
   },
 }
 addEventListener('keydown', e => {
-  if (e.key === 'Tab' && !e.shiftKey && e.target.closest('.sel')) { // the panel comes next, and not 99 other rows
-    e.preventDefault()
-    return $('#x')?.focus()
-  }
-  const keys = e.target.id === 'q' ? SEARCH_KEYS : KEYS
+  const keys = e.target.id === 'q' ? SEARCH_KEYS : openJob && e.target.closest('#side') ? PANEL_KEYS : LIST_KEYS
   if (e.ctrlKey || e.metaKey || e.altKey || dialog.open || !Object.hasOwn(keys, e.key)) return
   e.preventDefault()
   keys[e.key](e)
