@@ -44,7 +44,7 @@ kind: PersistentVolumeClaim
 metadata: {name: orders-backups}
 spec:
   accessModes: [ReadWriteOnce]
-  resources: {requests: {storage: 2Gi}}    # 30 backups at the default quota, and those that stay after a loss
+  resources: {requests: {storage: 2Gi}}    # 30 backups at the default quota, plus those from before a loss, which --keep never deletes
 ---
 apiVersion: v1
 kind: Service

@@ -16,6 +16,7 @@ spec:
   initContainers:
   - name: restore
     image: example.com/raftlease:1         # deploy/container/Dockerfile, of the version that the service embeds
+    # If the service sets quotas, also add its --max-names and --max-data, against which the restore checks the data.
     args: [snapshot, restore, "-", --dir=/data, --wait=LONGEST_TTL]  # add --copy for staging, or --moved for a move
     stdin: true
     stdinOnce: true
@@ -28,7 +29,8 @@ spec:
   containers:
   - name: node
     image: example.com/raftlease:1
-    args: [node, --dir=/data, "--listen=:7400", "--cluster=kube:orders", "--http=0.0.0.0:7480"]  # add the service's voters, quotas and rules
+    # If the service sets them, add its --voters, --max-names, --max-data and --rules. The rules also need a volume with their file.
+    args: [node, --dir=/data, "--listen=:7400", "--cluster=kube:orders", "--http=0.0.0.0:7480"]
     env:
     - {name: RAFTLEASE_SECRET, valueFrom: {secretKeyRef: {name: raftlease-orders, key: secret}}}
     resources:
@@ -38,7 +40,7 @@ spec:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
       capabilities: {drop: [ALL]}
-    startupProbe: {httpGet: {path: /readyz, port: 7480}, periodSeconds: 1, failureThreshold: 86400}  # passes when it grants
+    startupProbe: {httpGet: {path: /readyz, port: 7480}, periodSeconds: 1, failureThreshold: 86400}  # passes when the cluster grants leases
     volumeMounts:
     - {name: leases, mountPath: /data}
   volumes:
