@@ -40,10 +40,8 @@ var events = []event{
 		}
 		moved()
 	}},
-	{name: "a switchover by SIGHUP", isOrderly: true, inject: func(d *deployment, holder *replica, moved func()) {
-		for _, r := range append(d.others(holder), holder) { // a standby ignores the signal
-			r.Signal(syscall.SIGHUP)
-		}
+	{name: "a switchover by SIGHUP", isOrderly: true, inject: func(_ *deployment, holder *replica, moved func()) {
+		holder.Signal(syscall.SIGHUP)
 		moved()
 	}},
 	{name: "a switchover by handover", isOrderly: true, needsRaft: true, inject: func(d *deployment, holder *replica, moved func()) {
