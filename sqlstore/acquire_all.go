@@ -15,7 +15,12 @@ import (
 )
 
 // AcquireAll acquires all the named leases or none, in one transaction. See [lease.MultiStore]. It
-// locks no row if its initial reads find that another owner holds one of the leases.
+// first reads the rows without locking them, and returns at that point if another owner holds one
+// of the leases.
+//
+// If the process freezes or loses the network inside the transaction, the rows stay locked until the
+// database ends the transaction. PostgreSQL, MariaDB and MySQL do that after 30 s. SQL Server and
+// SQLite have no such limit.
 func (s *Store) AcquireAll(ctx context.Context, names []string, owner string, ttl time.Duration) ([]lease.Grant, error) {
 	if err := lease.CheckAcquireAll(names, owner, ttl, s.config.Limits); err != nil {
 		return nil, err

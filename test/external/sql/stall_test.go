@@ -161,6 +161,9 @@ func TestStall_BlocksNoSuccessor(t *testing.T) {
 		})
 		run("Do, busy, "+name, func(t *testing.T) { workInDo(t, openDatabase(t)) })
 	}
+	for name, openDatabase := range map[string]func(testing.TB) database{"pgx": openPostgres, "pgbouncer": openOwnPooler, "mariadb": openMariaDB, "mysql": openMySQL} {
+		run("AcquireAll, frozen before the commit, "+name, func(t *testing.T) { freezeInAcquireAll(t, openDatabase(t)) })
+	}
 	run("Do, busy, sqlite", func(t *testing.T) { workInDo(t, openSQLite(t)) })
 }
 
