@@ -178,7 +178,8 @@ func (r *registry) DeclareGone(ctx context.Context, place string) error {
 	}
 	err = r.compareAndSwap(ctx, row, lostMarker, seen)
 	if errors.Is(err, cluster.ErrChanged) {
-		return fmt.Errorf("the replica at %q has just become active again, so its disk is not lost", place)
+		return fmt.Errorf("the replica at %q has just become active again, so its disk is not lost; to discard the disk, stop the replica and wait %v first",
+			place, activeWindow)
 	}
 	return err
 }

@@ -9,8 +9,10 @@ import (
 )
 
 // Put replaces the lease's data if g is its live grant. See [lease.DataStore]. The statement that
-// writes the data also checks the token and the expiry. If the network delays that statement, it
-// cannot undo a later Put through the same Store.
+// writes the data also checks the token and the expiry.
+//
+// If Put returns [lease.ErrUnknownOutcome], the database may still execute its statement later. That
+// late statement cannot overwrite the data of a later Put through the same Store.
 func (s *Store) Put(ctx context.Context, g lease.Grant, data []byte) error {
 	if err := lease.CheckPut(g, data); err != nil {
 		return err
