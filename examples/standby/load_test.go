@@ -27,6 +27,11 @@ type request struct {
 
 func (r request) succeeded() bool { return r.status == http.StatusOK && r.err == nil }
 
+func (r request) String() string {
+	return fmt.Sprintf("{%s in %q at %s: status %d, number %d and error %v after %v}",
+		r.customer, r.event, r.began.Format("15:04:05.000"), r.status, r.number, r.err, r.ended.Sub(r.began).Round(time.Millisecond))
+}
+
 // load sends ten requests per second to the replicas in turn, whether or not the earlier ones have ended.
 type load struct {
 	mu       sync.Mutex
@@ -106,7 +111,7 @@ func checkSafety(t *testing.T, requests []request, executions map[string]int) {
 	for _, r := range requests {
 		n := executions[r.customer]
 		if n > 1 || (r.succeeded() && n == 0) || (r.status == http.StatusServiceUnavailable && n > 0) {
-			t.Errorf("a request was executed %d times: %+v", n, r)
+			t.Errorf("a request was executed %d times: %v", n, r)
 		}
 		if r.succeeded() {
 			acknowledged = append(acknowledged, r)
@@ -117,10 +122,10 @@ func checkSafety(t *testing.T, requests []request, executions map[string]int) {
 	var previous, lastBegun request
 	for _, r := range acknowledged {
 		if r.number == previous.number {
-			t.Errorf("two requests got the same number: %+v and %+v", previous, r)
+			t.Errorf("two requests got the same number: %v and %v", previous, r)
 		}
 		if r.ended.Before(lastBegun.began) {
-			t.Errorf("the numbers fell from %+v to %+v", r, lastBegun)
+			t.Errorf("the numbers fell from %v to %v", r, lastBegun)
 		}
 		previous = r
 		if r.began.After(lastBegun.began) {

@@ -155,9 +155,9 @@ func runEvent(d *deployment, l *load, e event, label string) {
 	switch {
 	case !e.isOrderly:
 	case len(failed) > 0 && (losses > lossesBefore || longest > time.Second): // the machine has stalled
-		timing.Errorf(d.t, "%s: requests failed: %+v", label, failed)
+		timing.Errorf(d.t, "%s: requests failed: %v", label, failed)
 	case len(failed) > 0:
-		d.t.Errorf("%s: requests failed: %+v", label, failed)
+		d.t.Errorf("%s: requests failed: %v", label, failed)
 	case probe(holder.httpAddr, "/active"): // the standbys were too slow to take their turn
 		timing.Errorf(d.t, "%s: %s is still active", label, holder.id)
 	}
