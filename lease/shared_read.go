@@ -21,15 +21,10 @@ type sharedRead struct {
 }
 
 // shareRead calls read, unless a read of the same store and topic is in flight. In that case it returns the result of
-// that read, which may thus be older than this call. The caller must not modify the records.
+// that read, which may thus be older than this call. store must be comparable. The caller must not modify the records.
 func shareRead(ctx context.Context, store any, topic string, read func() ([]Record, error)) ([]Record, error) {
-	own := &sharedRead{done: make(chan struct{})}
-	key := [3]any{clock.Bubble(), comparableOr(store, own), topic}
-	for {
-		entry, inFlight := sharedReads.LoadOrStore(key, own)
-		if !inFlight {
-			break
-		}
+	key, own := [3]any{clock.Bubble(), store, topic}, &sharedRead{done: make(chan struct{})}
+	if entry, inFlight := sharedReads.LoadOrStore(key, own); inFlight {
 		other := entry.(*sharedRead)
 		select {
 		case <-other.done:
@@ -39,6 +34,7 @@ func shareRead(ctx context.Context, store any, topic string, read func() ([]Reco
 		if other.finished {
 			return other.records, other.err
 		}
+		return read() // the next shared read may also be started by a caller that gives up too soon
 	}
 	defer close(own.done)
 	defer sharedReads.Delete(key)

@@ -3,10 +3,12 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/wait"
 	"github.com/raftlease/raftlease/lease"
 )
 
@@ -46,4 +48,31 @@ func TestShareRead(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Callers that keep giving up before their reads end delay a patient caller only once.
+func TestShareRead_BehindImpatientCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readTime, shortLimit = 30 * time.Millisecond, 20 * time.Millisecond
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		for i := range 200 {
+			time.Sleep(time.Millisecond)
+			callers.Go(func() {
+				limit, began := shortLimit, time.Now()
+				if i%10 == 5 {
+					limit = time.Second
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				_, _ = lease.ShareRead(ctx, "store", "topic", func() ([]lease.Record, error) {
+					wait.Sleep(ctx, readTime)
+					return nil, ctx.Err()
+				})
+				if took := time.Since(began); took > shortLimit+readTime {
+					t.Errorf("caller %d has taken %v", i, took)
+				}
+			})
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -76,6 +77,8 @@ func (d *database) execute(text string, args []driver.NamedValue) (result, error
 		return d.read(word(0)), nil
 	case has("ON name >= $1"):
 		return d.list(word(0)), nil
+	case has("transaction_read_only") && len(args) == 1: // a Get, whose columns are those of a list
+		return slices.DeleteFunc(d.list(word(0)), func(r []driver.Value) bool { return r[1] != word(0) }), nil
 	case has("INSERT INTO"), has("token   = CASE"): // a first and a later grant
 		return d.write(word(0), func(r row) (row, bool) {
 			isExpected := r.token == number(2) || r.token == 0
