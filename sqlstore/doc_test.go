@@ -18,7 +18,7 @@ func _(ctx context.Context, sendReport func(context.Context, *jobs.Run) error) e
 	if err != nil {
 		return err
 	}
-	defer store.Close() // releases nothing, so let the locks and jobs end first
+	defer store.Close() // releases no lease, so let the locks and jobs end first
 
 	r := jobs.New(store, jobs.Config{})
 	r.Cron("billing/report", "30 2 * * *", sendReport)
