@@ -15,12 +15,16 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
 	"github.com/raftlease/raftlease/memstore"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	nodetest.CollectGarbageLessOften()
+	goleak.VerifyTestMain(m)
+}
 
 const day = 24 * time.Hour
 

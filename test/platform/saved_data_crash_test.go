@@ -12,6 +12,7 @@ import (
 	"github.com/raftlease/raftlease/cluster/clustertest"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/hosted"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 var errCrashed = errors.New("the process has crashed")
@@ -103,7 +104,7 @@ func atEachStep(t *testing.T, minSteps int, run func(p *platform, steps int, dis
 		for crashed := true; crashed && !t.Failed(); steps++ {
 			t.Run(fmt.Sprintf("disk returns: %t, after %d steps", diskReturns, steps), func(t *testing.T) {
 				inYear(t, 2027, func(t *testing.T) {
-					crashed = run(newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), steps, diskReturns)
+					crashed = run(newPlatform(t, nodetest.TempDir(t), clustertest.NewMemory(1)), steps, diskReturns)
 				})
 			})
 			crashed = crashed && steps < 100

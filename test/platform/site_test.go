@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/testkit/nodetest"
 )
 
 // site is a cluster whose machines keep their addresses and disks.
@@ -97,7 +98,7 @@ func (s *site) grants(n int) (last uint64) {
 
 // copyDisks copies all directories, and returns a function that puts the copies back.
 func (s *site) copyDisks() (putBack func()) {
-	copies := s.t.TempDir()
+	copies := nodetest.TempDir(s.t)
 	for _, one := range s.all {
 		if err := os.CopyFS(filepath.Join(copies, one.name), os.DirFS(one.cfg.Dir)); err != nil {
 			s.t.Fatal(err)

@@ -124,7 +124,7 @@ func (c meteredConn) Write(b []byte) (int, error) {
 // measureIdleTraffic returns what the leader, another voter and the average standby send and receive per second.
 func measureIdleTraffic(t *testing.T, members int) (leader, follower, standby traffic) {
 	inYear(t, 2027, func(t *testing.T) {
-		p, m := newPlatform(t, t.TempDir(), clustertest.NewMemory(1)), &trafficMeter{byHost: map[string]traffic{}}
+		p, m := newPlatform(t, nodetest.TempDir(t), clustertest.NewMemory(1)), &trafficMeter{byHost: map[string]traffic{}}
 		p.addPods(3, m.install)
 		p.addPods(members-3, m.install)
 		voters := p.awaitVoters(3)

@@ -5,7 +5,9 @@ import (
 	"flag"
 	"maps"
 	"net"
+	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -29,10 +31,19 @@ const WaitTimeout = 60 * time.Second
 // Main is the TestMain of a package that uses the harness. It fails if a goroutine leaks.
 func Main(m *testing.M) {
 	_ = flag.Set("test.parallel", "4") // most tests are idle, mainly waiting for elections
+	CollectGarbageLessOften()
 	goleak.VerifyTestMain(m)
 }
 
-// Cluster is a cluster with real disks.
+// CollectGarbageLessOften trades memory for CPU time, unless GOGC is set. Call it from TestMain. Tests in virtual time
+// allocate quickly and keep little, so with the default setting the collector takes about a fifth of their time.
+func CollectGarbageLessOften() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+}
+
+// Cluster is a cluster whose nodes have real data directories, which come from [TempDir].
 type Cluster struct {
 	T       testing.TB
 	Dir     string
@@ -103,7 +114,7 @@ func OpenCluster(t testing.TB, ids ...string) *Cluster {
 // Prepare returns a cluster whose nodes are not started yet.
 func Prepare(t testing.TB, ids ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{T: t, Dir: t.TempDir(), Peers: map[string]string{}, Nodes: map[string]*raftlease.Node{}, Log: Logger(t)}
+	c := &Cluster{T: t, Dir: TempDir(t), Peers: map[string]string{}, Nodes: map[string]*raftlease.Node{}, Log: Logger(t)}
 	for _, id := range ids {
 		c.Peers[id] = loopback.Addr(t)
 	}

@@ -70,7 +70,7 @@ func sameServer(a, b cluster.Voter) bool { return a.Server == b.Server }
 func InReplicas(t *testing.T, f func(t *testing.T, s *Replicas)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Replicas{
-			Cluster: &Cluster{T: t, Dir: t.TempDir(), Nodes: map[string]*raftlease.Node{}},
+			Cluster: &Cluster{T: t, Dir: TempDir(t), Nodes: map[string]*raftlease.Node{}},
 			Memory:  clustertest.NewMemory(1), Network: memnet.New(), Places: map[string]*clustertest.Place{},
 		}
 		f(t, s)
