@@ -164,7 +164,7 @@ func TestNode_ClosesItsPortFirst(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // the server waits for at least 100 ms, so looking at that moment would be a race
 		if conn, err := host.Dial(t.Context(), nodetest.Parts(n).Listen); err == nil {
 			conn.Close()
 			t.Error("the port is still open")
