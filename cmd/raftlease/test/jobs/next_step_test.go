@@ -25,7 +25,7 @@ func TestJobs_SaysWhatAPauseHasSkipped(t *testing.T) {
 		wantJobsOutput(t, "pause report", "Paused")
 		time.Sleep(10 * time.Minute)
 		wantJobsOutput(t, "resume report", "The pause has skipped times of 1 job", "raftlease jobs dismiss")
-		wantJobsOutput(t, "trigger report", "00:10:00 UTC still needs that")
+		wantJobsOutput(t, "trigger report", "00:10:00 UTC still needs a rerun")
 		time.Sleep(time.Minute)
 		wantJobsOutput(t, "show report", "State: skipped", "a trigger does not replace")
 		time.Sleep(10 * time.Minute)

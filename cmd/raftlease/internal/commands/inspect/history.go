@@ -26,10 +26,11 @@ func newHistoryCommand(c *cli.Invocation) *cobra.Command {
 owner and token, when it began and ended, why it ended, and how long the owner
 waited.
 
-OUTCOME is how the job ended: succeeded, failed, or interrupted, as by a
-deployment. It is "-" if the holder reported none: it crashed, ran no job, or
-was a shard that moved. The runs that "raftlease jobs show" lists have the same
-outcome here, which can also be canceled or crashed.
+OUTCOME is how the holder's job ended: succeeded, failed, or interrupted, for
+example by a deployment. It is "-" if the holder reported no outcome, because it
+crashed, ran no job, or ran a shard that moved to another replica. If "raftlease
+jobs show" lists the run, OUTCOME is the outcome that it shows, which can also
+be canceled or crashed.
 
 The cluster keeps the last 4096 ended grants, and at most 64 per lease. Every
 member stores the history, and can return it even without a majority.

@@ -22,9 +22,9 @@ func adviceFor(cmd *cobra.Command, err error, storeFlag string) string {
 	case code == cli.ExitOutcomeUnknown && cmd.Name() == "dismiss":
 		return "The time may have been dismissed, and a retry without TIME can dismiss another. Check with: raftlease jobs show NAME" + storeFlag
 	case code == cli.ExitOutcomeUnknown && cmd.Name() == "forget":
-		return "The job may be deleted in part. Repeat the command to delete the rest."
+		return "The job may have been deleted in part. Repeat the command to delete the rest."
 	case code == cli.ExitHeld:
-		return "The job is running. Remove it from the service, and retry when it has no holder in: raftlease jobs" + storeFlag
+		return "The job is running. Remove it from the service, and retry when it has no holder. Check that with: raftlease jobs" + storeFlag
 	case code == cli.ExitMaxTimeExceeded:
 		return "A retry can cause a second run. See the outcome later with: raftlease jobs show NAME" + storeFlag
 	case code == cli.ExitOutcomeUnknown && (cmd.Name() == "trigger" || cmd.Name() == "rerun"):

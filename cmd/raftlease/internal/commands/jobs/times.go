@@ -24,7 +24,7 @@ type timeFlags struct {
 
 func addTimeFlags(cmd *cobra.Command) *timeFlags {
 	t := &timeFlags{cmd: cmd}
-	cmd.Flags().BoolVar(&t.unfinished, "unfinished", false, "take all unfinished times, or those of the range, in place of TIME")
+	cmd.Flags().BoolVar(&t.unfinished, "unfinished", false, "in place of TIME, select all unfinished times, or those between --from and --through")
 	cmd.Flags().StringVar(&t.from, "from", "", "first `time` of a range, in place of TIME")
 	cmd.Flags().StringVar(&t.through, "through", "", "last `time` of a range, in place of TIME")
 	return t
@@ -42,7 +42,7 @@ func (t *timeFlags) check(words []string) error {
 		}
 	}
 	if t.hasBounds() && len(words) > 0 {
-		return cli.UsageError(errors.New(`--from and --through cannot be used with TIME, or with both NAME and a selection; ` +
+		return cli.UsageError(errors.New(`--from and --through cannot be used with TIME, and NAME cannot be used with --prefix or --state; ` +
 			`quote a time that has a space: --from "2026-12-24 02:30"`))
 	}
 	return f.Err()

@@ -100,9 +100,9 @@ func checkForLoss(saved backup.Backup, earlier []string, warn func(string)) erro
 			return nil
 		case err == nil:
 			return fmt.Errorf("this store seems to have lost data of %s, or is another store; "+
-				"check its data, and restore that file if necessary; it stays until you delete it, and so do the earlier backups", path)
+				"check the store's data, and restore that file if necessary; --keep never deletes that file or the backups before it", path)
 		case i == 0:
-			warn(fmt.Sprintf("cannot read %s, so it stays until you delete it, and so do the earlier backups: %v", path, err))
+			warn(fmt.Sprintf("cannot read %s, so --keep does not delete that file or the backups before it: %v", path, err))
 		}
 	}
 	return nil
