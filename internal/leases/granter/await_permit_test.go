@@ -91,7 +91,7 @@ func TestAwaitPermit_WaitersAreReported(t *testing.T) {
 			w.startCtx(ctx, permitReq(owner, 2))
 			synctest.Wait()
 		}
-		for name, want := range map[string]int{"p": 2, "p/slot/1": 2, "p/slot/2": 0} {
+		for name, want := range map[string]int{"p": 2, "p/slot/1": 2, "p/slot/2": 2, "p/slot/3": 0} {
 			if got := w.do(Request{Verb: Waiters, Name: name}).Waiting; len(got) != want || (want > 0 && got[0].Owner != "y") {
 				t.Errorf("the waiters of %s are %v, want %d from y on", name, got, want)
 			}
@@ -103,8 +103,14 @@ func TestAwaitPermit_WaitersAreReported(t *testing.T) {
 		w.wantView(0, 0, true, status)
 		after = w.wantView(1, after, false, status)
 		time.Sleep(waiterReconnectTime)
-		if e := wantRefusal[*lease.InvalidError](w, w.do(handoverReq("p/slot/1", "z"))); !strings.Contains(e.Error(), "any permit") {
-			t.Errorf("a handover: %v", e)
+		for _, name := range []string{"p", "p/slot/1", "p/slot/2"} {
+			if e := wantRefusal[*lease.InvalidError](w, w.do(handoverReq(name, "z"))); !strings.Contains(e.Error(), "any permit") {
+				t.Errorf("a handover of %s: %v", name, e)
+			}
+		}
+		// No later view would report that the queue of the second permit has changed.
+		if got := w.leader().LeaderView(1, after, []string{"p/slot/2"}).Leases[0]; got.WaiterCount != 0 || got.Waiters != nil {
+			t.Errorf("the view of the second permit is %+v, want no waiters", got)
 		}
 
 		leave()

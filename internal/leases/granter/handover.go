@@ -28,27 +28,28 @@ func (g *Granter) handover(c *call) {
 // resolveHandover replies, after a quorum check, to a handover whose target was not waiting or was already the
 // holder.
 func (g *Granter) resolveHandover(c *call) {
-	switch s, to := g.findState(c.Name), c.Owner; {
+	s, to := g.findState(c.Name), c.Owner
+	waitsInPool := slices.ContainsFunc(g.shownQueues(c.Name), func(q *waitQueue) bool { return q.first(to) != nil && q.first(to).pool != nil })
+	switch {
+	case waitsInPool:
+		c.fail(targetError(to, ": this one waits for any permit of a semaphore, and gets the next free one in its turn"))
 	case (s == nil || (s.queue.first(to) == nil && !s.hasGrant(to, s.token))) && g.cfg.Clock() < g.takeOverTime+waiterReconnectTime:
 		c.fail(ErrNotExecuted) // the waiter may still be reconnecting to this leader
 	case s == nil:
 		c.fail(lease.ErrNotFound)
 	case s.live && s.owner == to:
 		c.reply(Response{Token: s.token}, nil)
-	case s.queue.first(to) == nil && slices.ContainsFunc(g.shownQueues(c.Name), func(q *waitQueue) bool { return q.first(to) != nil }):
-		var f lease.Faults
-		f.Add("to", to, "an owner that is waiting for this very lease: this one waits for any permit, and gets one in its turn")
-		c.fail(f.Err())
 	case s.queue.first(to) == nil:
-		c.fail(notWaitingError(to))
+		c.fail(targetError(to, ""))
 	default:
 		g.handover(c) // the waiter arrived during the quorum check
 	}
 }
 
-func notWaitingError(to string) error {
+// targetError refuses the target of a handover. detail is empty, or continues the sentence.
+func targetError(to, detail string) error {
 	var f lease.Faults
-	f.Add("to", to, "an owner that is waiting for this lease")
+	f.Add("to", to, "an owner that is waiting for this lease"+detail)
 	return f.Err()
 }
 
@@ -65,7 +66,7 @@ func (s *leaseState) endHandovers(owner string, token uint64) {
 		case c.g.TermOver() || c.task.Err() != nil:
 			c.fail(lease.ErrUnknownOutcome)
 		default:
-			c.fail(notWaitingError(owner))
+			c.fail(targetError(owner, "; this one has left, but the holder may already have been asked to stop"))
 		}
 		s.changes.add(s.name)
 		return true

@@ -39,7 +39,7 @@ type LeaseStatus struct {
 	Token       uint64        // of the live grant; 0 when free
 	Remaining   time.Duration // 0 when free
 	Waiters     []string      // the first 16 waiting owners, each listed once
-	WaiterCount int           // number of waiting acquires
+	WaiterCount int           // number of waiting owners, including those that Waiters omits
 	WantedBy    string        // target of the pending handover, or ""
 	Silent      bool          // the holder used to renew, but has not done so for half of its TTL
 }
@@ -81,7 +81,8 @@ func (g *Granter) LeaderView(term, after uint64, names []string) LeaderView {
 	return view
 }
 
-// leaseStatus returns the status of name. g.mu is held.
+// leaseStatus returns the status of name. It reports the waiters for any permit of a semaphore only with the first permit, because
+// each new waiter would otherwise change the status of all permits. g.mu is held.
 func (g *Granter) leaseStatus(name string) LeaseStatus {
 	s := g.findState(name)
 	if s == nil {
@@ -89,8 +90,11 @@ func (g *Granter) leaseStatus(name string) LeaseStatus {
 	}
 	st := LeaseStatus{Name: name, Token: s.token, Remaining: g.remainingTime(name, s.token), WantedBy: s.wantedBy(), Silent: s.holderSilent}
 	queues := g.shownQueues(name)
+	if _, number := leasename.ParseSlotNumber(name); number > 1 {
+		queues = queues[:1]
+	}
 	for _, q := range queues {
-		st.WaiterCount += q.all.Len()
+		st.WaiterCount += len(q.byOwner)
 	}
 	for _, w := range distinctWaiters(queues, maxViewWaiters) {
 		st.Waiters = append(st.Waiters, w.Owner)

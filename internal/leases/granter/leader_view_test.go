@@ -44,6 +44,20 @@ func TestLeaderView_ListsChangedLeases(t *testing.T) {
 	})
 }
 
+// The view lists only the first waiters, but counts all of them, and each owner once.
+func TestLeaderView_CountsOwners(t *testing.T) {
+	withLeader(t, func(w *testCluster) {
+		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
+		var owners []string
+		for i := range 40 {
+			owners = append(owners, fmt.Sprint("w", i))
+		}
+		w.queueWaiters("a", owners...)
+		w.queueWaiters("a", owners[0], owners[39])
+		w.wantView(0, 0, true, LeaseStatus{Name: "a", Token: token, Waiters: owners[:maxViewWaiters], WaiterCount: 40})
+	})
+}
+
 func TestLeaderView_IsCompleteWhenChangesAreForgotten(t *testing.T) {
 	withLeader(t, func(w *testCluster) {
 		token := w.wantToken(w.do(acquireReq("a", "x", ttl)))
