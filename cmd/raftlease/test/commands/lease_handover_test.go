@@ -1,13 +1,16 @@
 package commands_test
 
 import (
+	"context"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/lease"
 )
 
 func TestHandover_ExplainsAFreeLease(t *testing.T) {
@@ -108,5 +111,29 @@ func TestHandover_ReportsAWaiterThatLeaves(t *testing.T) {
 	})
 	if got := (<-result).Want(t, cli.ExitUsage); !strings.Contains(got.Out, "asked to stop") {
 		t.Errorf("the JSON hides that the holder was asked to stop: %s", got.Out)
+	}
+}
+
+// A caller of a semaphore waits for all permits, and the cluster hands none of them over to it.
+func TestHandover_ExplainsTheWaiterOfASemaphore(t *testing.T) {
+	t.Parallel()
+	addr := clitest.OpenSingleNode(t)
+	env, store := map[string]string{"RAFTLEASE_ADDR": addr}, clitest.OpenStore(t, []string{"--addr", addr})
+	permits := []string{"import/slot/1", "import/slot/2", "import/slot/3"}
+	for _, name := range permits {
+		clitest.MustAcquire(t, env, name, "holder")
+	}
+	var caller sync.WaitGroup
+	t.Cleanup(caller.Wait)
+	caller.Go(func() {
+		job := lease.Job{Name: "import", Slots: len(permits), Owner: "caller"}
+		_ = lease.Run(t.Context(), store, job, func(context.Context, lease.Grant) error { return nil }) // waits until the test ends
+	})
+	for _, name := range append(permits, "import") {
+		clitest.WaitForWaiter(t, addr, name, "caller/")
+		got := clitest.Run(t, env, "handover", name, "--to", "caller").Want(t, cli.ExitUsage, "waits for any permit")
+		if strings.Contains(got.Err, "has left") {
+			t.Errorf("handover %s: %s", name, got.Err)
+		}
 	}
 }

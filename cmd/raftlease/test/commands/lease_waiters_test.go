@@ -1,9 +1,13 @@
 package commands_test
 
 import (
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/raftlease/raftlease/client"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
 )
@@ -26,4 +30,38 @@ func TestCommand_Waiters(t *testing.T) {
 		t.Errorf("waiters as JSON: %v, want y and z with their waiting times", all)
 	}
 	clitest.Run(t, map[string]string{"RAFTLEASE_STORE": "sqlite:x"}, "waiters", "job").Want(t, cli.ExitUsage, "requires a cluster")
+}
+
+// The commands count all waiters that the cluster lists, and say when there may be more.
+func TestCommands_CountALongQueue(t *testing.T) {
+	clitest.SkipIfShort(t, "queues thousands of waiters")
+	t.Parallel()
+	addr := clitest.OpenSingleNode(t)
+	env := map[string]string{"RAFTLEASE_ADDR": addr}
+	c, err := client.Dial(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	var waiters sync.WaitGroup
+	t.Cleanup(waiters.Wait)
+	clitest.MustAcquire(t, env, "job", "x")
+	queued := 0
+	for _, step := range []struct {
+		length            int
+		top, why, waiters string
+	}{
+		{40, " +39\n", "There are 40 waiters", "w39 "},
+		{cli.MaxListedWaiters + 4, " +≥4095\n", "There are at least 4096 waiters", "lists only the first 4096 waiters"},
+	} {
+		for ; queued < step.length; queued++ {
+			owner := fmt.Sprint("w", queued)
+			waiters.Go(func() { _, _ = c.AcquireWait(t.Context(), "job", owner, time.Hour) })
+		}
+		for command, want := range map[string]string{"top": step.top, "why": step.why, "waiters": step.waiters} {
+			clitest.WaitUntil(t, fmt.Sprintf("%s prints %q", command, want), func() bool {
+				return strings.Contains(clitest.Run(t, env, command, "job").Out, want)
+			})
+		}
+	}
 }

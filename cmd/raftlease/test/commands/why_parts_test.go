@@ -14,8 +14,9 @@ func TestWhy_ShardsAndPermits(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
 	for name, owner := range map[string]string{
-		"orders/shard/0": "a/1/X", "orders/shard/1": "a/1/Y", "orders/shard/2": "a/2/X", "orders-eu/shard/0": "c/1/X",
-		"orders/replica/0123456789abcdef/1/R": "b/1/X", "import/slot/2": "c/1/X",
+		"orders/shard/0": "a/1/XXXXXXXX", "orders/shard/1": "a/1/YYYYYYYY", "orders/shard/2": "a/2/XXXXXXXX", "orders-eu/shard/0": "c/1/XXXXXXXX",
+		"orders/replica/0123456789abcdef/1/R": "b/1/XXXXXXXX", "import/slot/2": "c/1/XXXXXXXX",
+		"export/slot/1": "team/eu/worker-1", "export/slot/2": "team/eu/worker-2",
 	} {
 		clitest.Run(t, env, "acquire", name, "--owner", owner, "--ttl", "1h").Want(t, cli.ExitOK)
 	}
@@ -27,6 +28,7 @@ func TestWhy_ShardsAndPermits(t *testing.T) {
 	}
 	why("orders", `"orders" is split into shards: 3 held (2 by a/1, 1 by a/2, 0 by b/1).`)
 	why("import", `"import" runs in slots: 1 held (1 by c/1).`)
+	why("export", `"export" runs in slots: 2 held (1 by team/eu/worker-1, 1 by team/eu/worker-2).`)
 	clitest.Run(t, env, "cluster", "break", "import/slot/2", "--yes").Want(t, cli.ExitOK)
 	why("import", `No shard or slot of "import" is held. The last one held was "import/slot/2": an operator broke the grant`)
 
@@ -45,14 +47,14 @@ func TestWhy_IgnoresOtherNamesBelowAJob(t *testing.T) {
 		"named/shard/eu/west", "named/shard/compact/.job", "named/replica/eu/replica/0123456789abcdef/1/R",
 		"import/slot/1", "import/slot/1/file", "import/slot/monday", "mail/shard/0", "mail/shard/0/export",
 	} {
-		clitest.Run(t, env, "acquire", name, "--owner", "a/X", "--ttl", "1h").Want(t, cli.ExitOK)
+		clitest.Run(t, env, "acquire", name, "--owner", "a/XXXXXXXX", "--ttl", "1h").Want(t, cli.ExitOK)
 	}
 	c, err := client.Dial(env["RAFTLEASE_ADDR"])
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	g, err := c.Acquire(t.Context(), "mail/.job", "a/X", time.Hour)
+	g, err := c.Acquire(t.Context(), "mail/.job", "a/XXXXXXXX", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -73,13 +74,11 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 	return p, err
 }
 
-// ownerProcess removes the random suffix that lease.Run adds to an owner.
-func ownerProcess(owner string) string {
-	if i := strings.LastIndexByte(owner, '/'); i > 0 {
-		return owner[:i]
-	}
-	return owner
-}
+// randomSuffix matches the suffix that lease.Run adds to an owner.
+var randomSuffix = regexp.MustCompile(`/[A-Z2-7]{8}$`)
+
+// ownerProcess removes the random suffix of an owner, if it has one.
+func ownerProcess(owner string) string { return randomSuffix.ReplaceAllString(owner, "") }
 
 // active reports whether any replica holds a shard or a permit, or has announced that it can take shards.
 func (p jobParts) active() bool { return len(p.shards)+len(p.permits)+len(p.replicas) > 0 }
