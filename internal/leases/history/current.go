@@ -14,7 +14,8 @@ type Lease struct {
 	Since time.Time // when the grant began; zero if this node does not know
 
 	// The remaining fields come from the leader's latest report.
-	Waiters        []string // waiting owners in queue order
+	Waiters        []string // the first waiting owners, in queue order
+	WaiterCount    int      // the number of all waiting owners
 	HandoverTarget string   // "" if no handover is requested
 	Silent         bool     // the holder has stopped renewing
 	Remaining      time.Duration

@@ -18,7 +18,7 @@ const (
 	MemberBack    Kind = "back"   // Node: the member responds again
 
 	// Only the leader observes the following events. A node polls the leader for them while a status page is open.
-	WaitersChanged  Kind = "waits"  // Name, Waiters
+	WaitersChanged  Kind = "waits"  // Name, Waiters, WaiterCount
 	HandoverChanged Kind = "wanted" // Name, Owner (the handover target, or empty if there no longer is one)
 	HolderSilent    Kind = "silent" // Name, TTL (the remaining time): the holder has stopped renewing
 	HolderResumed   Kind = "heard"  // Name: the holder renews again
@@ -30,14 +30,16 @@ type Event struct {
 	At     time.Time // by the leader's clock for a change of a lease, otherwise by this node's
 	Kind   Kind
 
-	Index   uint64 // index of the log entry; several events may share one
-	Name    string // name of the lease
-	Owner   string
-	Token   uint64
-	TTL     time.Duration
-	Held    time.Duration // duration of the grant; 0 if this node does not know its start
-	Waited  time.Duration // time that Owner spent in the wait queue
-	Waiters []string      // waiting owners in queue order
+	Index  uint64 // index of the log entry; several events may share one
+	Name   string // name of the lease
+	Owner  string
+	Token  uint64
+	TTL    time.Duration
+	Held   time.Duration // duration of the grant; 0 if this node does not know its start
+	Waited time.Duration // time that Owner spent in the wait queue
+
+	Waiters     []string // the first waiting owners, in queue order
+	WaiterCount int      // the number of all waiting owners
 
 	Outcome string // for Released and HandedOver: succeeded, failed, interrupted or empty
 

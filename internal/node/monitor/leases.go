@@ -58,6 +58,15 @@ func (o *Monitor) QueryLeader(ctx context.Context, names []string) (map[string]t
 	return remaining, nil
 }
 
+// Waiters implements web.Node.
+func (o *Monitor) Waiters(ctx context.Context, name string) (owners []string, err error) {
+	response, err := o.cfg.Calls.Do(ctx, granter.Request{Verb: granter.Waiters, Name: name})
+	for _, w := range response.Waiting {
+		owners = append(owners, w.Owner)
+	}
+	return owners, err
+}
+
 // Present implements web.Node. It reports no leases before the node has joined a cluster.
 func (o *Monitor) Present() history.CurrentState {
 	if o.cfg.Calls.ReplicaIfJoined() == nil {
@@ -76,7 +85,7 @@ func (o *Monitor) Present() history.CurrentState {
 			since, _ := past.Live.Lookup(l.Token)
 			if !yield(history.Lease{
 				Name: l.Name, Owner: l.Owner, Token: l.Token, TTL: l.TTL, Since: since,
-				Waiters: s.Waiters, HandoverTarget: s.WantedBy, Silent: s.Silent && s.Token == l.Token, Remaining: s.Remaining,
+				Waiters: s.Waiters, WaiterCount: s.WaiterCount, HandoverTarget: s.WantedBy, Silent: s.Silent && s.Token == l.Token, Remaining: s.Remaining,
 			}) {
 				return
 			}
@@ -108,8 +117,8 @@ func (o *Monitor) storeView(p granter.LeaderView) {
 // updateStatus stores the status of one lease, and returns its changes as events. o.mu is held.
 func (o *Monitor) updateStatus(s granter.LeaseStatus) (events []history.Event) {
 	old := o.leaseStatuses[s.Name]
-	if !slices.Equal(old.Waiters, s.Waiters) {
-		events = append(events, history.Event{Kind: history.WaitersChanged, Name: s.Name, Waiters: s.Waiters})
+	if !slices.Equal(old.Waiters, s.Waiters) || old.WaiterCount != s.WaiterCount {
+		events = append(events, history.Event{Kind: history.WaitersChanged, Name: s.Name, Waiters: s.Waiters, WaiterCount: s.WaiterCount})
 	}
 	if old.WantedBy != s.WantedBy {
 		events = append(events, history.Event{Kind: history.HandoverChanged, Name: s.Name, Owner: s.WantedBy})

@@ -40,7 +40,7 @@ func (n *fakeNode) Err() error            { return errors.New("its disk failed")
 func (n *fakeNode) Present() history.CurrentState {
 	return history.CurrentState{Snapshot: n.Snapshot(), Leases: slices.Values([]history.Lease{
 		{Name: "quiet", Owner: "x/1", Token: 1 << 52, TTL: time.Second, Silent: true, Remaining: 400 * time.Millisecond},
-		{Name: "wanted", Owner: "x/1", Token: 2, TTL: time.Second, Since: time.Now(), Waiters: []string{"y"}, HandoverTarget: "y"},
+		{Name: "wanted", Owner: "x/1", Token: 2, TTL: time.Second, Since: time.Now(), Waiters: []string{"y"}, WaiterCount: 40, HandoverTarget: "y"},
 	})}
 }
 func (n *fakeNode) QueryLeader(_ context.Context, names []string) (map[string]time.Duration, error) {
@@ -49,6 +49,10 @@ func (n *fakeNode) QueryLeader(_ context.Context, names []string) (map[string]ti
 		left[name] = 1500 * time.Microsecond
 	}
 	return left, n.health
+}
+
+func (n *fakeNode) Waiters(_ context.Context, name string) ([]string, error) {
+	return []string{"waiter of " + name}, n.health
 }
 
 func get(t *testing.T, url string) (*http.Response, string) {
@@ -139,6 +143,19 @@ func TestHandler_RemainingTime(t *testing.T) {
 	}
 }
 
+func TestHandler_Waiters(t *testing.T) {
+	n := newFakeNode()
+	s := httptest.NewServer(Handler(n))
+	t.Cleanup(s.Close)
+	if _, body := get(t, s.URL+"/waiters?name=a%2Fb"); body != `["waiter of a/b"]`+"\n" {
+		t.Errorf("got %q, want the waiter of a/b", body)
+	}
+	n.health = errors.New("no leader is known")
+	if res, body := get(t, s.URL+"/waiters?name=a"); res.StatusCode != http.StatusServiceUnavailable || !strings.Contains(body, "no leader") {
+		t.Errorf("without a leader: %d %q", res.StatusCode, body)
+	}
+}
+
 // message is a message of the stream, with its ID.
 type message struct {
 	id     string
@@ -190,7 +207,7 @@ func TestHandler_StreamResumes(t *testing.T) {
 	if m.Self != "a" || m.Leader != "a" || len(m.Events) != 1 || len(m.Leases) != 2 || len(m.Members) != 2 || m.Members[0].ID != "a" || m.Members[1].Up {
 		t.Errorf("first message: %+v", m)
 	}
-	if got, _ := json.Marshal([]any{m.Leases[0], m.Leases[1][5:], m.Silent}); string(got) != `[["quiet","x/1",4503599627370496,1000,-1],[["y"],"y"],[["quiet",400]]]` {
+	if got, _ := json.Marshal([]any{m.Leases[0], m.Leases[1][5:], m.Silent}); string(got) != `[["quiet","x/1",4503599627370496,1000,-1],[["y"],"y",40],[["quiet",400]]]` {
 		t.Errorf("leases: %s", got)
 	}
 	seen := m.id

@@ -49,6 +49,7 @@ type event struct {
 	TTL     int64        `json:"ttl,omitempty"`
 	Held    int64        `json:"held,omitempty"`
 	Waiters []string     `json:"line,omitempty"`
+	Waiting int          `json:"waiting,omitempty"` // the number of waiters, of which Waiters lists the first
 	ID      string       `json:"id,omitempty"`
 	Was     string       `json:"was,omitempty"`
 	Term    uint64       `json:"term,omitempty"`
@@ -72,7 +73,7 @@ func newUpdate(s cluster.Status, events []history.Event) update {
 		u.Events = append(u.Events, event{
 			Index: e.Index, At: e.At.UnixMilli(), Kind: e.Kind, Name: e.Name, Owner: e.Owner, Token: e.Token, TTL: e.TTL.Milliseconds(),
 			Held: e.Held.Milliseconds(), Waiters: e.Waiters, ID: e.Node, Was: e.PreviousLeader, Term: e.Term, Gap: e.LeaderlessFor.Milliseconds(), Outcome: e.Outcome,
-			Server: e.Server, WasServer: e.PreviousServer,
+			Server: e.Server, WasServer: e.PreviousServer, Waiting: e.WaiterCount,
 		})
 	}
 	return u
@@ -80,10 +81,10 @@ func newUpdate(s cluster.Status, events []history.Event) update {
 
 // snapshot is the first message, with the current state and the retained events. Its fields are followed by
 //
-//	"silent": [[name, left], …], "leases": [[name, owner, token, ttl, held, [waiting owner, …], handed over to], …]
+//	"silent": [[name, left], …], "leases": [[name, owner, token, ttl, held, [waiting owner, …], handed over to, waiters], …]
 //
-// where held is -1 if this node does not know when the grant began. Empty trailing fields of a lease are
-// omitted.
+// where held is -1 if this node does not know when the grant began. The last field counts all waiters, of which the list has
+// only the first. A lease without waiters and without a handover omits the last three fields.
 type snapshot struct {
 	Self  string `json:"self"`
 	Began int64  `json:"began"`
@@ -108,10 +109,7 @@ func writeSnapshot(to io.Writer, s cluster.Status, p history.CurrentState) error
 		}
 		fields := []any{l.Name, l.Owner, l.Token, l.TTL.Milliseconds(), held}
 		if len(l.Waiters) > 0 || l.HandoverTarget != "" {
-			fields = append(fields, append([]string{}, l.Waiters...))
-		}
-		if l.HandoverTarget != "" {
-			fields = append(fields, l.HandoverTarget)
+			fields = append(fields, append([]string{}, l.Waiters...), l.HandoverTarget, l.WaiterCount)
 		}
 		if l.Silent {
 			silent = append(silent, []any{l.Name, l.Remaining.Milliseconds()})

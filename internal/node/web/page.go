@@ -9,4 +9,4 @@ import (
 //go:embed page
 var pageFiles embed.FS
 
-var page = jobweb.NewPage(pageFiles, "'self'", "known", "verdict", "lanes", "table", "shards", "joblist", "panel", "hands", "draw")
+var page = jobweb.NewPage(pageFiles, "'self'", "known", "queues", "names", "verdict", "lanes", "table", "shards", "joblist", "panel", "focus", "hands", "draw")

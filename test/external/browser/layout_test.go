@@ -87,7 +87,7 @@ func TestPage_Layout(t *testing.T) {
 		if cut != "" {
 			t.Errorf("at %d px this is cut off: %s", c.width, cut)
 		}
-		cut = b.eval(`[...document.querySelectorAll('#rows .ow, #rows .wt, #rows .host')]
+		cut = b.eval(`[...document.querySelectorAll('#rows .ow, #rows .wt, #rows .who, #rows .host')]
 			.filter(e => e.scrollWidth > e.clientWidth || e.scrollHeight > e.clientHeight + 2).map(e => e.innerText)`)
 		if cut != "" && c.width >= 1280 {
 			t.Errorf("at %d px these owners are cut off: %s", c.width, cut)

@@ -7,6 +7,7 @@ function draw() {
   S.live = S.heard > 0 && t - S.heard < 3500
   // Read first, then write: one layout a frame.
   frame()
+  measureColumns(pool[0])
   const box = table.getBoundingClientRect(), top = list.getBoundingClientRect().top
   const height = round(parseFloat(getComputedStyle(list).lineHeight) * (stacked ? 4.2 : 1.8)) // rows grow with the reader's text
   if (height !== rowHeight) {
@@ -34,7 +35,7 @@ function draw() {
   if (t - asked > 250 && S.leader && pool.some(e => e.lease?.owner && left(e.lease) === undefined)) look()
   if (t - slowly < 240 || down) return
   slowly = t
-  if (selected || openJob || !routine || !$('#side').matches(':hover')) panel() // a fast list holds still under the pointer
+  if (selected || openJob || !routine || !side.matches(':hover')) panel() // a fast list holds still under the pointer
   drawTab(sign, headline + ' · ' + (S.self || 'raftlease'))
 }
 
@@ -80,3 +81,4 @@ addEventListener('online', connect)
 document.addEventListener('visibilitychange', () => { if (document.hidden) drawTab('none', S.self || 'raftlease') })
 connect()
 loadAddress()
+loadQueues()

@@ -12,19 +12,25 @@ function showAddress(param) {
 
 // pick opens the panel of a lease, of a job or of the events, and closes it without any of them.
 function pick(name, job = '', events = false) {
+  const opens = !!(name || job || events)
+  const losesFocus = panelIsOpen() && (focusIsInPanel() || document.activeElement === document.body)
+  if (opens) rememberOpener(job)
   selected = name
   openJob = job
   eventsAreOpen = events
   if (job) loadJobs()
-  $('#side').classList.toggle('one', !!(name || job))
-  $('#side').classList.toggle('open', !!(name || job || events))
-  $('#side').scrollTop = 0
+  side.classList.toggle('one', !!(name || job))
+  side.classList.toggle('open', opens)
+  disableCoveredPage()
   panel()
+  side.scrollTop = 0
+  if (opens) side.focus({ preventScroll: true })
+  else if (losesFocus) returnFocus()
   wake()
   saveAddress()
 }
 
-$('#last').onclick = () => { pick('', '', true); $('#x').focus() }
+$('#last').onclick = () => pick('', '', true)
 list.onpointermove = () => { pointed = performance.now() }
 list.onclick = e => {
   const r = e.target.closest('.row')
@@ -52,20 +58,24 @@ $('#sets').onclick = e => {
   wake()
   saveAddress()
 }
-$('#side').onclick = e => {
+side.onclick = e => {
   const event = e.target.closest('[data-n]'), job = event && jobOf(event.dataset.n)
-  if (e.target.closest('#x')) { pick(''); list.focus({ preventScroll: true }) }
+  if (e.target.closest('#x')) pick('')
   else if (e.target.id === 'rt') { routine = e.target.checked; panel() }
   else if (e.target.dataset.lease) pick(e.target.dataset.lease)
   else if (job) pick('', job)
   else if (event) pick(event.dataset.n)
 }
 
+// coveredHeight is the height of the bar and the axis, where they stay at the top of the window.
+const coveredHeight = () => getComputedStyle($('#axis')).position === 'sticky' ? $('.bar').offsetHeight + $('#axis').offsetHeight + 2 : 0
+
 function go(number) {
   at = max(0, min(shown.length - 1, number))
   const top = list.getBoundingClientRect().top + at * rowHeight
-  if (top < 82) scrollBy(0, top - 82)
-  else if (top + rowHeight > innerHeight) scrollBy(0, top + rowHeight - innerHeight)
+  const above = top - coveredHeight(), below = top + rowHeight + $('#old').offsetHeight - innerHeight
+  if (above < 0) scrollBy(0, above)
+  else if (below > 0) scrollBy(0, below)
   attribute(list, 'aria-activedescendant', 'r' + at)
   wake()
 }
@@ -81,7 +91,10 @@ function goToJob(from, step) {
 }
 
 const KEYS = {
-  '/': () => $('#q').focus(),
+  '/': () => {
+    if ($('main').inert) pick('')
+    $('#q').focus()
+  },
   ArrowDown: () => go(at + 1), ArrowUp: () => go(at - 1), Home: () => go(0), End: () => go(shown.length - 1),
   PageDown: () => go(at + 20), PageUp: () => go(at - 20), Enter: () => shown[at] && pick(shown[at].name),
   ...AXIS_KEYS,
@@ -90,12 +103,14 @@ addEventListener('keydown', e => {
   if (e.ctrlKey || e.metaKey || e.altKey) return
   const searching = e.target.id === 'q'
   if (e.key === 'Escape') {
+    if (!panelIsOpen() && focusIsInPanel()) return focusFirstOf([list, $('#jobrows button')]) // a wide window always shows the events
     if (!searching) return pick('')
     e.target.value = ''
     e.target.oninput(e)
     e.target.blur() // the list may be hidden
     return list.focus()
   }
+  if (focusIsInPanel() && scrollPanel(e)) return e.preventDefault()
   const step = { ArrowDown: 1, ArrowUp: searching ? 0 : -1, Enter: searching ? 1 : 0 }[e.key]
   if (step && goToJob(e.target, step)) return e.preventDefault()
   if (searching) {
@@ -106,6 +121,6 @@ addEventListener('keydown', e => {
   }
   if (!Object.hasOwn(KEYS, e.key) || e.key === 'Enter' && e.target !== list || !shown.length && /Home|End|Page/.test(e.key)) return
   e.preventDefault()
-  if (/^Arrow|Home|End/.test(e.key)) list.focus({ preventScroll: true })
+  if (/Up|Down|Home|End/.test(e.key)) list.focus({ preventScroll: true })
   KEYS[e.key]()
 })

@@ -5,6 +5,7 @@ const SIGN = { // icon, colour
   succeeded: ['done', 'ok'], failed: ['lost', 'bad'], interrupted: ['paused', 'warn'], canceled: ['paused', 'warn'],
 }
 const DOES = { leader: 'became leader', lost: 'went down', back: 'is back up' }
+const LISTED_EVENTS = 80, LISTED_HOLDERS = 40
 let routine = false // routine is shown, too
 
 function happened(e) {
@@ -13,9 +14,9 @@ function happened(e) {
     const more = e.kind === 'leader' ? `term ${e.term}${e.gap ? `, after ${(e.gap / 1e3).toFixed(1)} s without a leader` : ''}` : ''
     return `<li class=ev>${sign}<span><b>${plain(e.id)}</b> ${DOES[e.kind]}</span>${time}${more && `<p>${more}</p>`}</li>`
   }
-  const name = e.from && e.to && holder(e.from) === holder(e.to) ? plain : owner => plain(holder(owner))
+  const name = e.from && e.to && ownerName(e.from) === ownerName(e.to) ? plain : owner => plain(ownerName(owner))
   const who = !e.from ? 'to ' + name(e.to) : name(e.from) + (e.to ? ' → ' + name(e.to) : e.outcome ? '' : ' → no holder')
-  return `<li class=ev data-n="${esc(e.name)}">${sign}<b>${plain(e.name)}</b>${time}<p>${e.kind}, ${who}</p></li>`
+  return `<li class=ev data-n="${esc(e.name)}">${sign}<button id=e${e.number}><b>${plain(e.name)}</b></button>${time}<p>${e.kind}, ${who}</p></li>`
 }
 
 // byTime returns events with the latest first. They arrive in another order: a missing member is
@@ -23,8 +24,9 @@ function happened(e) {
 const byTime = all => S.feed.filter(e => all || !ROUTINE[e.kind]).sort((a, b) => a.at - b.at).reverse()
 
 function panel() {
-  const l = S.leases.get(selected)
-  put($('#side'), l ? oneLease(l) : selected ? unknownLease() : openJob ? jobPanel() : events())
+  const l = S.leases.get(selected), focused = focusIsInPanel() && document.activeElement.id
+  put(side, l ? oneLease(l) : selected ? unknownLease() : openJob ? jobPanel() : events())
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true }) // a new event moves the others down
   if (l) return countdown(l)
   drawRunTime()
   const last = byTime(false)[0]
@@ -32,28 +34,60 @@ function panel() {
     `<time>${span(now() - last.at)} ago</time>` : 'Events')
 }
 
+// omitted says how many entries a list leaves out. The node drops old events too, and does not count them.
+function omitted(n, noun) {
+  const nodeHasDropped = S.full > S.began
+  return n > 0 ? `<li class=m>and ${nodeHasDropped ? 'at least ' : ''}${plural(n, 'earlier ' + noun)}` : ''
+}
+
 function events() {
-  const some = byTime(routine).slice(0, 80).map(happened)
+  const all = byTime(routine), some = all.slice(0, LISTED_EVENTS).map(happened)
+  const more = omitted(all.length - some.length + S.dropped[routine ? 'all' : 'notable'], 'event')
   return `<div class=top><h2>Events</h2><label class=m><input type=checkbox id=rt ${routine ? 'checked' : ''}> Show routine events</label>${closeButton}</div>` +
-    `<ol>${some.join('') || (S.heard ? `<li class=m>No ${routine ? '' : 'notable '}events since ${clock(S.began)}.</li>` : '')}</ol>`
+    `<ol>${some.join('') + more || (S.heard ? `<li class=m>No ${routine ? '' : 'notable '}events since ${clock(S.began)}.</li>` : '')}</ol>`
 }
 
 // An address can name a lease that the page has forgotten.
-const unknownLease = () => panelTop(selected) + (S.heard ? '<p class=notice>This lease is free, and has had no recent holder.</p>' : '')
+function unknownLease() {
+  const notice = leasesAreCurrent() ? 'This lease is free, and has had no recent holder.' : 'The holder of this lease is unknown.'
+  return panelTop(selected) + (S.heard ? `<p class=notice>${notice}</p>` : '')
+}
 
 function oneLease(l) {
-  const wanted = l.want ? `<dt>Handover<dd>requested to ${plain(holder(l.want))}` : ''
+  if (!leasesAreCurrent()) {
+    const last = l.owner && `<h3>Last known grant</h3><dl><dt>Holder<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}<dt>TTL<dd>${span(l.ttl)}</dl>`
+    return `${panelTop(l.name)}<p class=big>Holder unknown</p>${last}<h3>Waiters</h3><p class=m>Unknown.</p>${previousHolders(l)}`
+  }
+  const wanted = l.want ? `<dt>Handover<dd>requested to ${ownerText(l.want)}` : ''
   const held = `<p class=big id=cd></p><dl><dt>Holder<dd>${ownerText(l.owner)}<dt>Token<dd>${l.token}` +
     `<dt>Since<dd>${l.since ? clock(l.a) : clock(S.began) + ' or earlier'}<dt>TTL<dd>${span(l.ttl)}${wanted}</dl>`
-  const line = l.line.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span class=ow>${ownerText(w)}</span>`).join('')
-  const before = l.past?.slice(-40).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}<b>${plain(holder(h.owner))}</b>` +
-    `<time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`).join('')
-  const command = commandLine('handover', { to: l.line[0] || 'OWNER' }, l.name)
-  return panelTop(l.name) +
-    (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
-    `<h3>Waiters</h3><ol>${line || '<li class=m>No waiters.'}</ol>` +
-    `<h3>Previous holders</h3><ol>${before || `<li class=m>No change of holder since ${clock(max(l.a, S.began))}.`}</ol>` +
-    (l.owner ? `<h3>Hand over this lease</h3><p class=m>This page is read-only. Call Node.Handover in Go${command ? ', or run this on a member:' : '.'}</p>${command}` : '')
+  return panelTop(l.name) + (l.owner ? held : `<p class=big>${S.orphan.has(l.name) ? 'No holder' : 'Free'}</p>`) +
+    waiterList(l) + previousHolders(l) + handoverAdvice(l)
+}
+
+function waiterList(l) {
+  const { owners, total } = queueOf(l), command = commandLine('waiters', {}, l.name)
+  if (!total) return '<h3>Waiters</h3><p class=m>No waiters.</p>'
+  const items = owners.map((w, i) => `<li class=wl><span class=m>${i + 1}</span><span>${ownerText(w)}</span>`).join('')
+  const more = total > owners.length ? `<p class=m>and ${count(total - owners.length)} more${command && '. For a longer list, run this on a member:'}</p>${command}` : ''
+  const note = poolOf(l) ? '<p class=m>These callers wait for any permit of the semaphore. Each process sends only its first few callers to ' +
+    'the leader, and its other callers are not counted.</p>' : ''
+  return `<h3>Waiters (${count(total)})</h3>${note}<ol>${items}</ol>${more}`
+}
+
+function previousHolders(l) {
+  const past = l.past ?? [], items = past.slice(-LISTED_HOLDERS).reverse().map(h => `<li class=ev>${icon(...SIGN[h.kind])}` +
+    `<b>${plain(ownerName(h.owner))}</b><time>${clock(h.b)}</time><p>token ${h.token}, ${h.kind} after ${span(h.b - h.a)}</p>`)
+  const none = leasesAreCurrent() ? `No change of holder since ${clock(max(l.a, S.began))}.` : 'None is known.'
+  return `<h3>Previous holders</h3><ol>${items.join('') || '<li class=m>' + none}${omitted(past.length - items.length + l.forgotten, 'holder')}</ol>`
+}
+
+// handoverAdvice suggests only a handover that the leader accepts: to a waiter, and not to one that waits for any permit.
+function handoverAdvice(l) {
+  const mayBePool = isFirstPermit(l) && l.isPool !== false
+  if (!l.owner || !l.line.length || mayBePool) return ''
+  const command = commandLine('handover', { to: nextOwner(l) }, l.name)
+  return `<h3>Hand over this lease</h3><p class=m>This page is read-only. Call Node.Handover in Go${command ? ', or run this on a member:' : '.'}</p>${command}`
 }
 
 // countdown writes what changes each second by itself, so that text in the panel can be

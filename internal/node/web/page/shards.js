@@ -31,7 +31,7 @@ function countShards() {
   }
 }
 
-const shardHolders = held => [...held].sort().map(([replica, n]) => `${plain(holder(replicaName(replica)))} (${bold(count(n))})`).join(', ')
+const shardHolders = held => [...held].sort().map(([replica, n]) => `${plain(replicaName(replica))} (${bold(count(n))})`).join(', ')
 
 let counted = -1e9
 function shards(t) {
@@ -40,6 +40,7 @@ function shards(t) {
   countShards()
   const jobs = [...spreadByJob].filter(([name]) => !S.jobs.has(name) && fold(name).includes(fold(query)))
   put($('#shards'), jobs.slice(0, MOST_JOBS).map(([name, held]) => {
+    if (!leasesAreCurrent()) return `<p>${bold(plain(name))} <span class=m>holders of shards unknown</span></p>`
     const all = [...held.values()].reduce((a, b) => a + b)
     return `<p>${bold(plain(name))} <span class=m>${count(all)} ${all === 1 ? 'shard' : 'shards'} held:</span> ${shardHolders(held)}</p>`
   }).join('') + (jobs.length > MOST_JOBS ? `<p class=m>and ${count(jobs.length - MOST_JOBS)} more; search by job name to see them</p>` : ''))
