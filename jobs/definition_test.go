@@ -150,7 +150,7 @@ func TestCron_ClockFromBeforeTheJobRunsNothing(t *testing.T) {
 			s.startReplicas(1, func(r *jobs.Runner, _ string) { r.Cron("hourly", expression, s.recordScheduledTime) })
 			time.Sleep(2 * time.Hour)
 			s.wantEvents("01:00", "02:00", "03:00")
-			s.wantLog(`level=ERROR msg="the clock is before the job existed`)
+			s.wantLog(`level=ERROR msg="this replica's clock shows a time before the job was registered`)
 		})
 	}
 }

@@ -190,7 +190,7 @@ func TestEveryTime_WarnsAboutTheTimesThatItInheritsOrLoses(t *testing.T) {
 		s.startReportWith("@hourly", fail, owesEveryTime)
 		s.must(s.replicas[1].runner.Remove(t.Context(), "report"))
 		const times = `job=report times="2 from 2000-01-01T01:00:00Z through 2000-01-01T02:00:00Z" hint=`
-		s.wantLog(`earlier unfinished times are a problem" `+times, `which will be deleted with it" `+times)
+		s.wantLog(`rerun or dismiss its earlier unfinished times" `+times, `which will be deleted with it" `+times)
 	})
 }
 

@@ -46,7 +46,7 @@ func (j *job) competeForShards(ctx context.Context, failures []int) error {
 func (s *shardRunner) holdShard(ctx context.Context, name string, g lease.Grant) error {
 	shard, _ := strconv.Atoi(name) // the shards are named by their numbers
 	if s.isBackingOff(ctx, shard) {
-		return errors.New("giving way to other replicas until the backoff after a permanent error has passed")
+		return errors.New("the shard has failed with a permanent error, so this replica leaves it to the others until its backoff has passed")
 	}
 	s.gaveUpAt[shard] = time.Time{}
 	return s.runRepeatedly(ctx, &s.failures[shard], func(attempt int) *outcome {

@@ -56,7 +56,8 @@ func (r *registry) Swap(ctx context.Context, from, to cluster.Record) error {
 			return nil
 		case latest.Equal(from):
 		case refused && latest.Change > to.Change:
-			return fmt.Errorf("ConfigMap %s has changed several times, so it is unknown whether this update took effect", r.configMapName())
+			return fmt.Errorf("ConfigMap %s has changed again since this node tried to update it, so it is unknown whether that update took effect",
+				r.configMapName())
 		default:
 			return cluster.ErrChanged
 		}

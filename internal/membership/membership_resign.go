@@ -10,7 +10,7 @@ import (
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 )
 
-const goneAdvice = `if other nodes wait for it, run the "` + goneCommand + `" command that they log, or call ` + goneMethod
+const goneAdvice = `if other nodes wait for this directory, run the "` + goneCommand + `" command that they log, or call ` + goneMethod
 
 // Resign tells the registry that the data directory of an ephemeral node is lost, so that no operator has to. Raft must
 // have stopped, and Retire must have returned, because the next cluster may form at once. saved is the result of Retire.

@@ -32,7 +32,7 @@ func (m *Membership) WatchSavable(ctx context.Context, r *replica.Replica) {
 		case now.err != nil && now.err != previous.err:
 			m.cfg.Logger.Warn("lease data would be lost if all replicas stopped", "why", now.err)
 		case now.err == nil && now.isNearLimit() && !previous.isNearLimit():
-			m.cfg.Logger.Warn("lease data is near the limit of what can be saved when all replicas stop",
+			m.cfg.Logger.Warn("lease data is near the limit of what can be saved when all replicas stop: delete unused data, or use persistent volumes",
 				"bytes", now.size, "limit", MaxSavedBytes)
 		}
 	}

@@ -146,7 +146,8 @@ func (k *recordKeeper) reserveFirstToken(ctx context.Context, term, next uint64)
 	k.discovery.line.setRaised(0)
 	if now := k.cfg.clockToken(); now > 1 && first > now+farAheadOfClock {
 		k.cfg.Logger.Warn("tokens start ahead of the clock; "+
-			"if this cluster is lost without a record, set a higher first token for the next one", "token", first)
+			"if this cluster is ever lost and has no cluster record, "+
+			"set FirstToken (--first-token) of the next cluster above every token that this one has granted", "token", first)
 	}
 	return first, nil
 }
@@ -164,9 +165,9 @@ func (k *recordKeeper) checkNoOtherData() error {
 	if s == nil || time.Since(s.at) >= 3*probeInterval || !k.cfg.isUnstarted(k.ids.identity()) {
 		return nil
 	}
-	return fmt.Errorf("it is empty, but node %q at %s has the data of another cluster, and looks for that cluster here: "+
+	return fmt.Errorf("it is empty, but node %q at %s has the data of another cluster, and looks for that cluster at this node's address: "+
 		"if that node belongs to another service, give this cluster another secret or address; "+
-		"if that cluster still serves, give this node its list of founders, and %s; "+
-		"otherwise, to keep that data, follow %s, or to do without it, stop that node",
+		"if that cluster still serves, give this node that cluster's list of founders, and %s; "+
+		"otherwise, to keep that data, follow %s; to start without that data, stop that node",
 		s.Node, s.Address, raftstore.StartEmptyAdvice, raftstore.RestoreProcedure)
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // chooseClusterAdvice is the remedy when two clusters meet. A node cannot tell whose data matters.
-const chooseClusterAdvice = "decide whose data to keep: for that cluster's, " + raftstore.StartEmptyAdvice +
-	"; for this node's, follow " + raftstore.RestoreProcedure
+const chooseClusterAdvice = "decide whose data to keep: to keep that cluster's data, " + raftstore.StartEmptyAdvice +
+	"; to keep this node's data, follow " + raftstore.RestoreProcedure
 
 // checkOtherClusters returns a fatal error if a node of another cluster shows that this server must not continue.
 func (rs *clusterResolver) checkOtherClusters(responses map[string]ProbeResponse) error {

@@ -101,7 +101,7 @@ func invalidError(field, value, allowed string) error {
 
 // errRepeatRemoval reports that one server of a node was removed, and that the caller must repeat the request because
 // the node may have others. It wraps lease.ErrUnknownOutcome, which is what a remote caller receives and retries.
-var errRepeatRemoval = fmt.Errorf("%w: removed one server, and the node may have others", lease.ErrUnknownOutcome)
+var errRepeatRemoval = fmt.Errorf("%w: removed one member with this ID, and there may be others; repeat the request", lease.ErrUnknownOutcome)
 
 // removeThroughLeader implements Membership.Remove.
 func (rc *reconciler) removeThroughLeader(ctx context.Context, r *replica.Replica, node string) error {

@@ -23,7 +23,7 @@ const (
 	restartStatusRetryInterval = time.Second
 )
 
-var errHandoverStalled = errors.New("the members have stopped changing")
+var errHandoverStalled = errors.New("the handover of this node's vote has stalled")
 
 // restartStatus is the registry's statement on whether a stopping node will restart with its data directory.
 type restartStatus int
