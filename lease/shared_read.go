@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/raftlease/raftlease/internal/base/clock"
 )
@@ -14,6 +15,7 @@ var sharedReads sync.Map
 // sharedRead is a read whose result serves all callers that ask for it meanwhile. Thousands of waiters may arrive or
 // give up together, and a member refuses calls beyond 4 lists and 128 other reads at a time.
 type sharedRead struct {
+	deadline time.Time // of its caller
 	done     chan struct{}
 	finished bool // false if the context of its caller has ended it
 	records  []Record
@@ -22,10 +24,18 @@ type sharedRead struct {
 
 // shareRead calls read, unless a read of the same store and topic is in flight. In that case it returns the result of
 // that read, which may thus be older than this call. store must be comparable. The caller must not modify the records.
+//
+// A read ends with the context of the caller that has started it. So a caller does not join a read that has less than half of
+// its own time left. It starts another, which later callers then join.
 func shareRead(ctx context.Context, store any, topic string, read func() ([]Record, error)) ([]Record, error) {
-	key, own := [3]any{clock.Bubble(), store, topic}, &sharedRead{done: make(chan struct{})}
-	if entry, inFlight := sharedReads.LoadOrStore(key, own); inFlight {
+	deadline, isLimited := ctx.Deadline()
+	key, own := [3]any{clock.Bubble(), store, topic}, &sharedRead{deadline: deadline, done: make(chan struct{})}
+	for {
+		entry, inFlight := sharedReads.LoadOrStore(key, own)
 		other := entry.(*sharedRead)
+		if !inFlight || (isLimited && time.Until(other.deadline) < time.Until(deadline)/2) {
+			break
+		}
 		select {
 		case <-other.done:
 		case <-ctx.Done():
@@ -34,10 +44,10 @@ func shareRead(ctx context.Context, store any, topic string, read func() ([]Reco
 		if other.finished {
 			return other.records, other.err
 		}
-		return read() // the next shared read may also be started by a caller that gives up too soon
 	}
+	sharedReads.Store(key, own)
 	defer close(own.done)
-	defer sharedReads.Delete(key)
+	defer sharedReads.CompareAndDelete(key, own)
 	own.records, own.err = read()
 	own.finished = own.err == nil || !awaitDueDeadline(ctx)
 	return own.records, own.err

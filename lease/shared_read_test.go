@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +23,8 @@ func TestShareRead(t *testing.T) {
 		wantAfter            time.Duration
 	}{
 		"the first read succeeds":   {time.Hour, time.Hour, "first", nil, readTime},
-		"the first caller gives up": {time.Second, time.Hour, "second", nil, time.Second + readTime},
+		"the first caller gives up": {9 * time.Second, 18 * time.Second, "", context.DeadlineExceeded, 18 * time.Second},
+		"the first is impatient":    {time.Second, time.Hour, "second", nil, readTime},
 		"this caller gives up":      {time.Hour, time.Second, "", lease.ErrUnavailable, time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -50,29 +52,34 @@ func TestShareRead(t *testing.T) {
 	}
 }
 
-// Callers that keep giving up before their reads end delay a patient caller only once.
+// Callers that give up before a read can end do not delay the patient ones, and those still share their reads.
 func TestShareRead_BehindImpatientCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const readTime, shortLimit = 30 * time.Millisecond, 20 * time.Millisecond
 		var callers sync.WaitGroup
-		defer callers.Wait()
+		var reads atomic.Int64
 		for i := range 200 {
 			time.Sleep(time.Millisecond)
 			callers.Go(func() {
 				limit, began := shortLimit, time.Now()
-				if i%10 == 5 {
+				if i%2 == 1 {
 					limit = time.Second
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), limit)
 				defer cancel()
 				_, _ = lease.ShareRead(ctx, "store", "topic", func() ([]lease.Record, error) {
+					reads.Add(1)
 					wait.Sleep(ctx, readTime)
 					return nil, ctx.Err()
 				})
-				if took := time.Since(began); took > shortLimit+readTime {
+				if took := time.Since(began); took > readTime {
 					t.Errorf("caller %d has taken %v", i, took)
 				}
 			})
+		}
+		callers.Wait()
+		if reads.Load() > 20 {
+			t.Errorf("%d reads for 200 callers", reads.Load())
 		}
 	})
 }
