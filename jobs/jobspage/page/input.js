@@ -14,12 +14,6 @@ function hideCoveredList() {
   $('main').inert = !!openJob && phone.matches
 }
 
-function focusPanel() {
-  const side = $('#side') // it cannot take the focus while its transition still hides it
-  for (const a of side.getAnimations()) if (a.transitionProperty === 'visibility') a.finish()
-  side.focus({ preventScroll: true })
-}
-
 // focusRow focuses the row of a job, or the first row if the list does not show that job.
 function focusRow(job) {
   const buttons = jobRowButtons(), row = buttons.find(b => b.parentNode.dataset.job === job) || buttons[0]
@@ -35,7 +29,7 @@ function pick(_, job = '') {
   for (const name of ['one', 'open']) $('#side').classList.toggle(name, !!job)
   $('#side').scrollTop = 0
   hideCoveredList()
-  if (job) focusPanel()
+  if (job) $('#side').focus({ preventScroll: true })
   else if (before) focusRow(before)
   wake()
   saveAddress()
