@@ -35,26 +35,33 @@ function joinPieces(text, starts, size) {
 }
 
 const ruler = document.createElement('canvas').getContext('2d')
-let columns = null // by the class of a cell, its font, the width of a line, and the number of lines
+let columns = null // by the class of a cell, its font, the width of a line, the number of lines, and the widths of recent texts
+let measuredLayout = ''
 
 // measureColumns reads the layout, so it comes before the writes of a frame.
 function measureColumns(row) {
-  if (!row?.clientWidth) return
+  const layout = [innerWidth, row?.clientWidth, stacked, textScale].join()
+  if (!row?.clientWidth || layout === measuredLayout) return
+  measuredLayout = layout
   const whole = row.clientWidth - 2 * parseFloat(getComputedStyle(row).paddingLeft)
   const measure = kind => {
     const cell = row.querySelector('.' + kind), style = getComputedStyle(cell)
     const font = `${style.fontWeight} ${textScale > 1 ? 14 * textScale + 'px' : style.fontSize} ${style.fontFamily}`
-    if (!stacked) return { font, width: cell.clientWidth - parseFloat(style.paddingRight), lines: 2 }
+    if (!stacked) return { font, widths: new Map, width: cell.clientWidth - parseFloat(style.paddingRight), lines: 2 }
     // A stacked name shares its line with the time left, and a waiter follows an arrow.
-    return { font, width: { nm: whole - 86 * textScale, ow: whole, wt: parseFloat(style.maxWidth) - 16 * textScale }[kind], lines: 1 }
+    return { font, widths: new Map, width: { nm: whole - 86 * textScale, ow: whole, wt: parseFloat(style.maxWidth) - 16 * textScale }[kind], lines: 1 }
   }
   columns = { nm: measure('nm'), ow: measure('ow'), wt: measure('wt') }
 }
 
 function textWidth(kind, text) {
-  const { font } = columns[kind]
-  if (ruler.$font !== font) ruler.font = ruler.$font = font
-  return ruler.measureText(visible(text)).width
+  const { font, widths } = columns[kind]
+  if (widths.size > 2000) widths.clear()
+  if (!widths.has(text)) {
+    if (ruler.$font !== font) ruler.font = ruler.$font = font
+    widths.set(text, ruler.measureText(visible(text)).width)
+  }
+  return widths.get(text)
 }
 
 // fit abbreviates text for a cell of the given class, which also has to show the text beside.
