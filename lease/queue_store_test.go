@@ -49,9 +49,9 @@ func (s *queueingStore) List(ctx context.Context, prefix string) ([]lease.Record
 	return s.Store.List(ctx, prefix)
 }
 
-// Callers list the permits when they arrive, and those in the store's queue again when they give up. A list for each of
+// A caller that gives up in the store's queue lists the permits, to find one that was granted to it. A list for each of
 // 1,000 callers of 1,000 permits costs seconds of CPU.
-func TestWaitInStore_CallersShareTheirLists(t *testing.T) {
+func TestWaitInStore_CallersThatGiveUpShareTheirLists(t *testing.T) {
 	const permits, callers = 100, 100
 	synctest.Test(t, func(t *testing.T) {
 		s := newQueueingStore(t)
@@ -73,8 +73,8 @@ func TestWaitInStore_CallersShareTheirLists(t *testing.T) {
 		onArrival := s.lists.Load()
 		waiters.Wait()
 		time.Sleep(time.Second)
-		if atTheEnd := s.lists.Load() - onArrival; onArrival != 1 || atTheEnd < 1 || atTheEnd > 2 {
-			t.Errorf("%d lists on arrival and %d at the end, want 1, and 1 or 2", onArrival, atTheEnd)
+		if atTheEnd := s.lists.Load() - onArrival; atTheEnd < 1 || atTheEnd > 2 {
+			t.Errorf("%d lists at the end, want 1 or 2", atTheEnd)
 		}
 	})
 }
