@@ -74,6 +74,9 @@ func (t *tickets) saveNext(ctx context.Context) (uint64, error) {
 // streamTickets sends the latest number as a server-sent event, at once and after each change.
 func (t *tickets) streamTickets(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
+	if req.Method == http.MethodHead {
+		return // a stream would block the client's next request on this connection
+	}
 	for {
 		t.mu.Lock()
 		latest, changed := t.latest, t.changed
