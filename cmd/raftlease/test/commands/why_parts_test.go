@@ -17,6 +17,7 @@ func TestWhy_ShardsAndPermits(t *testing.T) {
 		"orders/shard/0": "a/1/XXXXXXXX", "orders/shard/1": "a/1/YYYYYYYY", "orders/shard/2": "a/2/XXXXXXXX", "orders-eu/shard/0": "c/1/XXXXXXXX",
 		"orders/replica/0123456789abcdef/1/R": "b/1/XXXXXXXX", "import/slot/2": "c/1/XXXXXXXX",
 		"export/slot/1": "team/eu/worker-1", "export/slot/2": "team/eu/worker-2",
+		"mail/slot/1": "py-1/77/2ecbcb9f-0a1b-4c2d-8e3f-0123456789ab", "mail/slot/2": "py-1/77/9f2ecbcb-0a1b-4c2d-8e3f-0123456789ab",
 	} {
 		clitest.Run(t, env, "acquire", name, "--owner", owner, "--ttl", "1h").Want(t, cli.ExitOK)
 	}
@@ -28,6 +29,7 @@ func TestWhy_ShardsAndPermits(t *testing.T) {
 	}
 	why("orders", `"orders" is split into shards: 3 held (2 by a/1, 1 by a/2, 0 by b/1).`)
 	why("import", `"import" runs in slots: 1 held (1 by c/1).`)
+	why("mail", `"mail" runs in slots: 2 held (2 by py-1/77).`)
 	why("export", `"export" runs in slots: 2 held (1 by team/eu/worker-1, 1 by team/eu/worker-2).`)
 	clitest.Run(t, env, "cluster", "break", "import/slot/2", "--yes").Want(t, cli.ExitOK)
 	why("import", `No shard or slot of "import" is held. The last one held was "import/slot/2": an operator broke the grant`)

@@ -74,8 +74,8 @@ func fetchJobParts(ctx context.Context, backend *client.Client, name string, lea
 	return p, err
 }
 
-// randomSuffix matches the suffix that lease.Run adds to an owner.
-var randomSuffix = regexp.MustCompile(`/[A-Z2-7]{8}$`)
+// randomSuffix matches the suffix that lease.Run adds to an owner, and the UUID that the other clients add.
+var randomSuffix = regexp.MustCompile(`/([A-Z2-7]{8}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 
 // ownerProcess removes the random suffix of an owner, if it has one.
 func ownerProcess(owner string) string { return randomSuffix.ReplaceAllString(owner, "") }
