@@ -54,6 +54,7 @@ func newShell(t testing.TB) *shell {
 	s.writeScript(filepath.Join(dir, "bin", "raftlease"), "exec env "+clitest.RunMainVariable+"=1 "+os.Args[0]+` "$@"`)
 	s.writeScript(filepath.Join(dir, "bin", "report"), "echo report begins")
 	s.writeScript(filepath.Join(dir, "bin", "invoice"), "echo invoice begins")
+	s.writeScript(filepath.Join(dir, "bin", "backup"), "echo backup begins")
 	s.writeScript(filepath.Join(dir, "bin", "import"), "echo import begins")
 	s.writeScript(filepath.Join(dir, "bin", "consume"), "[ $2 = 0 ] && echo consume begins; exec sleep 1000")
 	s.writeScript(filepath.Join(dir, "bin", "poll"), "echo poll begins; exec sleep 1000")
@@ -131,7 +132,8 @@ func (s *shell) runBlock(language, text string) {
 				command = strings.ReplaceAll(command, "/var/lib/", fmt.Sprintf("/tmp/host-%d-", i+1))
 				s.send(fmt.Sprintf("RAFTLEASE_ID=host-%d RAFTLEASE_ADDR=%s %s &", i+1, addr, s.testEnvReplacer.Replace(command)))
 			}
-			if job := cronJobPattern.FindStringSubmatch(m[1]); job != nil { // the test cannot wait for the scheduled time
+			job := cronJobPattern.FindStringSubmatch(m[1])
+			if job != nil && !strings.Contains(m[1], "--trigger-when-new") { // the test cannot wait for the scheduled time
 				s.send(fmt.Sprintf("until raftlease jobs show %[1]s &>/dev/null; do sleep 0.1; done; raftlease jobs trigger %[1]s", job[1]))
 			}
 		}
