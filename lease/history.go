@@ -19,7 +19,7 @@ type Holding struct {
 	Waited time.Duration // the time the owner spent in the wait queue; 0 if the lease was free
 
 	// Outcome is the result that the holder reported when it released the lease. It is empty if the
-	// grant is live, expired or was broken, or if the holder or a member runs a version of
-	// raftlease that does not support outcomes.
+	// grant is live, expired or was broken, or if the holder reported none, as with Lock. It is also
+	// empty if the holder or a member runs a version of raftlease that does not support outcomes.
 	Outcome Outcome
 }
