@@ -33,7 +33,8 @@ func (r *registry) adviseOnPod(ctx context.Context, namespace, name string) stri
 		return fmt.Sprintf("the kubelet has rejected pod %s, and its vote will count as lost within %v", name, rejectionGrace)
 	case p.unreachable():
 		return fmt.Sprintf("machine %[1]s of pod %[2]s does not respond: start it, or if you are certain that it is powered off, "+
-			"run `kubectl taint node %[1]s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`", p.Spec.NodeName, name)
+			"run `kubectl taint node %[1]s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, "+
+			"which deletes the machine's pods, and can lose the lease data unless they have persistent volumes", p.Spec.NodeName, name)
 	case p.hasCondition("Ready", "True"):
 		return fmt.Sprintf("Kubernetes reports pod %s as ready: if that does not change within a minute, "+
 			"check that network policies let the replicas reach each other and that they have the same secret", name)
@@ -58,7 +59,7 @@ func (r *registry) adviseOnClaim(ctx context.Context, namespace, claim string) s
 	if err != nil {
 		return ""
 	}
-	lost := fmt.Sprintf("if the volume is lost for good, run `kubectl delete pvc %s -n %s`", claim, namespace)
+	lost := fmt.Sprintf("if the volume is lost for good, run `kubectl delete pvc %s -n %s`, which can lose the lease data", claim, namespace)
 	owner := self.statefulSet()
 	ordinal := ordinalOf(claim, owner)
 	if ordinal < 0 {

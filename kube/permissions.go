@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// checkPermissions returns an error that lists the permissions that the pod's service account lacks. A replica checks
-// all permissions at start-up. If a rollout switches to a service account that cannot write the cluster record, the
-// rollout then stops at its first pod instead of replacing every voter.
+// checkPermissions returns an error that lists the permissions that the pod's service account lacks. A replica with an
+// empty data directory joins only after it has passed this check. If a Deployment switches to a service account that cannot
+// write the cluster record, its rollout therefore stops at the first pod instead of replacing every voter.
 func (r *registry) checkPermissions(ctx context.Context, p *pod, d dataVolume) error {
 	needed := []resource{pods, configMaps}
 	if !d.deletedWithPod() {

@@ -66,7 +66,7 @@ func (r *registry) validatePod(ctx context.Context, p *pod, d dataVolume) error 
 	}
 	if grace := p.Spec.TerminationGracePeriodSeconds; grace != nil && *grace == 0 {
 		problems = append(problems, fmt.Errorf("pod %s has terminationGracePeriodSeconds: 0, so it would be killed before it can hand over its vote: "+
-			"remove the field, or set it to the seconds that its jobs need to stop plus 40", p.Metadata.Name))
+			"set the field to the seconds that its jobs need to stop plus 40", p.Metadata.Name))
 	}
 	return errors.Join(append(problems, r.checkPermissions(ctx, p, d))...)
 }

@@ -85,7 +85,8 @@ func (m *Membership) disableDirectory(saved bool) error {
 	mark := m.ids.markForReset
 	if !saved && (voter || (id.Member && leaderless)) {
 		m.cfg.Logger.Error("discarding this data directory, which may have the last copy of the lease data, "+
-			"so that the next cluster can form without an operator", "dir", m.cfg.Dir)
+			"so that the next cluster can form without an operator; if that cluster lacks the data, "+
+			"use this directory's files to follow "+raftstore.RestoreProcedure, "dir", m.cfg.Dir)
 		mark = m.ids.markForBackupAndReset
 	}
 	if err := mark(errors.New("its data directory is ephemeral")); !errors.Is(err, ErrRemoved) {
