@@ -61,7 +61,7 @@ func TestJobs_ShowsWhatABackfillCovers(t *testing.T) {
 		for _, line := range []string{"pause --prefix bill/ --dry-run", "pause bill/a", "show bill/a"} {
 			wantJobsOutput(t, line, goesOn)
 		}
-		wantJobsOutput(t, "list", "2 requested, unless you cancel")
+		wantJobsOutput(t, "list", "2 requested, despite the pause")
 		wantJobsOutput(t, "cancel bill/a", october, "The backfill has ended", "repeats its work")
 		wantJobsOutput(t, "dismiss bill/a --dry-run", october)
 		wantJobsOutput(t, "rerun bill/a --unfinished --dry-run", october, "repeats its work")
