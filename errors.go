@@ -9,8 +9,10 @@ import (
 // gives the next step. Calls on a stopped node return an error that wraps both the reason and [lease.ErrClosed]. The
 // contexts of running jobs are cancelled with the reason as their cause.
 //
-// Restart the node after ErrRemoved, or after an error that is not listed here. The other listed errors, and
-// [lease.ErrInvalid] from Open, need an operator: a restart would fail in the same way.
+// Restart the node after ErrRemoved, or after an error that is not listed here. After ErrDisk, restart it once the disk
+// works. If its data directory was damaged or deleted, the node then rejoins as a new server, provided that a majority
+// of the voters runs without it. The other listed errors, and [lease.ErrInvalid] from Open, need an operator, because a
+// restart alone would fail in the same way.
 var (
 	// ErrRemoved means that the node was removed from its cluster, or that its cluster was replaced.
 	// After a restart it joins as a new member.
@@ -24,7 +26,8 @@ var (
 	// back, or belongs to another cluster or to a node other than the one in the certificate.
 	ErrDirectory = raftstore.ErrDirectory
 
-	// ErrFounders means that the nodes have different lists of [Founders].
+	// ErrFounders means that the nodes that are forming a cluster have different lists of [Founders], or
+	// that the address of a founder leads to several nodes.
 	ErrFounders = membership.ErrFounders
 
 	// ErrVersion means that this version of raftlease cannot read the data directory, or a format that

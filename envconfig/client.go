@@ -32,7 +32,8 @@ import (
 // even if that is only because sudo or cron has dropped the variable. LoadClient does not use the
 // network or the data directory.
 //
-// The result is validated, and ready for [client.Open]. Errors are like those of Load.
+// The result is validated, and ready for [client.Open]. Errors are like those of Load. In particular,
+// LoadClient rejects RAFTLEASE_STORE and RAFTLEASE_ADDR in the same cases as Load does.
 func LoadClient(defaults raftlease.Config) (client.Config, error) {
 	return Loader{}.LoadClient(defaults)
 }

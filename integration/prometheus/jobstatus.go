@@ -24,7 +24,7 @@ var (
 	lastSuccessDesc = prometheus.NewDesc("raftlease_job_last_success_timestamp_seconds",
 		"When the last successful run ended. Absent if there was none.", []string{"name"}, nil)
 	nextRunDesc = prometheus.NewDesc("raftlease_job_next_run_timestamp_seconds",
-		"The next scheduled time of a cron job. It is in the past while the run is late.", []string{"name"}, nil)
+		"The next scheduled time of a cron job, plus its jitter. It is in the past while the run is late.", []string{"name"}, nil)
 	pausedDesc = prometheus.NewDesc("raftlease_job_paused",
 		"1 while the job is paused.", []string{"name"}, nil)
 	pausedSinceDesc = prometheus.NewDesc("raftlease_job_paused_since_timestamp_seconds",
