@@ -5,7 +5,7 @@ export function steadyNow(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-/** @internal Counts milliseconds through a suspend and a change of the time of day, rather too many than too few. */
+/** @internal Measures elapsed milliseconds. It takes the larger reading of the monotonic and the wall clock, so that a suspend counts too. */
 export class Clock {
   readonly #steady: number;
   readonly #wall: number;
