@@ -12,10 +12,13 @@ const (
 	otherJobs    = "(other)"
 )
 
-// ObserveResult records the duration and the start delay of a run of a cron job or start-up task. Pass it to
+// ObserveResult records the duration of each run of a cron job or a start-up task. Pass it to
 // [jobs.Runner.OnResult]:
 //
 //	runner.OnResult(metrics.ObserveResult)
+//
+// A run that has crashed has no duration. For the first attempt of a scheduled run, ObserveResult also records the
+// start delay. It ignores loops and shards.
 //
 // The first 100 names get their own time series, and all others share the name "(other)". To group many jobs, such
 // as one per tenant, wrap the method and pass the name of the group.
