@@ -9,10 +9,13 @@ import (
 // gives the next step. Calls on a stopped node return an error that wraps both the reason and [lease.ErrClosed]. The
 // contexts of running jobs are cancelled with the reason as their cause.
 //
-// Restart the node after ErrRemoved, or after an error that is not listed here. After ErrDisk, restart it once the disk
-// works. If its data directory was damaged or deleted, the node then rejoins as a new server, provided that a majority
-// of the voters runs without it. The other listed errors, and [lease.ErrInvalid] from Open, need an operator, because a
-// restart alone would fail in the same way.
+// Restart the node after ErrRemoved, or after an error that is not listed here.
+//
+// After ErrDisk, restart the node once the disk works. If its data directory was damaged or deleted, the node then
+// rejoins as a new server, provided that a majority of the voters runs without it.
+//
+// ErrDirectory, ErrFounders, ErrVersion, and [lease.ErrInvalid] from Open need an operator, because a restart alone
+// would fail in the same way.
 var (
 	// ErrRemoved means that the node was removed from its cluster, or that its cluster was replaced.
 	// After a restart it joins as a new member.

@@ -10,7 +10,7 @@ const modulePath = "github.com/raftlease/raftlease"
 
 // BuildVersion returns the raftlease version in this program's build information, without the leading "v": a release
 // such as "0.2.0", or the pseudo-version of an untagged commit. It returns [Version] if the build information has none,
-// as in a build from a workspace.
+// as in a service that takes the library from a workspace, or from a directory that a replace directive names.
 func BuildVersion() string { return buildVersion() }
 
 var buildVersion = sync.OnceValue(func() string {
