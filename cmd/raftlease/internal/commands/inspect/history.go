@@ -28,14 +28,17 @@ waited.
 
 OUTCOME is how the holder's job ended: succeeded, failed, or interrupted, for
 example by a deployment. It is "-" if the holder reported no outcome, because it
-crashed, ran no job, or ran a shard that moved to another replica. If "raftlease
-jobs show" lists the run, and it is not the run of a shard, OUTCOME is the
-outcome that it shows, which can also be canceled or crashed.
+crashed, ran no job, or ran a shard that moved to another replica.
+
+For the recent runs that "raftlease jobs show" lists, OUTCOME comes from the
+job's record instead, and can also be canceled or crashed. That does not apply
+to the runs of shards.
 
 The cluster keeps the last 4096 ended grants, and at most 64 per lease. The
-command also lists the current grants, but never more than the latest 4096
-grants in all. Every member stores the history, and can return it even without a
-majority.
+command lists these together with the current grants. If there are more than
+4096 in all, it lists only the latest 4096.
+
+Every member stores the history, and can return it even without a majority.
 
 The order is exact. The times come from the clock of the leader at the time, so
 after a leader change a lease may seem to end before it began. JSON has them in
