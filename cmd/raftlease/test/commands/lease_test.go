@@ -14,6 +14,8 @@ func TestCommand_LeaseCommands(t *testing.T) {
 	env := map[string]string{"RAFTLEASE_ADDR": clitest.OpenSingleNode(t)}
 	testLeaseCommands(t, env)
 	clitest.Run(t, env, "cluster", "break", "job").Want(t, cli.ExitUsage, "--yes")
+	// A script reads the token 0 from a lease that was free a moment ago.
+	clitest.Run(t, env, "cluster", "break", "job", "--yes", "--token", "0").Want(t, cli.ExitUsage, "token is 0")
 	clitest.Run(t, env, "cluster", "break", "job", "--yes").Want(t, cli.ExitOK)
 	if got := clitest.Run(t, env, "cluster", "status", "-o", "json").Want(t, cli.ExitOK).Out; !strings.Contains(got, `"leader"`) {
 		t.Errorf("cluster status: %s", got)
