@@ -120,7 +120,10 @@ func (h *voteHandover) applyStatus(ctx context.Context, status restartStatus) bo
 // warnIfVoteIsLost logs a handover that has stalled, unless the vote will return with the data directory.
 func (h *voteHandover) warnIfVoteIsLost(ctx context.Context) {
 	if h.restart != restartsWithDisk && h.voter && context.Cause(ctx) == errHandoverStalled && h.members.Voters() > 1 {
-		h.cfg.Logger.Warn("stopping with a vote that this node could not pass to another member; " +
-			"the cluster loses that vote unless a node starts with this data directory again")
+		message := "stopping with a vote that this node could not pass to another member; the cluster loses that vote"
+		if !h.cfg.Ephemeral { // an ephemeral node declares its directory lost when it has stopped
+			message += " unless a node starts with this data directory again"
+		}
+		h.cfg.Logger.Warn(message)
 	}
 }
