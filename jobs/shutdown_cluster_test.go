@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/internal/testkit/nodetest"
@@ -79,7 +80,7 @@ func TestShutdown_ReplicasThatLeaveTogetherSaveTheOutcome(t *testing.T) {
 				s.Places[id] = s.Memory.Start(id)
 				config := raftlease.Config{ID: id, Dir: id, Listen: id + ":7400", Cluster: cluster.Recorded(s.Places[id]), Secret: secret, Logger: nodetest.Logger(t)}
 				on := host.Machine(filepath.Join(s.Dir, id))
-				on.Network = s.Network.Host(id)
+				on.Network, on.Holder = s.Network.Host(id), clock.VirtualTime{}
 				n, err := hosted.Open(config, on)
 				if err != nil {
 					t.Fatal(err)

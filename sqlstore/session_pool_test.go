@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/base/sqlpool"
 	"github.com/raftlease/raftlease/lease"
 )
@@ -51,9 +52,17 @@ func (f *failingOverDB) failOver() {
 	f.deadConnections = f.openedConnections
 }
 
+// virtualClock is a holder's clock that reads only the time of a bubble. The system's also counts real time there, so on a busy
+// machine it can end a lease of a second before any virtual time has passed.
+type virtualClock struct{}
+
+func (virtualClock) Now() clock.Reading {
+	return clock.Reading{Wall: time.Duration(time.Now().UnixNano())}
+}
+
 // newStoreWithOwnPool returns a Store as Connect does.
 func (f *failingOverDB) newStoreWithOwnPool(t *testing.T) *Store {
-	s, err := Config{}.newStore(sql.OpenDB(f), Postgres, true)
+	s, err := Config{Holder: virtualClock{}}.newStore(sql.OpenDB(f), Postgres, true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,6 @@ package clock
 
 import (
 	"math"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,37 +79,14 @@ func TestSystem_CountsRealTime(t *testing.T) {
 	}
 }
 
-// In a bubble, the system clock counts the virtual time, and none of the real time that a test takes.
+// The system clock works in virtual time: only its Wall reading is virtual, but Since uses whichever reading has
+// advanced more.
 func TestSystem_InVirtualTime(t *testing.T) {
-	outside := System().Now()
 	synctest.Test(t, func(t *testing.T) {
 		start := System().Now()
-		for range 1000 {
-			if got := System().Now().Since(start); got != 0 {
-				t.Fatalf("%v passed while virtual time stood still", got)
-			}
-		}
 		time.Sleep(time.Hour)
 		if got := System().Now().Since(start); got != time.Hour {
 			t.Errorf("%v passed, want 1h", got)
-		}
-		if got := System().Now().Since(outside); got != 0 {
-			t.Errorf("a grant from before the bubble has aged by %v", got)
-		}
-	})
-}
-
-// A machine whose date is after 2157 looks like a bubble, which therefore imitates it here. The holder must still count
-// time on the boot clock, because that date will probably be moved back.
-func TestSystem_KeepsTheBootClockAtADistantDate(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has a boot clock that a bubble does not stop")
-	}
-	before := System().Now()
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Date(2158, 1, 1, 0, 0, 0, 0, time.UTC)))
-		if got := System().Now().Boot; got < before.Boot {
-			t.Errorf("the boot clock went from %v to %v", before.Boot, got)
 		}
 	})
 }

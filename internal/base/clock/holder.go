@@ -35,8 +35,8 @@ func (r Reading) Since(earlier Reading) time.Duration {
 // Holder is a holder's clock: it may run fast, but never slow. Implementations are safe for concurrent use.
 type Holder interface{ Now() Reading }
 
-// System returns the machine's holder clock. In a testing/synctest bubble it reads only virtual time, so that a test
-// does not lose a lease through the real time that it takes.
+// System returns the machine's holder clock. In a testing/synctest bubble, its Wall reading is the bubble's virtual
+// time.
 func System() Holder { return system{} }
 
 type system struct{}
@@ -54,9 +54,6 @@ func readSystem(meter *leadMeter) Reading {
 	boot, now := boottime(), time.Now()
 	r := Reading{Boot: boot, Wall: time.Duration(now.UnixNano())}
 	if inBubble(now) {
-		if now.Year() < monotonicEndYear { // a real machine with a later date must keep its boot clock
-			r.Boot = 0
-		}
 		return r
 	}
 	if l := meter.measure(now.Sub(processStart)); l != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/client"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/internal/testkit/loopback"
@@ -149,7 +150,7 @@ func (c *Cluster) Host(cfg raftlease.Config) host.Host {
 	on := host.Machine(cfg.Dir)
 	if c.Network != nil {
 		name, _, _ := net.SplitHostPort(cfg.Listen)
-		on.Network = c.Network.Host(name)
+		on.Network, on.Holder = c.Network.Host(name), clock.VirtualTime{}
 	}
 	return on
 }
@@ -274,7 +275,7 @@ func OpenOn(t testing.TB, network *memnet.Network, ids ...string) *Cluster {
 func (c *Cluster) StartOn(network *memnet.Network, id string) *raftlease.Node {
 	c.T.Helper()
 	on := host.Machine(filepath.Join(c.Dir, id))
-	on.Network = network.Host(id)
+	on.Network, on.Holder = network.Host(id), clock.VirtualTime{}
 	on.SnapshotEvery = 16 // a node that has missed more entries receives a snapshot
 	n, err := hosted.Open(c.Config(id), on)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cluster"
 	"github.com/raftlease/raftlease/cluster/clustertest"
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/hosted"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/internal/testkit/memnet"
@@ -106,7 +107,7 @@ func (s *Replicas) StartReplicas(ids ...string) {
 // OpenAt opens the node of replica id at the given host name.
 func (s *Replicas) OpenAt(id, address string, in raftlease.Cluster) (*raftlease.Node, error) {
 	on := host.Machine(filepath.Join(s.Dir, id))
-	on.Network, on.SnapshotEvery = s.Network.Host(address), 16
+	on.Network, on.Holder, on.SnapshotEvery = s.Network.Host(address), clock.VirtualTime{}, 16
 	return hosted.Open(raftlease.Config{ID: id, Dir: id, Listen: address + ":7400", Cluster: in, Logger: cmp.Or[raftlease.Logger](s.Log, Logger(s.T))}, on)
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftlease/raftlease/internal/base/clock"
 	"github.com/raftlease/raftlease/internal/disk/raftstore"
 	"github.com/raftlease/raftlease/internal/node/host"
 	"github.com/raftlease/raftlease/internal/testkit/memnet"
@@ -19,8 +20,17 @@ import (
 // set.
 func NewHost(name string, network *memnet.Network, disk raftstore.Disk, crashed *atomic.Bool) host.Host {
 	on := host.Machine(name)
-	on.Network, on.Disk = nodeNetwork{network.Host(name), crashed}, disk
+	on.Network, on.Disk, on.Holder = nodeNetwork{network.Host(name), crashed}, disk, virtualClock{}
 	return on
+}
+
+// virtualClock is a holder's clock in virtual time. The system clock would count the real time that a run takes.
+type virtualClock struct{}
+
+// Now implements clock.Holder.
+func (virtualClock) Now() clock.Reading {
+	now := time.Duration(time.Now().UnixNano())
+	return clock.Reading{Boot: now, Wall: now}
 }
 
 // Disk implements raftstore.Disk and raftstore.Volume in memory, for a node that is opened once.
