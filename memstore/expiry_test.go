@@ -274,3 +274,23 @@ func TestStore_HolderClock(t *testing.T) {
 		})
 	}
 }
+
+// The real time that a test takes must not cost it a lease.
+func TestStore_GrantsAgeOnlyInVirtualTime(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		g, err := s.Acquire(bg, "job", "owner", time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := g.Remaining()
+		for range 1000 {
+			if got := g.Remaining(); got != first {
+				t.Fatalf("the remaining time went from %v to %v while virtual time stood still", first, got)
+			}
+		}
+		time.Sleep(time.Second)
+		if got, want := g.Remaining(), first-time.Second; got != want {
+			t.Errorf("%v remain after a second, want %v", got, want)
+		}
+	})
+}

@@ -16,7 +16,7 @@ type Config struct {
 	Limits lease.Limits
 
 	// Holder is the clock that measures the deadlines of grants. It exists for this module's tests; leave
-	// it nil to use the system clock.
+	// it nil.
 	Holder clock.Holder
 }
 
@@ -85,6 +85,11 @@ func open(c Config, now clock.Granter) *Store {
 	}
 	if s.holderClock == nil {
 		s.holderClock = clock.System()
+		// In a bubble, the store expires its leases in virtual time alone, so its grants need no other clock. With the
+		// system clock, a test that takes longer than a TTL in real time would lose its lease.
+		if clock.Bubble() != "" {
+			s.holderClock = clock.VirtualTime{}
+		}
 	}
 	return s
 }
