@@ -22,9 +22,14 @@ func TestJobs_DismissClaimsNoUnrecordedCrash(t *testing.T) {
 		job.crash()
 		time.Sleep(2 * time.Minute)
 
-		out := clitest.Run(t, nil, "jobs", "dismiss", "billing", "--through", "now").Want(t, cli.ExitOK).Out
-		if got := strings.Join(strings.Fields(out), " "); !strings.Contains(got, "for 1 time") || strings.Contains(got, "That covers") {
-			t.Errorf("the command claims more than the time that failed: %s", got)
+		for _, form := range []string{"billing --through now", "billing --unfinished", "--prefix bill --through now"} {
+			for output, count := range map[string]string{"table": " 1 ", "json": `"times": 1`} {
+				args := strings.Fields("jobs dismiss --dry-run -o " + output + " " + form)
+				got := strings.Join(strings.Fields(clitest.Run(t, nil, args...).Want(t, cli.ExitOK).Out), " ")
+				if !strings.Contains(got, count) || strings.Contains(got, "00:10:00") {
+					t.Errorf("%s: want one time, and not the crashed run of 00:10: %s", args, got)
+				}
+			}
 		}
 	})
 }
