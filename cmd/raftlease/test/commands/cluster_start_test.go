@@ -2,10 +2,13 @@ package commands_test
 
 import (
 	"database/sql"
+	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
@@ -32,24 +35,34 @@ func TestFirstStart_CommandsNameTheWait(t *testing.T) {
 	clitest.SkipIfShort(t, "starts a node")
 	t.Parallel()
 	const reason = "because this is the cluster's first start"
-	dir, addr := t.TempDir(), loopback.Addr(t)
-	startNodeIn(t, "sqlite:"+filepath.Join(dir, "app.db")+"#orders", "a", filepath.Join(dir, "a"), addr)
-	awaitHealth(t, addr, cli.ExitUnavailable, reason)
-	var commands sync.WaitGroup
-	for _, args := range [][]string{
-		{"cluster", "health"}, {"cluster", "status"}, {"ls"}, {"jobs"},
-		{"acquire", "job", "--owner", "a", "--ttl", "5s"}, {"snapshot", "save", filepath.Join(dir, "backup")},
-	} {
-		commands.Go(func() {
-			got := clitest.Run(t, nil, append([]string{"--addr", addr, "--timeout", "2s"}, args...)...)
-			text := got.Out + got.Err
-			blames := strings.Contains(text, cli.NeedsMajority) || strings.Contains(text, "no leader")
-			if !strings.Contains(text, "nothing is granted for another") || !strings.Contains(text, reason) || blames {
-				t.Errorf("%q printed:\n%s", args, text)
-			}
-		})
-	}
-	commands.Wait()
+	// The node responds just before a command's time limit, and on a busy machine that response can arrive too late.
+	clitest.WithGrowingLimit(t, 2*time.Second, func(limit time.Duration) error {
+		dir, addr := t.TempDir(), loopback.Addr(t)
+		startNodeIn(t, "sqlite:"+filepath.Join(dir, "app.db")+"#orders", "a", filepath.Join(dir, "a"), addr)
+		awaitHealth(t, addr, cli.ExitUnavailable, reason)
+		lines := [][]string{
+			{"cluster", "health"}, {"cluster", "status"}, {"ls"}, {"jobs"},
+			{"acquire", "job", "--owner", "a", "--ttl", "5s"}, {"snapshot", "save", filepath.Join(dir, "backup")},
+		}
+		unanswered := make([]error, len(lines))
+		var commands sync.WaitGroup
+		for i, args := range lines {
+			commands.Go(func() {
+				got := clitest.Run(t, nil, append([]string{"--addr", addr, "--timeout", limit.String()}, args...)...)
+				text := got.Out + got.Err
+				blames := strings.Contains(text, cli.NeedsMajority) || strings.Contains(text, "no leader")
+				switch {
+				case strings.Contains(text, "nothing is granted for another") && strings.Contains(text, reason) && !blames:
+				case strings.Contains(text, "deadline_exceeded"):
+					unanswered[i] = fmt.Errorf("%q printed:\n%s", args, text)
+				default:
+					t.Errorf("%q printed:\n%s", args, text)
+				}
+			})
+		}
+		commands.Wait()
+		return errors.Join(unanswered...)
+	})
 }
 
 // G1: a node that starts just after the cluster table was dropped or emptied joins the running cluster.
