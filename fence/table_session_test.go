@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/lease"
@@ -23,6 +24,8 @@ type scriptedDB struct {
 	family sqlFamily
 	reply  func(text string) error
 	uses   int64
+
+	onFamilyQuery func(ctx context.Context) // may be nil
 }
 
 func (db *scriptedDB) Connect(context.Context) (driver.Conn, error) { return db, nil }
@@ -47,6 +50,9 @@ func (db *scriptedDB) QueryContext(ctx context.Context, text string, _ []driver.
 	switch {
 	case text == familyQuery:
 		row = oneRow{int64(db.family)}
+		if db.onFamilyQuery != nil {
+			db.onFamilyQuery(ctx)
+		}
 	case strings.Contains(text, "wait_timeout"):
 		row = oneRow{int64(28800)}
 	}
@@ -96,6 +102,27 @@ func TestDo_RollsBackAsSoonAsItsContextEnds(t *testing.T) {
 			t.Errorf("family %d: error %v, want context.Canceled", family, err)
 		}
 	}
+}
+
+// Some SQLite drivers leave an interrupted query open, so the first query gets time to end by itself. A server that
+// does not respond must still not hold up the caller for long.
+func TestCheck_InterruptsItsFirstQueryOnlyAfterAGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := sql.OpenDB(&scriptedDB{reply: func(string) error { return nil }, onFamilyQuery: func(ctx context.Context) { <-ctx.Done() }})
+		defer pool.Close()
+		tx, err := pool.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback()
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		began := time.Now()
+		err = Table("marks").Check(ctx, tx, "job", 1)
+		if took, want := time.Since(began), 1100*time.Millisecond; took != want || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v after %v, want context.DeadlineExceeded after %v", err, took, want)
+		}
+	})
 }
 
 // The race is narrow, so tools/check-drivers runs this test with a database/sql that widens it.
