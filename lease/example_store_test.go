@@ -14,6 +14,10 @@ import (
 
 // Acquire, renew and release a lease yourself, which Lock and Run otherwise do for you. Every call has a deadline,
 // because a store that is unavailable can block until its context ends.
+//
+// Nothing renews the lease during a batch, so each batch must take much less than the TTL. After a crash, the next
+// holder starts again at the first batch. It must therefore skip a batch that is already imported, and check the
+// token when it writes.
 func ExampleStore() {
 	store := memstore.New() // or a node, a client or the SQL store
 	defer store.Close()

@@ -28,7 +28,8 @@ waited.
 
 OUTCOME is how the holder's job ended: succeeded, failed, or interrupted, for
 example by a deployment. It is "-" if the holder reported no outcome, because it
-crashed, ran no job, or ran a shard that moved to another replica.
+crashed, lost its lease, ran no job, or ran a shard that moved to another
+replica.
 
 For the recent runs that "raftlease jobs show" lists, OUTCOME comes from the
 job's record instead, and can also be canceled or crashed. That does not apply
