@@ -47,33 +47,43 @@ func startLoad(d *deployment) *load {
 	d.t.Cleanup(running.Wait)
 	running.Go(func() {
 		for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
-			running.Go(func() { l.send(ctx, d.replicas, &turn) })
+			running.Go(func() { l.send(ctx, d, &turn) })
 		}
 	})
 	return l
 }
 
-// send acts as a load balancer. It tries another replica only if it cannot connect, and so repeats no request.
-func (l *load) send(ctx context.Context, replicas []*replica, turn *atomic.Int64) {
+// send acts as a load balancer, unless the deployment has a proxy. It tries another replica only if it cannot connect, and so repeats no request.
+func (l *load) send(ctx context.Context, d *deployment, turn *atomic.Int64) {
 	l.mu.Lock()
 	index := len(l.requests)
 	r := request{customer: fmt.Sprint("customer-", index), event: l.event, began: time.Now(), err: errors.New("no replica is alive")}
 	l.requests = append(l.requests, r)
 	l.mu.Unlock()
 
-	first := int(turn.Add(1))
-	for i := range replicas {
-		if target := replicas[(first+i)%len(replicas)]; target.inRotation.Load() {
-			r.status, r.number, r.err = requestTicket(ctx, target.httpAddr, r.customer)
-			if !errors.Is(r.err, syscall.ECONNREFUSED) {
-				break
-			}
+	for _, addr := range d.targets(int(turn.Add(1))) {
+		r.status, r.number, r.err = requestTicket(ctx, addr, r.customer)
+		if !errors.Is(r.err, syscall.ECONNREFUSED) {
+			break
 		}
 	}
 	r.ended = time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.requests[index] = r
+}
+
+// targets returns the addresses that a request tries, in order.
+func (d *deployment) targets(turn int) (addrs []string) {
+	if d.proxyAddr != "" {
+		return []string{d.proxyAddr}
+	}
+	for i := range d.replicas {
+		if r := d.replicas[(turn+i)%len(d.replicas)]; r.inRotation.Load() {
+			addrs = append(addrs, r.httpAddr)
+		}
+	}
+	return addrs
 }
 
 // label assigns the requests from now on to an event.

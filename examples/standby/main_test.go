@@ -3,11 +3,14 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
+	"os/exec"
 	"syscall"
 	"testing"
 
 	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 )
 
 // One replica starts as the README says, and continues after its last ticket when it is restarted.
@@ -36,6 +39,36 @@ func TestStandby_RunsAloneOnEitherStore(t *testing.T) {
 				p.WantExit(0)
 			}
 		})
+	}
+}
+
+// The program of the guide runs as two replicas, which count together.
+func TestCounter_RunsAsPrinted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts processes")
+	}
+	t.Parallel()
+	program, dsn := buildProgram(t, "./counter"), startPostgres(t).DSN
+	var replicas []*process.Process
+	for want := 1; want <= 2; want++ {
+		addr := loopback.Addr(t)
+		replicas = append(replicas, startCommand(t, exec.Command(program), "DATABASE_URL="+dsn, "OWN_URL=http://"+addr))
+		eventually(t, "the replica is ready", func() bool { return probe(addr, "/ready") })
+		resp, err := webClient.Post("http://"+addr+"/count", "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		var count int
+		if _, err := fmt.Fscanln(resp.Body, &count); err != nil || count != want {
+			t.Errorf("got the count %d with status %d and error %v, want %d", count, resp.StatusCode, err, want)
+		}
+	}
+	for _, p := range replicas {
+		p.Signal(syscall.SIGTERM)
+	}
+	for _, p := range replicas {
+		p.WantExit(0)
 	}
 }
 

@@ -94,24 +94,35 @@ func TestReplicas(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: real processes wait for their leases to expire")
 	}
+	t.Parallel()
 	for _, store := range []string{"raft", "postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
 			d := newDeployment(t, store)
-			l := startLoad(d)
-			l.awaitCalm(t)
-			for round := range *rounds {
-				for _, e := range events {
-					if store == "raft" || !e.needsRaft {
-						runEvent(d, l, e, fmt.Sprintf("round %d, %s", round+1, e.name))
-					}
-				}
-			}
-			requests := l.awaitCalm(t)
-			executions, _ := d.readLogs()
-			checkSafety(t, requests, executions)
+			d.start(d.replicas...)
+			d.runUnderLoad(slices.DeleteFunc(slices.Repeat(events, *rounds), func(e event) bool { return e.needsRaft && store != "raft" }))
 		})
 	}
+}
+
+func eventsNamed(t *testing.T, names ...string) []event {
+	named := slices.DeleteFunc(slices.Clone(events), func(e event) bool { return !slices.Contains(names, e.name) })
+	if len(named) != len(names) {
+		t.Fatalf("not all of %q are events", names)
+	}
+	return named
+}
+
+// runUnderLoad injects the events in turn, and then checks all requests against the logs.
+func (d *deployment) runUnderLoad(events []event) {
+	l := startLoad(d)
+	l.awaitCalm(d.t)
+	for i, e := range events {
+		runEvent(d, l, e, fmt.Sprintf("event %d, %s", i+1, e.name))
+	}
+	requests := l.awaitCalm(d.t)
+	executions, _ := d.readLogs()
+	checkSafety(d.t, requests, executions)
 }
 
 func runEvent(d *deployment, l *load, e event, label string) {
@@ -151,10 +162,13 @@ func runEvent(d *deployment, l *load, e event, label string) {
 		}
 	}
 	d.t.Logf("%-36s %3d of %3d requests failed, and the longest took %.1f s", label+":", len(failed), len(requests), longest.Seconds())
-	_, losses := d.readLogs()
+	executions, losses := d.readLogs()
+	// The kernel resets a connection that a replica has had no CPU time to accept before it closes its
+	// listener. Only a proxy without health checks still connects at that time.
+	wasNotAccepted := d.proxyAddr != "" && len(failed) == 1 && executions[failed[0].customer] == 0
 	switch {
 	case !e.isOrderly:
-	case len(failed) > 0 && (losses > lossesBefore || longest > time.Second): // the machine has stalled
+	case len(failed) > 0 && (losses > lossesBefore || longest > time.Second || wasNotAccepted): // the machine has stalled
 		timing.Errorf(d.t, "%s: requests failed: %v", label, failed)
 	case len(failed) > 0:
 		d.t.Errorf("%s: requests failed: %v", label, failed)

@@ -26,25 +26,26 @@ type tickets struct {
 	changed chan struct{} // closed and replaced when latest changes
 }
 
-// newTickets returns the routes of a server that continues after the last saved number.
-func newTickets(active context.Context, run *jobs.Run) (http.Handler, error) {
+// startTickets runs whenever this replica has acquired the lease. It returns the routes of a server
+// that continues after the last saved number. That server has no goroutines, so there is nothing to stop.
+func startTickets(active context.Context, run *jobs.Run) (handler http.Handler, stop func(), err error) {
 	t := &tickets{active: active, run: run, changed: make(chan struct{})}
 	if saved := run.LastCheckpoint(); len(saved) > 0 {
 		number, err := strconv.ParseUint(string(saved), 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("read the last ticket from the checkpoint: %w", err)
+			return nil, nil, fmt.Errorf("read the last ticket from the checkpoint: %w", err)
 		}
 		t.used, t.latest = number, number
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /tickets", t.issueTicket)
 	mux.HandleFunc("GET /events", t.streamTickets)
-	return mux, nil
+	return mux, nil, nil
 }
 
 // issueTicket responds with the next number. The body names the customer, for the log.
 func (t *tickets) issueTicket(w http.ResponseWriter, req *http.Request) {
-	customer, _ := io.ReadAll(io.LimitReader(req.Body, 100)) // the gate has it in memory
+	customer, _ := io.ReadAll(io.LimitReader(req.Body, 100)) // the replica has it in memory
 	slog.Info("issuing a ticket", "customer", string(customer))
 	number, err := t.saveNext(req.Context())
 	if err != nil {
@@ -74,6 +75,7 @@ func (t *tickets) saveNext(ctx context.Context) (uint64, error) {
 // streamTickets sends the latest number as a server-sent event, at once and after each change.
 func (t *tickets) streamTickets(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx keeps the events back
 	if req.Method == http.MethodHead {
 		return // a stream would block the client's next request on this connection
 	}

@@ -1,31 +1,29 @@
 package main
 
 import (
-	"bufio"
+	"context"
 	"net/http"
+	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
 )
 
-func TestTickets_HeadOfTheStreamLeavesItsConnectionUsable(t *testing.T) {
-	inSite(t, func(s *site) {
-		routes, err := newTickets(s.Context(), &jobs.Run{})
+// A stream would block the client's next request on the same connection.
+func TestTickets_HeadOfTheStreamReturnsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		routes, _, err := startTickets(ctx, &jobs.Run{})
 		if err != nil {
-			s.Fatal(err)
+			t.Fatal(err)
 		}
-		a := s.startGate("a", 0)
-		a.compete(routes.ServeHTTP)
-		const head = "HEAD /events HTTP/1.1\r\nHost: a\r\n\r\n"
-		conn := a.dial(head + head)
-		_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
-		reader := bufio.NewReader(conn)
-		for i := range 2 {
-			resp, err := http.ReadResponse(reader, &http.Request{Method: http.MethodHead})
-			if err != nil || resp.StatusCode != http.StatusOK {
-				s.Fatalf("request %d: got %v and the error %v, want 200", i+1, resp, err)
-			}
+		w := httptest.NewRecorder()
+		routes.ServeHTTP(w, httptest.NewRequest(http.MethodHead, "/events", nil))
+		if w.Code != http.StatusOK || ctx.Err() != nil {
+			t.Errorf("got status %d, and the context's error %v", w.Code, ctx.Err())
 		}
 	})
 }

@@ -1,10 +1,11 @@
-package main
+package standby
 
 import (
 	"bufio"
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -144,7 +145,7 @@ func TestGate_HijackedConnectionDoesNotOutliveTheLease(t *testing.T) {
 			began := time.Now()
 			time.AfterFunc(time.Minute, func() { a.store.isCut.Store(true) })
 			for err := error(nil); err == nil; time.Sleep(interval) {
-				hasSuccessor := b.Active()
+				hasSuccessor := b.isActive()
 				fmt.Fprintln(conn, "ping")
 				if _, err = reader.ReadString('\n'); err == nil && hasSuccessor {
 					s.Fatalf("through %s: the former holder responds beside its successor", via)
@@ -161,32 +162,33 @@ var soon = poll.Every(10*time.Millisecond, time.Minute)
 
 // socketSite is a holder and a standby on real sockets.
 type socketSite struct {
-	gate            *Gate // the holder's
+	gate            *gate // the holder's
 	holder, standby *httptest.Server
 	stop            func() // stops the holder's runner, and waits
 }
 
-func newSocketSite(t *testing.T, h http.HandlerFunc) *socketSite {
+func newSocketSite(t testing.TB, h http.HandlerFunc) *socketSite {
 	store := memstore.New()
 	ctx, cancel := context.WithCancel(t.Context())
 	var following, running sync.WaitGroup
-	start := func(gate *Gate) *httptest.Server {
-		server := httptest.NewUnstartedServer(gate)
+	start := func(g *gate) *httptest.Server {
+		server := httptest.NewUnstartedServer(g)
 		server.Config.ConnContext = rememberConn
 		server.Start()
 		t.Cleanup(server.Close)
-		following.Go(func() { gate.Follow(t.Context(), store, jobName, time.Minute) })
+		following.Go(func() { g.follow(t.Context(), store) })
 		return server
 	}
-	s := &socketSite{gate: &Gate{MaxWait: time.Minute}}
-	s.holder, s.standby = start(s.gate), start(&Gate{MaxWait: time.Minute})
+	config := Config{Name: jobName, Runner: jobs.Config{TTL: time.Minute, Logger: slog.New(slog.DiscardHandler)}}.withDefaults()
+	s := &socketSite{gate: newGate(config)}
+	s.holder, s.standby = start(s.gate), start(newGate(config))
 	s.stop = func() {
 		cancel()
 		running.Wait()
 	}
 	runner := jobs.New(store, jobs.Config{URL: s.holder.URL, TTL: time.Minute})
 	runner.Loop(jobName, func(ctx context.Context, run *jobs.Run) error {
-		s.gate.Serve(ctx, run.Grant, h)
+		s.gate.serve(ctx, run.Grant, h)
 		return nil
 	})
 	running.Go(func() { _ = runner.Run(ctx) })
@@ -244,7 +246,7 @@ func TestGate_InterruptedHTTP10ResponseDoesNotLookComplete(t *testing.T) {
 // A term can last for months.
 func TestGate_ForgetsHijackedConnectionsThatAreClosed(t *testing.T) {
 	s := newSocketSite(t, echoInBackground)
-	soon(t, "the holder is active", s.gate.Active)
+	soon(t, "the holder is active", s.gate.isActive)
 	current := s.gate.admit()
 	current.requests.Done()
 	for range 100 {

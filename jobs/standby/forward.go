@@ -1,15 +1,16 @@
-package main
+package standby
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/raftlease/raftlease/jobs"
@@ -20,12 +21,31 @@ const (
 	warningInterval = 10 * time.Second // between log lines about requests that could not be forwarded
 )
 
-// transport reuses no connection: if the holder closed an idle one, a request's outcome would be unknown.
-var transport = &http.Transport{
-	DisableKeepAlives:  true,
-	DisableCompression: true,
-	DialContext:        (&net.Dialer{Timeout: time.Second}).DialContext,
+// newTransport returns a transport that reuses no connection: if the holder closed an idle one, a
+// request's outcome would be unknown.
+func newTransport(config *tls.Config) *http.Transport {
+	if config != nil {
+		config = config.Clone()
+		config.NextProtos = nil // a server that shares the configuration adds HTTP/2, which this transport lacks
+	}
+	return &http.Transport{
+		DisableKeepAlives:   true,
+		DisableCompression:  true,
+		DialContext:         (&net.Dialer{Timeout: time.Second}).DialContext,
+		TLSClientConfig:     config,
+		TLSHandshakeTimeout: 10 * time.Second, // a handshake with a frozen holder outlives its request
+	}
 }
+
+// bufferPool holds the buffers through which responses are copied.
+type bufferPool struct{ pool sync.Pool }
+
+type copyBuffer = [32 << 10]byte
+
+var buffers = &bufferPool{sync.Pool{New: func() any { return new(copyBuffer) }}}
+
+func (p *bufferPool) Get() []byte  { return p.pool.Get().(*copyBuffer)[:] }
+func (p *bufferPool) Put(b []byte) { p.pool.Put((*copyBuffer)(b)) }
 
 var errRefused = errors.New("the replica at this URL is not active")
 
@@ -36,12 +56,13 @@ type holder struct {
 	cut    context.CancelFunc
 }
 
-// Follow keeps track of the holder of the named loop, whose TTL is ttl, until ctx ends.
-func (g *Gate) Follow(ctx context.Context, store jobs.Store, name string, ttl time.Duration) {
+// follow keeps track of the holder until ctx ends.
+func (g *gate) follow(ctx context.Context, store jobs.Store) {
+	ttl := g.config.ttl()
 	known := ""               // the address of the last known holder
 	trustedFrom := time.Now() // its requests may go on for a TTL from this time
 	for ctx.Err() == nil {
-		address, err := lookUpHolder(ctx, store, name)
+		address, err := lookUpHolder(ctx, store, g.config.Name)
 		if err == nil {
 			trustedFrom = time.Now()
 		} else {
@@ -60,7 +81,7 @@ func (g *Gate) Follow(ctx context.Context, store jobs.Store, name string, ttl ti
 			known, trustedFrom = address, time.Now()
 		}
 		g.mu.Unlock()
-		time.Sleep(interval)
+		sleep(ctx, interval)
 	}
 }
 
@@ -77,9 +98,9 @@ func lookUpHolder(ctx context.Context, store jobs.Store, name string) (string, e
 
 // replaceHolder directs later requests to address, and ends the earlier ones after the grace period.
 // It does so even if the address is the same. The caller holds g.mu.
-func (g *Gate) replaceHolder(ctx context.Context, address string) {
+func (g *gate) replaceHolder(ctx context.Context, address string) {
 	if g.holder != nil {
-		time.AfterFunc(grace, g.holder.cut)
+		time.AfterFunc(g.config.Grace, g.holder.cut)
 		g.holder = nil
 	}
 	if target, err := url.Parse(address); err == nil && target.Host != "" {
@@ -88,10 +109,10 @@ func (g *Gate) replaceHolder(ctx context.Context, address string) {
 	}
 }
 
-// Ready reports whether this replica is active, or has reached the store within the last TTL. Any other
+// isReady reports whether this replica is active, or has reached the store within the last TTL. Any other
 // replica cannot learn of a new holder, so a load balancer should not send requests to it.
-func (g *Gate) Ready() bool {
-	if g.Active() {
+func (g *gate) isReady() bool {
+	if g.isActive() {
 		return true
 	}
 	g.mu.Lock()
@@ -119,7 +140,9 @@ func (e *exchange) forward() (isSent bool, err error) {
 	req := e.copyRequest(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: f.markSent}))
 	req.Header.Set(forwarded, "1")
 	proxy := httputil.NewSingleHostReverseProxy(h.url)
-	proxy.Transport = transport
+	proxy.Transport = e.gate.transport
+	proxy.BufferPool = buffers
+	proxy.ErrorLog = e.gate.errorLog
 	proxy.ModifyResponse = f.acceptResponse
 	proxy.ErrorHandler = f.handleError
 	proxy.ServeHTTP(e.w, req)
@@ -168,12 +191,12 @@ func (f *forwarding) finish() {
 func (e *exchange) warn(err error) {
 	hasClientLeft := e.req.Context().Err() != nil
 	if err != nil && !hasClientLeft && e.gate.claimWarning() {
-		slog.Warn("cannot forward a request", "err", err)
+		e.gate.log.Warn("cannot forward a request", "err", err)
 	}
 }
 
 // claimWarning reports true at most once per warningInterval.
-func (g *Gate) claimWarning() bool {
+func (g *gate) claimWarning() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if time.Since(g.warnedAt) < warningInterval {

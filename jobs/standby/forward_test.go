@@ -1,4 +1,4 @@
-package main
+package standby
 
 import (
 	"bufio"
@@ -234,8 +234,11 @@ func TestGate_ForwardsOverHTTPS(t *testing.T) {
 	certificate := newCertificate()
 	inSite(t, func(s *site) {
 		a, b := s.startGate("a", testWait), s.startGate("b", testWait)
-		transport.TLSClientConfig = a.startHTTPS(certificate).TLSClientConfig.Clone()
-		transport.TLSClientConfig.ServerName = "example.com"
+		config := a.startHTTPS(certificate).TLSClientConfig.Clone()
+		config.ServerName = "example.com"
+		config.NextProtos = []string{"h2"} // the holder's listener here would reject that
+		b.transport = newTransport(config)
+		b.transport.DialContext = s.dialFrom("gates")
 		a.url = "https://a"
 		a.compete(echo("a"))
 		s.want(b.send("POST", "x"), 200, "a:x")

@@ -1,4 +1,4 @@
-package main
+package standby
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const patience = time.Second
 
 type connKey struct{}
 
-// rememberConn is the ConnContext of the gate's server. It lets a request find its connection.
+// rememberConn belongs in the ConnContext of the gate's server. It lets a request find its connection.
 func rememberConn(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn() // closing a TLS connection can block, and signals a complete response
@@ -44,6 +44,7 @@ func resetOnClose(req *http.Request, reset bool) {
 // interrupter ends a request at a cut-off. Canceling its context is not enough, because reads and
 // writes ignore contexts.
 type interrupter struct {
+	log      *slog.Logger
 	w        http.ResponseWriter
 	req      *http.Request
 	cancel   context.CancelFunc
@@ -55,7 +56,10 @@ type interrupter struct {
 // interruptAt arranges that cancel is called and the request's I/O fails when cutOff ends. The caller
 // must defer a call of finish.
 func (e *exchange) interruptAt(cutOff context.Context, cancel context.CancelFunc) *interrupter {
-	i := &interrupter{w: e.w, req: e.req, cancel: cancel, returned: make(chan struct{}), done: make(chan struct{})}
+	i := &interrupter{
+		log: e.gate.log, w: e.w, req: e.req, cancel: cancel,
+		returned: make(chan struct{}), done: make(chan struct{}),
+	}
 	i.stop = context.AfterFunc(cutOff, i.interrupt)
 	return i
 }
@@ -70,7 +74,7 @@ func (i *interrupter) interrupt() {
 	select {
 	case <-i.returned:
 	case <-time.After(patience):
-		slog.Warn("a handler has not returned although its context has ended", "method", i.req.Method, "path", i.req.URL.Path)
+		i.log.Warn("a handler has not returned although its context has ended", "method", i.req.Method, "path", i.req.URL.Path)
 	}
 }
 

@@ -1,10 +1,11 @@
-package main
+package standby
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -15,20 +16,23 @@ import (
 )
 
 const (
-	maxBody    = 1 << 20                // bytes; a body is kept so that it can be sent again
-	maxWaiting = 1000                   // requests that may wait on one replica
-	grace      = 2 * time.Second        // for requests in progress when a replica stops or the holder changes
-	interval   = 200 * time.Millisecond // between lookups of the holder, and between tries of a request
-	lastWait   = 5 * time.Second        // how long a stopping replica waits for another to take the lease
-	forwarded  = "Standby-Forwarded"    // the header that marks a forwarded request, and its refusal
+	interval = 200 * time.Millisecond // between lookups of the holder, and between tries of a request
+	lastWait = 5 * time.Second        // how long a stopping replica waits for another to take the lease, at least
+
+	// forwarded is the header that marks a forwarded request, and its refusal. Replicas of different
+	// versions run together in a rollout, so its name and its meaning must not change.
+	forwarded = "Standby-Forwarded"
 )
 
-// Gate is the handler of every replica. On the holder of a loop, it executes requests. On the other
+// gate is the handler of every replica. On the holder of a loop, it executes requests. On the other
 // replicas, it forwards them to the holder. While no replica is active, it lets them wait.
 //
-// The gate's server needs rememberConn as its ConnContext. [Replica] sets that up.
-type Gate struct {
-	MaxWait time.Duration // how long a request may wait for a holder; 0 turns the wait off
+// The gate's server needs rememberConn in its ConnContext.
+type gate struct {
+	config    Config // with its defaults
+	log       *slog.Logger
+	errorLog  *log.Logger // for the packages of net/http
+	transport *http.Transport
 
 	waiting atomic.Int64 // requests whose last try has failed
 
@@ -37,8 +41,18 @@ type Gate struct {
 	holder     *holder   // the last known holder; nil if there is none
 	isHeld     bool      // the latest lookup has found a holder
 	readyUntil time.Time // a TTL after the store's latest response
-	stoppedAt  time.Time // zero until Stop is called
+	stoppedAt  time.Time // zero until stop is called
 	warnedAt   time.Time
+}
+
+func newGate(config Config) *gate {
+	logger := config.Runner.Logger.With("job", config.Name)
+	return &gate{
+		config:    config,
+		log:       logger,
+		errorLog:  slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
+		transport: newTransport(config.ForwardTLS),
+	}
 }
 
 // term is the time during which this replica serves under one grant.
@@ -51,28 +65,28 @@ type term struct {
 	hijacked connSet // connections that outlive their handlers
 }
 
-// Serve passes requests to handler until the loop's ctx ends. It then gives the requests in progress
+// serve passes requests to handler until the loop's ctx ends. It then gives the requests in progress
 // the grace period, interrupts those that remain, and returns when all handlers have returned.
-func (g *Gate) Serve(ctx context.Context, grant lease.Grant, handler http.Handler) {
+func (g *gate) serve(ctx context.Context, grant lease.Grant, handler http.Handler) {
 	t := &term{grant: grant, handler: handler}
 	t.cutOff, t.cut = context.WithCancel(context.Background())
-	slog.Info("active", "token", grant.Token)
+	g.log.Info("active", "token", grant.Token)
 	g.setTerm(t)
 	<-ctx.Done()
 	g.setTerm(nil)
 
 	// The grace ends with the lease at the latest, or it would overlap the next holder.
-	timer := time.AfterFunc(min(grace, grant.Remaining()), t.end)
+	timer := time.AfterFunc(min(g.config.Grace, grant.Remaining()), t.end)
 	defer timer.Stop()
 	t.requests.Wait()
 	for t.cutOff.Err() == nil && t.hijacked.anyOpen() {
 		time.Sleep(interval / 10)
 	}
 	t.end()
-	slog.Info("no longer active", "lost", grant.Check() != nil)
+	g.log.Info("no longer active", "lost", grant.Check() != nil)
 }
 
-func (g *Gate) setTerm(t *term) {
+func (g *gate) setTerm(t *term) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.term = t
@@ -83,24 +97,24 @@ func (t *term) end() {
 	t.hijacked.closeAll()
 }
 
-// Active reports whether this replica executes requests itself.
-func (g *Gate) Active() bool {
+// isActive reports whether this replica executes requests itself.
+func (g *gate) isActive() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.term != nil && g.term.grant.Check() == nil
 }
 
-// Stop prepares the gate for the end of its server. From now on, each forwarded request gets only the
+// stop prepares the gate for the end of its server. From now on, each forwarded request gets only the
 // grace period. After lastWait, requests keep waiting only for a replica that already holds the lease.
-func (g *Gate) Stop() {
+func (g *gate) stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.stoppedAt = time.Now()
 }
 
 // ServeHTTP responds with 503 if no holder has executed the request, and with 502 if one may have.
-func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, maxBody))
+func (g *gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, req.Body, g.config.MaxBody))
 	if err != nil {
 		status := http.StatusBadRequest
 		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
@@ -118,7 +132,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 // exchange is one request on its way through the gate.
 type exchange struct {
-	gate      *Gate
+	gate      *gate
 	w         http.ResponseWriter
 	req       *http.Request // as the server has made it; each try works on a copy
 	body      []byte
@@ -154,7 +168,7 @@ func (e *exchange) route() {
 }
 
 // admit adds a request to the current term and returns that term, or nil if this replica is not active.
-func (g *Gate) admit() *term {
+func (g *gate) admit() *term {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	// After a freeze, the grant can have expired although the loop's context has not ended yet.
@@ -208,17 +222,16 @@ func (e *exchange) restartWriteTimeout() {
 
 // waitForNextTry sleeps until the next try, or reports false if the request must give up.
 func (e *exchange) waitForNextTry() bool {
-	if time.Since(e.arrived) >= e.gate.MaxWait || !e.gate.expectsHolder() {
+	if time.Since(e.arrived)+interval > e.gate.config.MaxWait || !e.gate.expectsHolder() {
 		return false
 	}
 	if !e.isWaiting {
 		e.isWaiting = true
-		if e.gate.waiting.Add(1) > maxWaiting {
+		if e.gate.waiting.Add(1) > int64(e.gate.config.MaxWaiting) {
 			return false
 		}
 	}
-	time.Sleep(interval)
-	return e.req.Context().Err() == nil
+	return sleep(e.req.Context(), interval)
 }
 
 func (e *exchange) stopWaiting() {
@@ -230,8 +243,9 @@ func (e *exchange) stopWaiting() {
 
 // expectsHolder reports whether a wait is still useful. If all replicas stop together, no holder can
 // come before they have exited, so their waiting requests would only prolong the outage.
-func (g *Gate) expectsHolder() bool {
+func (g *gate) expectsHolder() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.stoppedAt.IsZero() || time.Since(g.stoppedAt) < lastWait || g.isHeld
+	limit := max(lastWait, g.config.pause()-g.config.Drain) // with a long TTL, the standbys poll less often
+	return g.stoppedAt.IsZero() || time.Since(g.stoppedAt) < limit || g.isHeld
 }

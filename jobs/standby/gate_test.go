@@ -1,4 +1,4 @@
-package main
+package standby
 
 import (
 	"fmt"
@@ -24,8 +24,8 @@ func TestGate_OnlyTheHolderServes(t *testing.T) {
 		b.compete(echo("b"))
 		s.want(a.send("POST", "1"), 200, "a:1")
 		s.want(b.send("POST", "2"), 200, "a:2")
-		if !a.Active() || b.Active() {
-			s.Errorf("a is active: %v, b is active: %v; want only a", a.Active(), b.Active())
+		if !a.isActive() || b.isActive() {
+			s.Errorf("a is active: %v, b is active: %v; want only a", a.isActive(), b.isActive())
 		}
 	})
 }
@@ -85,8 +85,8 @@ func TestGate_OrderlyMoveFailsNoRequest(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		requests.Wait()
-		if n := executed.Load(); n != 200 || !b.Active() {
-			s.Errorf("%d of 200 requests were executed, and b is active: %v", n, b.Active())
+		if n := executed.Load(); n != 200 || !b.isActive() {
+			s.Errorf("%d of 200 requests were executed, and b is active: %v", n, b.isActive())
 		}
 	})
 }
@@ -131,12 +131,12 @@ func TestGate_AdmitsNothingOnAnExpiredGrant(t *testing.T) {
 		if err != nil {
 			s.Fatal(err)
 		}
-		go a.Serve(s.Context(), grant, echo("a"))
+		go a.serve(s.Context(), grant, echo("a"))
 		time.Sleep(time.Second)
 		s.want(a.send("POST", ""), 200, "a:")
 		time.Sleep(4 * time.Second)
 		s.want(a.send("POST", ""), 503, "")
-		if a.Active() {
+		if a.isActive() {
 			s.Error("the replica is active after its grant has expired")
 		}
 	})
@@ -159,7 +159,7 @@ func TestGate_StreamLastsUntilItsHolderStops(t *testing.T) {
 	})
 }
 
-// The README promises the whole grace if the TTL is twice as long, whenever the last renewal was.
+// Config.Grace promises the whole grace if the TTL is twice as long, whenever the last renewal was.
 func TestGate_ShortTTLLeavesTheWholeGrace(t *testing.T) {
 	for stopAfter := time.Duration(0); stopAfter < 2*grace; stopAfter += grace / 8 {
 		inSite(t, func(s *site) {

@@ -1,11 +1,11 @@
-package main
+package standby
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"io"
-	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -23,7 +23,12 @@ import (
 )
 
 const (
-	testWait = 20 * time.Second
+	jobName = "tickets/server"
+
+	testWait   = 20 * time.Second
+	grace      = defaultGrace
+	maxBody    = defaultMaxBody
+	maxWaiting = defaultMaxWaiting
 
 	// notice is the time in which a gate learns of a new holder and tries a request again.
 	notice = 2 * interval
@@ -57,21 +62,15 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
-// inSite runs test in a bubble. It replaces the gates' transport and log, so the caller must not be parallel.
+// inSite runs test in a bubble.
 func inSite(t *testing.T, test func(s *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memstore.New()
 		s := &site{T: t, store: store, network: memnet.New(), ttl: lease.DefaultTTL}
 		s.client = &http.Client{Transport: &http.Transport{DialContext: s.dialFrom("client"), DisableKeepAlives: true}}
-		original, originalLog := transport, log.Writer()
-		log.SetOutput(&s.log)
-		transport = original.Clone()
-		transport.DialContext = s.dialFrom("gates")
 		t.Cleanup(func() {
 			s.store.Close()
 			time.Sleep(time.Minute) // the last dials and timers end
-			transport = original
-			log.SetOutput(originalLog)
 		})
 		test(s)
 	})
@@ -139,7 +138,7 @@ func (f *faultyStore) Get(ctx context.Context, name string) (lease.Record, error
 
 // gateReplica is a gate with its HTTP server.
 type gateReplica struct {
-	*Gate
+	*gate
 	site  *site
 	host  string
 	url   string // what it advertises; a test may change it before the replica competes
@@ -147,13 +146,16 @@ type gateReplica struct {
 	open  atomic.Int64 // calls of ServeHTTP that have not returned
 }
 
-// startGate starts a replica that forwards, but does not compete for the lease.
+// startGate starts a replica that forwards, but does not compete for the lease. A maxWait of 0 turns the wait off.
 func (s *site) startGate(host string, maxWait time.Duration) *gateReplica {
 	r := s.newGateReplica(host)
-	r.Gate = &Gate{MaxWait: maxWait}
+	config := r.newConfig()
+	config.MaxWait = cmp.Or(maxWait, time.Nanosecond)
+	r.gate = newGate(config.withDefaults())
+	r.transport.DialContext = s.dialFrom("gates")
 	r.serveOn("80", &http.Server{})
 	var following sync.WaitGroup
-	following.Go(func() { r.Follow(s.Context(), r.store, jobName, s.ttl) })
+	following.Go(func() { r.follow(s.Context(), r.store) })
 	s.Cleanup(following.Wait)
 	time.Sleep(notice)
 	return r
@@ -161,6 +163,11 @@ func (s *site) startGate(host string, maxWait time.Duration) *gateReplica {
 
 func (s *site) newGateReplica(host string) *gateReplica {
 	return &gateReplica{site: s, host: host, url: "http://" + host, store: &faultyStore{Store: s.store}}
+}
+
+func (r *gateReplica) newConfig() Config {
+	logger := slog.New(slog.NewTextHandler(&r.site.log, nil))
+	return Config{Name: jobName, Runner: jobs.Config{Replica: r.host, URL: r.url, TTL: r.site.ttl, Logger: logger}}
 }
 
 func (s *site) listen(host, port string) net.Listener {
@@ -196,7 +203,7 @@ func (r *gateReplica) serveOn(port string, server *http.Server) {
 func (r *gateReplica) compete(h http.HandlerFunc) (stop func()) {
 	runner := jobs.New(r.store, jobs.Config{Replica: r.host, URL: r.url, TTL: r.site.ttl, Logger: slog.New(slog.DiscardHandler)})
 	runner.Loop(jobName, func(ctx context.Context, run *jobs.Run) error {
-		r.Serve(ctx, run.Grant, h)
+		r.serve(ctx, run.Grant, h)
 		return nil
 	})
 	ctx, cancel := context.WithCancel(r.site.Context())
