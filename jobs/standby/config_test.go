@@ -17,7 +17,7 @@ func TestConfig_ValidateReportsEveryProblem(t *testing.T) {
 		Server:  &http.Server{Handler: http.NotFoundHandler()},
 		MaxWait: -1, MaxWaiting: -1, MaxBody: -1, Grace: 8 * time.Second, Drain: -1,
 	}.Validate()
-	for _, field := range []string{"Name", "Runner.URL", "MaxRuns", "Server.Handler", "MaxWait ", "MaxWaiting", "MaxBody", "Grace", "Drain"} {
+	for _, field := range []string{"name is", "Runner.URL", "MaxRuns", "Server.Handler", "MaxWait ", "MaxWaiting", "MaxBody", "Grace", "Drain"} {
 		if !errors.Is(err, lease.ErrInvalid) || !strings.Contains(err.Error(), field) {
 			t.Errorf("the error lacks %s: %v", field, err)
 		}

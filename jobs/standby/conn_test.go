@@ -186,7 +186,7 @@ func newSocketSite(t testing.TB, h http.HandlerFunc) *socketSite {
 		cancel()
 		running.Wait()
 	}
-	runner := jobs.New(store, jobs.Config{URL: s.holder.URL, TTL: time.Minute})
+	runner := jobs.New(store, jobs.Config{URL: s.holder.URL, TTL: time.Minute, Logger: config.Runner.Logger})
 	runner.Loop(jobName, func(ctx context.Context, run *jobs.Run) error {
 		s.gate.serve(ctx, run.Grant, h)
 		return nil
