@@ -15,12 +15,7 @@ import (
 
 // intendedDifferences lists how statuses have changed since the latest release, by their reasons. Each function removes
 // its difference from the two statuses, which are decoded from JSON. The changelog must describe each of them.
-var intendedDifferences = map[string]func(released, current map[string]any){
-	"a run that was asked to stop says so in its error": func(_, current map[string]any) {
-		run, _ := current["current"].(map[string]any)
-		delete(run, "error")
-	},
-}
+var intendedDifferences = map[string]func(released, current map[string]any){}
 
 // The other tests of this package check properties, and so accept many changes of what an operator sees. This one repeats
 // the random walks of the latest release. After each event, the job must have the status that the release has shown, both
