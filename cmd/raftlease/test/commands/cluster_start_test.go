@@ -101,3 +101,30 @@ func TestClusterHealth_FailsForOneVoterOfSeveralFounders(t *testing.T) {
 	startNodeIn(t, "founders:"+strings.Join([]string{addr, loopback.Addr(t), loopback.Addr(t)}, ","), "a", dir, addr)
 	awaitHealth(t, addr, cli.ExitFailed, "a is the only voter, but its list has 3 founders")
 }
+
+// A node that restarts without a majority has not applied its log, which is no evidence that no lease is held.
+func TestRestart_WithoutAMajorityLeavesLeasesUnknown(t *testing.T) {
+	clitest.SkipIfShort(t, "starts three nodes")
+	t.Parallel()
+	addrs, dirs := []string{loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)}, []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	all := strings.Join(addrs, ",")
+	start := func(i int) *process.Process { return startNodeIn(t, "founders:"+all, "abc"[i:i+1], dirs[i], addrs[i]) }
+	nodes := []*process.Process{start(0), start(1), start(2)}
+	awaitHealth(t, all, cli.ExitOK, "3 of 3")
+	clitest.Run(t, nil, "acquire", "job", "--owner", "x", "--ttl", "1h", "--addr", all).Want(t, cli.ExitOK)
+	for _, node := range nodes {
+		node.Kill()
+	}
+	start(0)
+	for command, want := range map[string]string{
+		"cluster status": "number of leases unknown", "top": "unknown which leases are held", "top -o json": `"error"`,
+	} {
+		clitest.WaitUntil(t, command+" says "+want, func() bool {
+			out := clitest.Run(t, nil, append(strings.Fields(command), "--addr", addrs[0], "--timeout", "2s")...).Out
+			if strings.Contains(out, "No leases") || strings.Contains(out, " 0 leases") {
+				t.Fatalf("%s:\n%s", command, out)
+			}
+			return strings.Contains(out, want)
+		})
+	}
+}
