@@ -32,11 +32,10 @@
 //
 // Only programs that import this package compile raft-boltdb. They must keep it at v2.3.0. Version
 // v2.3.1 imports a package of go-metrics that no longer exists in the version of go-metrics that
-// hashicorp/raft v1.8.0 requires. If "go get -u" has upgraded it, these commands go back to v2.3.0, and
-// keep later upgrades from choosing v2.3.1:
+// hashicorp/raft v1.8.0 requires.
 //
-//	go get github.com/hashicorp/raft-boltdb/v2@v2.3.0
-//	go mod edit -exclude github.com/hashicorp/raft-boltdb/v2@v2.3.1
+// If "go get -u" has upgraded it, go back with "go get github.com/hashicorp/raft-boltdb/v2@v2.3.0". To keep
+// later upgrades from choosing v2.3.1, run "go mod edit -exclude github.com/hashicorp/raft-boltdb/v2@v2.3.1".
 package boltstore
 
 import (
