@@ -64,7 +64,10 @@ func (m *Membership) Resign(saved bool) {
 // of its cluster (G1). Usually it marks the directory for reset.
 //
 // The only voter keeps data that it has not saved, and marks the directory as retired instead. If that returns, it must
-// rewrite the record before it starts Raft, which fails once a replacement has formed. One of several voters cannot do
+// rewrite the record before it starts Raft, which fails once a replacement has formed. If a custom registry cannot
+// withdraw the declaration, the node empties the directory at its next start.
+//
+// One of several voters cannot do
 // the same: its return would withdraw the declaration without restoring a majority, and the cluster, which could have been
 // replaced, would wait for an operator. Nor does a node that has failed, because its data may be the cause.
 func (m *Membership) disableDirectory(saved bool) error {

@@ -53,7 +53,17 @@ type departure struct {
 	reconciler *reconciler
 }
 
-// leave implements Membership.Leave.
+// leave implements Membership.Leave. What the node waits for depends on its role:
+//
+//   - A voter whose disk will return waits until a non-voter has taken its vote, or the voters have not changed for
+//     leaveTimeout. If there is no non-voter, it does not wait.
+//   - A voter whose disk will not return, or whose registry does not respond, waits until the leader has made it a
+//     non-voter, or the members have not changed for leaveTimeout.
+//   - A non-voter waits until the leader has confirmed that it is not about to make this node a voter, or 5 s have
+//     passed.
+//   - The last voter, if its disk will not return, waits until a non-voter has taken its vote, or all other members
+//     have left the cluster, or the members have not changed for leaveTimeout. If it can save the data, it does not
+//     wait for a member that has been unreachable for 5 s.
 func (d *departure) leave(ctx context.Context, r *replica.Replica, drainTimeout time.Duration, drained <-chan struct{}) {
 	if !d.cfg.hasRegistry() {
 		return

@@ -100,7 +100,7 @@ func TestAdvertise_PeersLogThatItIsNeeded(t *testing.T) {
 }
 
 // The directory of a running node is copied, and the copy starts on another host or on the same one. A copy with the
-// same address on the same host is not found; see docs/design/membership.md.
+// same address on the same host is not found; see docs/design/lifecycle.md.
 func TestAdvertise_CopyIsFound(t *testing.T) {
 	for name, tc := range map[string]struct {
 		host, advertises string

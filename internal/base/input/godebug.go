@@ -36,5 +36,6 @@ func checkGODEBUG(builtIn, environment string, names []string) error {
 	if len(disabled) == 0 {
 		return nil
 	}
-	return fmt.Errorf("remove %s from the variable GODEBUG, or from the program's godebug directives", strings.Join(disabled, " and "))
+	return fmt.Errorf("remove %s from the variable GODEBUG, or from the program's godebug directives; "+
+		"if other traffic must avoid HTTP/2, set Protocols on its http.Transport or http.Server instead", strings.Join(disabled, " and "))
 }

@@ -11,7 +11,8 @@ import (
 
 // raft does nothing while it waits for a write, and cannot even step down. A server whose disk is stalled therefore
 // withdraws without raft's help: it rejects all messages, starts no election, and sends nothing more as a leader. Its
-// peers see lost messages and at most a leadership transfer, and Raft is safe under both.
+// peers see lost messages and at most a leadership transfer, and Raft is safe under both. The server remains a member, and
+// resumes when its disk works again.
 
 var errDiskStalled = errors.New("its disk is stalled")
 

@@ -77,7 +77,8 @@ func (j *journal) checkComplete(file []byte, missing, minWatermark uint64) error
 
 // checkWithoutWatermark is checkComplete for a journal that a release without watermarks wrote. It uses two other signs
 // of lost frames. Damage that spans both copies of a frame also destroys the ID at the start of the second copy. And a
-// crash never leaves an intact frame after a torn one.
+// crash never leaves an intact frame after a torn one. The loss goes unnoticed if two separate faults destroy both copies
+// of the last writes.
 func (j *journal) checkWithoutWatermark(file []byte, missing uint64) error {
 	if !bytes.HasPrefix(file[journalSize:], j.id[:]) {
 		return damagef("the beginning of the second copy is invalid, so writes may be lost")

@@ -1,6 +1,19 @@
 // Package unanswered remembers the acquires that have succeeded after an attempt that got no response. A paused member
 // can still execute that attempt after the release, which would lock the name for a caller that is gone. Such a call is
 // therefore abandoned once all its grants are released; internal/leases/granter/abandon.go has the argument.
+//
+// A late attempt never creates a second holder. If its call is not abandoned, however, its unused grant blocks the
+// lease for one TTL. These are the usual reasons:
+//
+//   - The caller uses the Python or TypeScript client, or HTTP without abandoning the call, and the late attempt
+//     follows a call that has succeeded.
+//   - A Go client got the grant, but does not release it, and so never abandons the call. The grant may expire instead,
+//     or another process may release it, as with "raftlease acquire" and "raftlease release".
+//   - The leader is unreachable, or changes before the late attempt arrives, or the request to abandon the call is
+//     lost. A canceled acquire can therefore have an unknown outcome.
+//
+// With lease.AcquireAny or Job.Slots, a late attempt can take a second lease of the set for an owner that has already
+// got one. That lease also stays taken for one TTL.
 package unanswered
 
 import (

@@ -9,7 +9,7 @@ import (
 
 // A copy of a disk carries the original's vote. A node can detect that it runs on a copy only from what other nodes
 // report, so these faults are injected only when all nodes are reachable. Otherwise a copy may go undetected, which is
-// a known limit (docs/design/membership.md).
+// a known limit (docs/design/lifecycle.md).
 
 // startOnDiskCopy starts a second process on a copy of a node's disk, at another address.
 func startOnDiskCopy(w *world, m *machine) func() {

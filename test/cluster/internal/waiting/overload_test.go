@@ -95,8 +95,7 @@ func (l lastingLoad) percentServed(t *testing.T, kind storeKind, job lease.Job) 
 	return 100 * served.Load() / window
 }
 
-// A lock keeps serving in an overload, whether or not its callers set MaxWait. With -v, the test prints the figures for
-// bench/README.md.
+// A lock keeps serving in an overload, whether or not its callers set MaxWait. With -v, the test prints its figures.
 func TestOverload_LockKeepsServing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: makes thousands of calls")

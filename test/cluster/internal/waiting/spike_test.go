@@ -92,7 +92,7 @@ func (s *spike) sendRequests(n int64, maxWait time.Duration) int64 {
 }
 
 // An overloaded lock stays useful, also when each message and each write takes milliseconds.
-// bench/README.md has the figures that this test prints.
+// With -v, the test prints its figures.
 func TestDistance_Spike(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: sends thousands of requests")
