@@ -8,6 +8,8 @@ import (
 	"flag"
 	"io"
 	"maps"
+	"net"
+	"net/http"
 	"os"
 	"slices"
 	"testing"
@@ -36,6 +38,7 @@ type nodeSpec struct {
 	Contended       []string          // the names of leases to hold briefly and repeatedly
 	TTL             time.Duration     // the TTL of all these leases
 	Bolt            bool              // the log store is raft-boltdb
+	Page            string            // the address of the status page; empty for none
 	MaxFileSize     uint64            // the maximum file size in bytes; 0 for no limit
 }
 
@@ -76,6 +79,13 @@ func runNode(p nodeSpec) error {
 	n, err := hosted.Open(cfg, machine)
 	if err != nil {
 		return err
+	}
+	if p.Page != "" {
+		l, err := net.Listen("tcp", p.Page)
+		if err != nil {
+			return err
+		}
+		go func() { _ = http.Serve(l, n.StatusPage()) }() // ends with the process
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
