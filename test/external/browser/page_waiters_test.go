@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -76,35 +77,45 @@ func TestPage_ALongQueueAndAnOutage(t *testing.T) {
 	b.awaitText("#r0 .wt", "waiter-00 +39")
 	b.openLease("busy")
 	b.awaitText("#side", "Waiters (40)", "16 waiter-15", "and 24 more", "raftlease waiters busy", "raftlease handover --to waiter-00 busy")
+	b.awaitText("#side", "only when the holder releases it", "gets SIGTERM")
 	b.saveScreenshot("long-queue")
 
-	for _, query := range []string{"waiter-03", "zoe"} {
+	for _, search := range []struct{ query, owner, place string }{
+		{"waiter-03", "waiter-03", "4"}, {"busy waiter-24", "waiter-24", "25"}, {"zoe", "Zoë/1", "40"},
+	} {
 		b.pressKeys("/" + kb.Escape)
 		b.awaitText("#rows", "quiet")
-		b.pressKeys("/" + query)
+		b.pressKeys("/" + search.query)
 		b.awaitText("#rows .row:only-child", "busy")
 		b.awaitElement("#unsearched:empty")
+		b.awaitText("#r0 .wt", search.owner+" #"+search.place)
+		b.awaitText("#side", search.owner+" at place "+search.place)
+		b.saveScreenshot("waiter-at-" + search.place)
 	}
 	leave()
 	b.awaitText("#empty", "No lease matches zoe")
 	b.pressKeys(kb.Escape)
 
-	for _, id := range pods {
-		if id != follower {
-			c.nodes.Kill(id)
-		}
-	}
+	// A narrow window shows the latest event in a bar, also beside the panel of a lease.
+	b.resize(1200, 900)
+	others := slices.DeleteFunc(slices.Clone(pods), func(id string) bool { return id == follower })
+	c.nodes.Kill(others...)
+	b.awaitText("#last", "went down")
+	b.resize(1440, 900)
 	b.awaitText("#rows .row", "busy unknown", "quiet unknown")
 	b.awaitText("#side", "Holder unknown", "Last known grant Holder holder/1", "Waiters Unknown.")
 	b.wantNoText("#rows, #sets", "holder/1", "waiter")
 	b.wantNoText("#side, header", "waiter-", "handover", "left", "jobs")
 	b.saveScreenshot("leases-without-quorum")
+	b.eval("location.hash = 'only=waited'")
+	b.awaitText("#sets", "With waiters unknown")
+	b.awaitText("#empty", "The waiters are unknown until there is a leader")
+	b.saveScreenshot("waiters-without-quorum")
 
-	for _, id := range pods {
-		if id != follower {
-			c.start(id)
-		}
+	for _, id := range others {
+		c.start(id)
 	}
+	b.awaitText("#sets", "With waiters 1")
 	b.awaitText("#rows .row", "busy holder/1", "+38")
 }
 
@@ -134,9 +145,16 @@ func TestPage_EveryPermitShowsTheQueueOfItsSemaphore(t *testing.T) {
 		b.wantNoText("#side", "handover")
 	}
 	b.saveScreenshot("semaphore")
+	b.openLease("import")
+	b.awaitText("#side", "3 permits held", "slot/1 holder/1", "slot/3 holder/1", "Waiters (5)", "caller/4")
+	b.wantNoText("#side", "free", "Free", "handover")
+	b.saveScreenshot("semaphore-by-name")
+	b.eval(`document.querySelector('#side [data-lease="import/slot/2"]').click()`)
+	b.awaitText("#side h2", "import/slot/2")
 	b.awaitText("#sets", "With waiters 4")
 	b.pressKeys("/caller/3")
 	b.awaitText("#sets", "3 of 5")
+	b.awaitText("#r2 .wt", "caller/3 #")
 	b.pressKeys(kb.Escape)
 
 	b.openLease("parking/slot/2")
@@ -156,4 +174,9 @@ func TestPage_EveryPermitShowsTheQueueOfItsSemaphore(t *testing.T) {
 
 	leave()
 	b.awaitValue("document.querySelectorAll('#rows .wt:empty').length", "5")
+
+	// A job that is held in shards is not free either.
+	acquire(t, n, "orders/shard/eu", "holder/2")
+	b.openLease("orders")
+	b.awaitText("#side", "1 shard held", "shard/eu holder/2")
 }

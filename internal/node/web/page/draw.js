@@ -1,10 +1,13 @@
 // ---- drawing ----
 let slowly = 0, sieved = -1e9, asked = 0
 let pointed = -1e9 // when the pointer last moved over the list, whose rows keep their places while the reader aims
+let wasCurrent = false // leasesAreCurrent at the last frame
 
 function draw() {
   const t = performance.now()
   S.live = S.heard > 0 && t - S.heard < 3500
+  if (wasCurrent !== leasesAreCurrent()) stirred = true
+  wasCurrent = leasesAreCurrent()
   // Read first, then write: one layout a frame.
   frame()
   measureColumns(pool[0])
@@ -36,6 +39,7 @@ function draw() {
   if (t - slowly < 240 || down) return
   slowly = t
   if (selected || openJob || !routine || !side.matches(':hover')) panel() // a fast list holds still under the pointer
+  drawLatestEvent()
   drawTab(sign, headline + ' · ' + (S.self || 'raftlease'))
 }
 
@@ -49,6 +53,7 @@ function connect() {
   stream = new EventSource('stream?after=' + last)
   stream.onmessage = e => {
     pause = 500
+    if (!S.live || S.heard < connected) jobsDue = Infinity // polls have failed because the node was away
     last = e.lastEventId
     take(JSON.parse(e.data))
   }

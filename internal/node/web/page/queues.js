@@ -19,6 +19,9 @@ function removeWaiter(l, owner) {
 
 function indexWaiters(l) {
   if (l.line.length) S.waited.add(l.name); else S.waited.delete(l.name)
+  // wholeLine is older than line, so it may start with owners that have left.
+  const end = l.wholeLine?.indexOf(l.line.at(-1)) ?? -1
+  l.knownLine = l.line.concat(end < 0 ? [] : l.wholeLine.slice(end + 1)).map(owner => ({ owner, text: fold(owner) }))
   l.waiterText = fold(l.line.concat(l.wholeLine ?? []).join('\n'))
   if (query) stirred = true
 }
@@ -32,13 +35,34 @@ function poolOf(l) {
   return first?.isPool ? first : undefined
 }
 
+// queuesFor returns the leases whose waiters would take l, in the order in which they are served.
+function queuesFor(l) {
+  const pool = poolOf(l)
+  return pool && pool !== l ? [l, pool] : [l]
+}
+
 // queueOf returns the first owners that wait for a lease, and the number of all of them.
 function queueOf(l) {
-  const pool = poolOf(l), parts = pool && pool !== l ? [l, pool] : [l]
+  const parts = queuesFor(l)
   return { owners: parts.flatMap(p => p.line), total: parts.reduce((n, p) => n + p.line.length + p.unlisted, 0) }
 }
 
 const waiterMatches = (l, word) => l.waiterText.includes(word) || !!poolOf(l)?.waiterText.includes(word)
+
+// foundWaiters returns the waiters by which the search finds a lease, each with its place in the queue. Those that match more
+// words come first.
+function foundWaiters(l) {
+  const words = searchWords().filter(word => !l.text.includes(word)), found = []
+  let ahead = 0
+  for (const p of words.length ? queuesFor(l) : []) {
+    p.knownLine.forEach(({ owner, text }, i) => {
+      const matches = words.filter(word => text.includes(word)).length
+      if (matches) found.push({ owner, place: ahead + i + 1, matches })
+    })
+    ahead += p.line.length + p.unlisted
+  }
+  return found.sort((a, b) => b.matches - a.matches)
+}
 
 // namesWithWaiters includes all permits of a semaphore. They are numbered from 1, and all are held while a caller waits.
 function namesWithWaiters() {
