@@ -84,7 +84,7 @@ func TestSpans(t *testing.T) {
 		want := []string{
 			"report cron 1: Error gateway is down",
 			"report cron 2: Error panic",
-			"report cron 3: Error timed out after 1m0s: context deadline exceeded",
+			"report cron 3: Error timed out after 1m0s",
 			"query: Unset ",
 			"report cron 4: Ok ",
 		}
