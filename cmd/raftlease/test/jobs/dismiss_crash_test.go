@@ -8,6 +8,8 @@ import (
 	"github.com/raftlease/raftlease"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/clitest"
+	"github.com/raftlease/raftlease/internal/testkit/memnet"
+	"github.com/raftlease/raftlease/jobs"
 )
 
 // A crash cannot be dismissed until a replica has recorded it, so the command must not say that it covers that period.
@@ -32,4 +34,42 @@ func TestJobs_DismissClaimsNoUnrecordedCrash(t *testing.T) {
 			}
 		}
 	})
+}
+
+// This is a copy of a database for staging, which was made while a run was in progress and a trigger waited.
+func TestJobs_CommandsTellTheTruthAboutAnUnrecordedCrash(t *testing.T) {
+	for cancel, want := range map[string]string{
+		"cancel billing":       "has crashed, and gets no further attempt. Canceled the waiting runs.",
+		"cancel --prefix bill": "Canceled the current or waiting runs of 1 of 1",
+	} {
+		inVirtualCluster(t, func(t *testing.T, c *virtualCluster) {
+			c.open("a", raftlease.Alone())
+			job := &scriptedJob{virtualCluster: c, name: "billing", expression: "5 * * * *"}
+			job.start("work")
+			time.Sleep(6 * time.Minute)
+			wantJobsOutput(t, "trigger billing")
+			job.crash()
+			time.Sleep(2 * time.Minute)
+			wantJobsOutput(t, "pause --prefix bill")
+
+			for _, verb := range []string{"dismiss", "rerun"} {
+				clitest.RunJobs(t, nil, verb, "billing").Want(t, cli.ExitUsage, "has crashed")
+				clitest.RunJobs(t, nil, verb, "billing", "00:05").Want(t, cli.ExitUsage, "has crashed")
+				wantJobsOutput(t, verb+" --prefix bill --unfinished", "Nothing was changed", "leaves out 1 time whose run has crashed")
+			}
+			wantJobsOutput(t, "dismiss billing --through now", "Nothing was changed. That leaves out 1 time whose run has crashed")
+
+			wantJobsOutput(t, cancel, want)
+			wantJobsOutput(t, "cancel billing", `gets no further attempt. "raftlease jobs show"`)
+			c.network.SetLink(job.name, virtualHost, memnet.Link{})
+			c.network.SetLink(virtualHost, job.name, memnet.Link{})
+			job.start("fail")
+			defer job.stop()
+			time.Sleep(5 * time.Minute)
+			wantJobsOutput(t, "dismiss billing", "Dismissed the time", "00:05:00")
+			if status, err := jobs.Get(t.Context(), c.node, "billing"); err != nil || status.Triggered || status.Counts != (jobs.Counts{Crashed: 1}) {
+				t.Errorf("got %+v, %v; want no run after the crash", status, err)
+			}
+		})
+	}
 }

@@ -208,7 +208,32 @@ func TestJobs_ARepairLeavesOutWhatMayHaveRun(t *testing.T) {
 		wantJobsOutput(j.T, "rerun --prefix bill/ --unfinished", "Nothing was changed")
 		clitest.RunJobs(j.T, nil, "rerun", "bill/a").Want(j.T, cli.ExitUsage, "name it")
 		wantJobsOutput(j.T, "show bill/a", "Totals: 1 succeeded")
-		wantJobsOutput(j.T, "rerun --prefix bill/ 11:00", "Warning: 1 time "+reason)
+		wantJobsOutput(j.T, "rerun bill/a 11:00", "That time "+reason)
 		wantJobsOutput(j.T, "show bill/a", "Totals: 2 succeeded")
 	})
+}
+
+func TestJobs_OnlyAFlagSelectsWhatMayHaveRun(t *testing.T) {
+	const reason, flag, bounds = "may have run before the store was restored", " --include-may-have-run", " --from 10:30 --through 11:00"
+	for _, form := range []string{
+		"bill/a --unfinished", "bill/a --unfinished" + bounds, "--prefix bill/ --unfinished" + bounds, "--prefix bill/" + bounds,
+		"--state skipped --through now", "--prefix bill/ 11:00", "bill/a" + bounds,
+	} {
+		t.Run(form, func(t *testing.T) {
+			withHourlyJob(t, func(j *hourlyJob) {
+				j.restoreAfter(time.Hour)
+				for _, line := range []string{"rerun " + form + " --dry-run", "rerun " + form} {
+					if isBackfill := form == "bill/a"+bounds; isBackfill {
+						clitest.RunJobs(j.T, nil, strings.Fields(line)...).Want(j.T, cli.ExitUsage, flag)
+					} else {
+						wantJobsOutput(j.T, line, "Nothing was changed, because", "leaves out 1 time that "+reason, flag)
+					}
+				}
+				wantJobsOutput(j.T, "rerun "+form+flag+" --dry-run", "the command would", "11:00:00")
+				wantJobsOutput(j.T, "show bill/a", "Totals: 1 succeeded")
+				wantJobsOutput(j.T, "rerun "+form+flag, "Requested", "11:00:00")
+				wantJobsOutput(j.T, "show bill/a", "Totals: 2 succeeded")
+			})
+		})
+	}
 }

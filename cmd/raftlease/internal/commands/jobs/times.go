@@ -1,7 +1,9 @@
 package jobs
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/cli"
 	"github.com/raftlease/raftlease/cmd/raftlease/internal/jobview"
+	"github.com/raftlease/raftlease/cmd/raftlease/internal/text"
 	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 	"github.com/raftlease/raftlease/jobs"
 	"github.com/raftlease/raftlease/lease"
@@ -20,6 +23,7 @@ type timeFlags struct {
 	cmd           *cobra.Command
 	unfinished    bool
 	from, through string
+	mayHaveRun    bool // only rerun has this flag
 }
 
 func addTimeFlags(cmd *cobra.Command) *timeFlags {
@@ -83,7 +87,32 @@ func (s timeSpan) describe(job jobs.Status) string {
 
 // selectFrom returns the times of ranges on which a command with this span acts.
 func (s timeSpan) selectFrom(ranges []jobs.Range, job jobs.Status) []jobs.Range {
+	job.Current = cmp.Or(job.Current, unrecordedCrash(job)) // the record still has that run as its current one
 	return jobview.WithoutRunning(jobview.Between(ranges, s.from, s.through), job)
+}
+
+// unrecordedCrash returns the run of job that has crashed, if no replica has recorded that yet, and otherwise nil.
+func unrecordedCrash(job jobs.Status) *jobs.Result {
+	// The state does not tell, because a pause hides the crash. The replica that records a crash sets its end.
+	if run := job.LastFailure; run != nil && run.Outcome == jobs.OutcomeCrashed && run.Ended.IsZero() {
+		return run
+	}
+	return nil
+}
+
+// hasCrashOf reports whether a command with this span leaves out an unfinished time of job, because its crash is unrecorded.
+func (s timeSpan) hasCrashOf(job jobs.Status) bool {
+	run := unrecordedCrash(job)
+	return run != nil && len(jobview.Between(jobview.Between(job.Unfinished, s.from, s.through), run.ScheduledAt, run.ScheduledAt)) > 0
+}
+
+// describeCrashes returns sentences, each with a leading space, about n times that hasCrashOf has found.
+func describeCrashes(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" That leaves out %s whose run has crashed, because no replica has recorded the crash yet.", text.Plural(n, "time")) +
+		" Start a replica that has the job, and repeat the command."
 }
 
 // dismissableTimes returns the times that every dismissal can take together with the further ones, the oldest range first.
