@@ -18,12 +18,15 @@ function describeFailure({ storeError, isDenied, storeKind }, old) {
   return ['The store is unreachable', `${bold('No job runs')} on a replica that cannot reach the store: none starts, and those in progress stop within their TTL. ${check}${link}${old}${cause}`]
 }
 
+const describeSilence = () => `This page gets no response from its server, ${bold(plain(location.host))}. The store and the jobs may be working.`
+
 // verdict returns [icon, sentence, what else to know]. Only a store that has just responded can be healthy.
 function verdict() {
   const old = S.heard ? ` The jobs below are those of ${bold(moment(jobList.readAt))}.` : ''
+  if (!S.live && !S.serverError && serverIsSilent()) return ['none', 'The server is not responding', describeSilence() + old]
   if (S.storeFailure) return ['bad', ...describeFailure(S.storeFailure, old)]
   if (S.serverError) return ['none', 'No data from the server', S.serverError + old]
-  if (!S.live) return ['none', 'Waiting for the store', old]
+  if (!S.live) return ['none', S.serverIsAlive ? 'Waiting for the store' : 'Waiting for the server', old]
   const { total, troubled, warnings } = jobList
   if (!total) return ['none', 'No jobs', 'A job appears here when a replica registers it in this store.']
   const all = bold(count(total)) + (total > 1 ? ' jobs' : ' job')

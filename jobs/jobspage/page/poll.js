@@ -1,12 +1,15 @@
 // ---- the server's list of jobs ----
 const POLL_INTERVAL = 2000 // as in reader.go
 const PATIENCE = 7000 // without a response for this long, the data counts as out of date
+const PROBE_PATIENCE = 2500
+const MAX_POLLS_BESIDE_PROBE = 3 // a browser has six connections to a server, and a probe that waits for one would blame the server
 const OWED_IS_ESTIMATED = false
 const STORE_HINT = 'Add --addr for a cluster, or --store and --table for a SQL store. '
 
 const S = {
   live: false, heard: 0, offset: Date.now() - performance.now(),
   storeFailure: null, serverError: '', // why the last poll has failed
+  probedAt: 0, serverIsAlive: false, // see probeServer
   statusPage: '', // the URL of a node's status page, if the server has named one
 }
 // Without the user and password of the page's URL, which fetch rejects.
@@ -36,11 +39,27 @@ async function fetchJobs() {
   }
 }
 
+// probeServer finds out whether an unanswered poll waits for the store or for the server, with a request that needs no store.
+// S.probedAt is the time of the first probe since the server has last responded, or 0.
+let isProbing = false
+async function probeServer() {
+  if (isProbing || requestsInFlight > MAX_POLLS_BESIDE_PROBE) return
+  isProbing = true
+  S.probedAt ||= performance.now()
+  const body = await fetch(endpoint + '?alive', { signal: AbortSignal.timeout(6e4) }).then(response => response.json()).catch(() => null)
+  isProbing = false
+  if (body?.alive) Object.assign(S, { probedAt: 0, serverIsAlive: requestsInFlight > 0 })
+  wake()
+}
+
+const serverIsSilent = () => S.probedAt > 0 && performance.now() - S.probedAt > PROBE_PATIENCE
+
 async function loadJobs() {
   const request = ++requestsSent, open = openJob
   requestsInFlight++
   const list = await fetchJobs()
   requestsInFlight--
+  Object.assign(S, { probedAt: 0, serverIsAlive: false })
   if (request < latestAnswered) return
   latestAnswered = request
   Object.assign(S, { storeFailure: list.storeError ? list : null, serverError: list.serverError || '' })
@@ -59,7 +78,7 @@ async function loadJobs() {
 
 setInterval(() => {
   if (document.hidden) return
-  if (!requestsInFlight) loadJobs()
+  if (requestsInFlight) probeServer(); else loadJobs()
   followRequest()
 }, POLL_INTERVAL)
 document.addEventListener('visibilitychange', () => {
