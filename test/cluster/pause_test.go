@@ -90,6 +90,9 @@ func TestProcesses_FrozenNodesRecordTheirOwnAbsence(t *testing.T) {
 			switch {
 			case e.Kind == history.LeaderChanged:
 				outage = time.Duration(e.Gap) * time.Millisecond
+				if e.At > thawedAt.Add(-time.Second).UnixMilli() && (e.ID == "" || e.ID == "a") {
+					timing.Errorf(t, "%s reports the leader %q after the freeze", id, e.ID)
+				}
 			case slices.Contains(wantAbsent, e.ID):
 			case e.Kind == history.MemberLost:
 				lostAt[e.ID] = e.At
