@@ -129,6 +129,24 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 	}
 }
 
+// attemptDeadline returns the time by which a further attempt for the scheduled time at must have started, if it is due at due.
+//
+// Other work that goes first can become due while the replicas wait for their turn. They then wait for their turn for that work,
+// so the job stays idle for up to two turns. That work has its own deadline, so no idle time goes unchecked.
+func (w *world) attemptDeadline(h history, at, due time.Time) time.Time {
+	deadline := w.firstIdleTime(due)
+	for _, r := range h.ordered {
+		if !r.Started.After(deadline) {
+			continue
+		}
+		if r.ScheduledAt.Equal(at) || r.Started.Sub(deadline) > w.longestTurn() {
+			break
+		}
+		deadline = w.firstIdleTime(r.Started)
+	}
+	return deadline
+}
+
 // restarts reports whether r must start again as the same attempt, by G11 or because its function was never called.
 func (w *world) restarts(r jobrecord.Result) bool {
 	return r.Outcome == jobstatus.OutcomeInterrupted && ((w.options.Restartable && strings.HasPrefix(r.Error, errShutdown.Error())) || !w.wasCalled(r))
@@ -159,7 +177,7 @@ func (w *world) checkAttempts(h history) {
 		if !owed || w.wrongClocks {
 			continue
 		}
-		deadline := w.firstIdleTime(due)
+		deadline := w.attemptDeadline(h, at, due)
 		superseded := slices.ContainsFunc(slices.Concat(h.ordered, h.skips), func(o jobrecord.Result) bool {
 			return !o.Manual && cmp.Or(o.Through, o.ScheduledAt).After(at) && o.ScheduledAt.Before(deadline) && !strings.Contains(o.Error, "paused")
 		})
