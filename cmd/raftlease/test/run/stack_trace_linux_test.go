@@ -44,7 +44,7 @@ func TestRunCron_RecordsTheMessageAndPlaceOfAStackTrace(t *testing.T) {
 		{"job.go", failingGoJob, []string{"go", "run"}},
 	} {
 		t.Run(c.file, func(t *testing.T) {
-			if _, err := exec.LookPath(c.command[0]); err != nil {
+			if _, err := exec.LookPath(c.command[0]); err != nil && os.Getenv("CI") == "" {
 				t.Skip(err)
 			}
 			path, storeFlags := filepath.Join(t.TempDir(), c.file), clitest.SQLiteFlags(t)
