@@ -15,7 +15,8 @@
 //
 // A replica is one instance of a service, and embeds one node. A server is the Raft identity of a node:
 // its data directory, identified by a random server ID. A member is a server in the Raft configuration.
-// It is either a voter, which counts toward the majority, or a standby, which does not.
+// It is either a voter, which counts toward the majority, or a non-voter, which does not.
+// The command's output and the logs call a non-voter a "standby".
 //
 // A registry is external storage for the cluster record, which names the service's current cluster and
 // its voters. A place is the platform's identifier for the volume that holds a data directory. The
