@@ -28,7 +28,12 @@ func BenchmarkRequest(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			proxy := httptest.NewServer(httputil.NewSingleHostReverseProxy(holder))
+			reverseProxy := httputil.NewSingleHostReverseProxy(holder)
+			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+				// Otherwise the server can close the request's body before the proxy has seen its end.
+				_ = http.NewResponseController(w).EnableFullDuplex()
+				reverseProxy.ServeHTTP(w, req)
+			}))
 			defer proxy.Close()
 			b.Run("direct", func(b *testing.B) { benchmarkPosts(b, s.holder, body) })
 			b.Run("ReverseProxy", func(b *testing.B) { benchmarkPosts(b, proxy, body) })
