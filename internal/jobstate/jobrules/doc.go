@@ -59,6 +59,10 @@
 // A scheduled run also writes the mark of lease.Once into the job's lease, and skips a time that this mark has closed. If a time
 // that must not run twice is interrupted before that write, its restart checks the mark again.
 //
+// The write that records an outcome also updates the list of unfinished times. The write that starts a run also saves the previous
+// run's checkpoint for the scheduled time that it belongs to. The record stores the end of the latest period, and the write that
+// starts or skips a scheduled time uses that value as the start of the new period.
+//
 // # Tests
 //
 // The search in search_test.go checks the guarantees of docs/design/jobs.md on these rules. It also checks that no time is skipped

@@ -8,6 +8,9 @@ import (
 )
 
 // expiredTimes returns Status.Expired: the times that were already owed one CatchUp ago.
+//
+// A time has expired if a job with EveryTime has missed it for longer than its CatchUp, and it has no outcome yet. The job does
+// not run it. A replica records it as unfinished, but not while the job is paused.
 func (d *reader) expiredTimes(r *jobrecord.Record, owed []jobrecord.Range) []jobrecord.Range {
 	if !r.EveryTime || r.CatchUp() == 0 {
 		return nil
