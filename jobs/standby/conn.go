@@ -28,17 +28,26 @@ func rememberConn(ctx context.Context, conn net.Conn) context.Context {
 
 func connOf(req *http.Request) net.Conn { return req.Context().Value(connKey{}).(net.Conn) }
 
-// resetOnClose sets whether closing the connection of an HTTP/1.0 request resets it. In HTTP/1.0, which
-// nginx may use, an orderly close marks the end of a response, so an unfinished one would look complete.
-func resetOnClose(req *http.Request, reset bool) {
+// resetUnlessFinished calls respond. If the connection of an HTTP/1.0 request is closed meanwhile, or if
+// respond panics, the client gets a reset. In HTTP/1.0, which nginx may use, an orderly close marks the
+// end of a response, so an unfinished one would look complete.
+func resetUnlessFinished(req *http.Request, respond func()) {
 	tcp, ok := connOf(req).(*net.TCPConn)
-	switch {
-	case !ok || req.ProtoAtLeast(1, 1):
-	case reset:
-		_ = tcp.SetLinger(0)
-	default:
-		_ = tcp.SetLinger(-1)
+	if !ok || req.ProtoAtLeast(1, 1) {
+		respond()
+		return
 	}
+	_ = tcp.SetLinger(0)
+	isFinished := false
+	defer func() {
+		if isFinished {
+			_ = tcp.SetLinger(-1)
+		} else {
+			_ = tcp.Close() // otherwise the server would first announce an orderly close over TLS
+		}
+	}()
+	respond()
+	isFinished = true
 }
 
 // interrupter ends a request at a cut-off. Canceling its context is not enough, because reads and

@@ -3,6 +3,7 @@ package standby
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"log/slog"
@@ -207,6 +208,11 @@ func beginOnSocket(t *testing.T, server *httptest.Server, request string) (net.C
 	if err != nil {
 		t.Fatal(err)
 	}
+	if server.TLS != nil {
+		config := server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+		config.ServerName = "example.com"
+		conn = tls.Client(conn, config)
+	}
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	fmt.Fprint(conn, request)
@@ -239,6 +245,31 @@ func TestGate_InterruptedHTTP10ResponseDoesNotLookComplete(t *testing.T) {
 	for name, resp := range open {
 		if _, err := io.ReadAll(resp.Body); err == nil {
 			t.Errorf("%s: the interrupted response looks complete", name)
+		}
+	}
+}
+
+// Over TLS, the server announces the close of a connection, and that marks the end of an HTTP/1.0 response.
+func TestGate_AbortedHTTP10ResponseOverTLSDoesNotLookComplete(t *testing.T) {
+	abort := make(chan struct{})
+	s := newSocketSite(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "begun")
+		_ = http.NewResponseController(w).Flush()
+		<-abort
+		panic(http.ErrAbortHandler) // to a standby, this looks like a crash of the holder
+	})
+	open := map[string]*http.Response{}
+	for name, plain := range map[string]*httptest.Server{"holder": s.holder, "standby": s.standby} {
+		server := httptest.NewUnstartedServer(plain.Config.Handler)
+		server.Config.ConnContext = rememberConn
+		server.StartTLS()
+		t.Cleanup(server.Close)
+		_, open[name] = beginOnSocket(t, server, "GET / HTTP/1.0\r\n\r\n")
+	}
+	close(abort)
+	for name, resp := range open {
+		if _, err := io.ReadAll(resp.Body); err == nil {
+			t.Errorf("%s: the aborted response looks complete", name)
 		}
 	}
 }

@@ -125,9 +125,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 	e := &exchange{gate: g, w: w, req: req, body: body, arrived: time.Now()}
 	defer e.stopWaiting()
-	resetOnClose(req, true)
-	e.route()
-	resetOnClose(req, false) // not deferred, because a panic leaves the response unfinished
+	resetUnlessFinished(req, e.route)
 }
 
 // exchange is one request on its way through the gate.
