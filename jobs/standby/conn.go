@@ -107,7 +107,7 @@ func (i *interrupter) finish() {
 	}
 }
 
-// isHijacked reports whether a handler that has returned took over its connection, as for a WebSocket.
+// isHijacked reports whether a handler that has ended took over its connection, as for a WebSocket.
 func isHijacked(w http.ResponseWriter) bool {
 	_, err := w.Write(nil)
 	return errors.Is(err, http.ErrHijacked)

@@ -274,6 +274,20 @@ func TestGate_AbortedHTTP10ResponseOverTLSDoesNotLookComplete(t *testing.T) {
 	}
 }
 
+// The server leaves such a connection open, so it could be served beside the next holder.
+func TestGate_HijackedConnectionOfAHandlerThatPanicsEndsWithTheTerm(t *testing.T) {
+	s := newSocketSite(t, func(w http.ResponseWriter, req *http.Request) {
+		echoInBackground(w, req)
+		panic(http.ErrAbortHandler)
+	})
+	conn, _ := beginOnSocket(t, s.holder, upgradeRequest)
+	s.stop()
+	fmt.Fprintln(conn, "hello")
+	if n, _ := conn.Read(make([]byte, 1)); n > 0 {
+		t.Error("the former holder still responds")
+	}
+}
+
 // A term can last for months.
 func TestGate_ForgetsHijackedConnectionsThatAreClosed(t *testing.T) {
 	s := newSocketSite(t, echoInBackground)

@@ -189,10 +189,12 @@ func (e *exchange) execute(t *term) {
 
 	interrupter := e.interruptAt(t.cutOff, cancel)
 	defer interrupter.finish()
+	defer func() { // also after a panic, because the server does not close a hijacked connection
+		if isHijacked(e.w) {
+			t.hijacked.add(connOf(req))
+		}
+	}()
 	t.handler.ServeHTTP(e.w, req)
-	if isHijacked(e.w) {
-		t.hijacked.add(connOf(req))
-	}
 }
 
 func (e *exchange) copyRequest(ctx context.Context) *http.Request {
