@@ -166,6 +166,8 @@ func (r *Replica) runUntilStepDown(ctx context.Context) error {
 
 // serveApplication is the function of the loop.
 func (r *Replica) serveApplication(ctx context.Context, run *jobs.Run) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	handler, stop, err := r.start(ctx, run)
 	if err != nil {
 		return fmt.Errorf("start the application: %w", err)
@@ -174,6 +176,7 @@ func (r *Replica) serveApplication(ctx context.Context, run *jobs.Run) error {
 		defer stop()
 	}
 	if handler == nil {
+		cancel() // stop may wait for goroutines that end with ctx
 		return errors.New("start the application: the StartFunc has returned neither a handler nor an error")
 	}
 	if ctx.Err() == nil {

@@ -307,6 +307,17 @@ func TestReplica_FailedStartIsLoggedAndLeavesTheLeaseToAnother(t *testing.T) {
 	}
 }
 
+// A stop function usually waits for goroutines that end with the context of the StartFunc.
+func TestReplica_StartWithoutAHandlerEndsItsContextBeforeTheStop(t *testing.T) {
+	inSite(t, func(s *site) {
+		a := s.runReplica(s.newGateReplica("a"), func(ctx context.Context, _ *jobs.Run) (http.Handler, func(), error) {
+			return nil, func() { <-ctx.Done() }, nil
+		})
+		s.startEcho("b")
+		s.want(a.send("POST", "x"), 200, "b:x")
+	})
+}
+
 func TestReplica_AppliesItsLimits(t *testing.T) {
 	inSite(t, func(s *site) {
 		a := s.runReplica(s.newGateReplica("a"), serving(http.HandlerFunc(stream)), func(c *Config) {
