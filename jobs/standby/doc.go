@@ -77,6 +77,8 @@
 //   - A stream that has reached a frozen holder directly stays open and silent, so its client needs a
 //     heartbeat.
 //   - A sender that closes its connection without waiting for the response can lose its request.
+//   - If a handler hijacks the connection of an HTTP/1.0 request and closes it before it returns, the
+//     client gets a reset, even after a complete response. WebSockets use HTTP/1.1, and are not affected.
 //
 // [guide]: https://github.com/raftlease/raftlease/blob/main/docs/guides/loops.md#forwarding-a-request-to-the-holder
 package standby
