@@ -3,9 +3,6 @@
 package cluster
 
 import (
-	"bufio"
-	"encoding/json"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -13,36 +10,9 @@ import (
 
 	"github.com/raftlease/raftlease/internal/leases/history"
 	"github.com/raftlease/raftlease/internal/testkit/loopback"
+	"github.com/raftlease/raftlease/internal/testkit/process"
 	"github.com/raftlease/raftlease/internal/testkit/timing"
 )
-
-// pageEvent is an event of the status page. At and Gap are in milliseconds.
-type pageEvent struct {
-	Kind    history.Kind
-	ID      string
-	At, Gap int64
-}
-
-// pageEvents returns the events in the first message of a node's status page.
-func (c *processCluster) pageEvents(id string) []pageEvent {
-	c.t.Helper()
-	response, err := (&http.Client{Timeout: waitLimit}).Get("http://" + c.specs[id].Page + "/stream")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer response.Body.Close()
-	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
-			var message struct{ Events []pageEvent }
-			if err := json.Unmarshal([]byte(data), &message); err != nil {
-				c.t.Fatal(err)
-			}
-			return message.Events
-		}
-	}
-	c.t.Fatalf("the page of %s sent no message", id)
-	return nil
-}
 
 // A leader and a follower freeze. Afterwards every node's history says that these two went down and came back. None blames a
 // node that kept running, or says that the cluster had no leader for that time.
@@ -74,9 +44,9 @@ func TestProcesses_FrozenNodesRecordTheirOwnAbsence(t *testing.T) {
 		if wasFrozen {
 			wantAbsent = []string{id} // it could not see the other one
 		}
-		var events []pageEvent
+		var events []process.PageEvent
 		c.eventually(id+" has recorded the absence of "+strings.Join(wantAbsent, " and "), func() bool {
-			events = c.pageEvents(id)
+			events = process.PageEvents(t, specs[id].Page)
 			lost, back := map[string]bool{}, map[string]bool{}
 			for _, e := range events {
 				lost[e.ID] = lost[e.ID] || (e.Kind == history.MemberLost && e.At < thawedAt.Add(-freeze/2).UnixMilli())
