@@ -76,7 +76,8 @@ func (g *gate) follow(ctx context.Context, store jobs.Store) {
 		}
 		// Without the store, the gate cannot tell whether the holder is frozen.
 		mayBeFrozen := time.Since(trustedFrom) >= ttl
-		if address != known || mayBeFrozen || !g.stoppedAt.IsZero() {
+		isClosing := !g.stoppedAt.IsZero() && time.Since(g.stoppedAt)+g.config.Grace >= lastWait
+		if address != known || mayBeFrozen || isClosing {
 			g.replaceHolder(ctx, address)
 			known, trustedFrom = address, time.Now()
 		}

@@ -17,7 +17,7 @@ import (
 
 const (
 	interval = 200 * time.Millisecond // between lookups of the holder, and between tries of a request
-	lastWait = 5 * time.Second        // how long a stopping replica waits for another to take the lease, at least
+	lastWait = 5 * time.Second        // how long a stopping replica waits for a successor or a response, at least
 
 	// forwarded is the header that marks a forwarded request, and its refusal. Replicas of different
 	// versions run together in a rollout, so its name and its meaning must not change.
@@ -104,8 +104,8 @@ func (g *gate) isActive() bool {
 	return g.term != nil && g.term.grant.Check() == nil
 }
 
-// stop prepares the gate for the end of its server. From now on, each forwarded request gets only the
-// grace period. After lastWait, requests keep waiting only for a replica that already holds the lease.
+// stop prepares the gate for the end of its server. After lastWait, a forwarded request ends once it has
+// had the grace period, and requests keep waiting only for a replica that already holds the lease.
 func (g *gate) stop() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

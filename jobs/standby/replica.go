@@ -116,7 +116,7 @@ func (r *Replica) run(ctx context.Context, listen func(network, addr string) (ne
 	stop()
 	time.Sleep(config.Drain)
 	r.gate.stop()
-	serverErr := server.shutDown(config.MaxWait + 2*config.Grace)
+	serverErr := server.shutDown(max(config.MaxWait, lastWait) + 2*config.Grace)
 	stopFollowing()
 	follower.Wait()
 	return errors.Join(runErr, serverErr)

@@ -200,14 +200,14 @@ func TestReplica_StopRefusesWaitingRequestsIfNoReplicaTakesOver(t *testing.T) {
 	})
 }
 
-func TestReplica_StopGivesForwardedStreamsTheGrace(t *testing.T) {
+func TestReplica_StopEndsForwardedStreamsAfterTheLastWait(t *testing.T) {
 	inSite(t, func(s *site) {
 		s.startReplica(s.newGateReplica("a"), 0, stream)
 		b := s.startEcho("b")
 		open, began := b.begin(""), time.Now()
 		b.stop()
 		s.want(<-open, 0, "begun")
-		s.wantElapsed(began, testDrain+grace, testDrain+grace+time.Second)
+		s.wantElapsed(began, testDrain+lastWait, testDrain+lastWait+time.Second)
 	})
 }
 
