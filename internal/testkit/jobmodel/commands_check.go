@@ -133,16 +133,16 @@ func (w *world) firstIdleTime(t time.Time) time.Time {
 //
 // Other work that goes first can become due while the replicas wait for their turn. They then wait for their turn for that work,
 // so the job stays idle for up to two turns. That work has its own deadline, so no idle time goes unchecked.
-func (w *world) attemptDeadline(h history, at, due time.Time) time.Time {
+func (w *world) attemptDeadline(at, due time.Time) time.Time {
 	deadline := w.firstIdleTime(due)
-	for _, r := range h.ordered {
-		if !r.Started.After(deadline) {
+	for _, c := range w.calls { // as in firstIdleTime; the record has a start that is a few milliseconds earlier
+		if c.start.Before(deadline) {
 			continue
 		}
-		if r.ScheduledAt.Equal(at) || r.Started.Sub(deadline) > w.longestTurn() {
+		if c.scheduledAt.Equal(at) || c.start.Sub(deadline) > w.longestTurn() {
 			break
 		}
-		deadline = w.firstIdleTime(r.Started)
+		deadline = w.firstIdleTime(c.start)
 	}
 	return deadline
 }
@@ -177,7 +177,7 @@ func (w *world) checkAttempts(h history) {
 		if !owed || w.wrongClocks {
 			continue
 		}
-		deadline := w.attemptDeadline(h, at, due)
+		deadline := w.attemptDeadline(at, due)
 		superseded := slices.ContainsFunc(slices.Concat(h.ordered, h.skips), func(o jobrecord.Result) bool {
 			return !o.Manual && cmp.Or(o.Through, o.ScheduledAt).After(at) && o.ScheduledAt.Before(deadline) && !strings.Contains(o.Error, "paused")
 		})

@@ -3,8 +3,6 @@ package jobmodel
 import (
 	"testing"
 	"time"
-
-	"github.com/raftlease/raftlease/internal/jobstate/jobrecord"
 )
 
 // All replicas have failed, so each waits for a second before a retry. The retry of a trigger, which goes first, becomes due
@@ -18,12 +16,13 @@ func TestAttemptDeadline_AllowsForWorkThatGoesFirst(t *testing.T) {
 		isExtended bool
 	}{
 		"the trigger's retry":        {trigger, reactionTime + 8*time.Millisecond, true},
+		"that retry at the deadline": {trigger, reactionTime, true},
 		"that retry after two turns": {trigger, 2*reactionTime + time.Millisecond, false},
 		"the late retry itself":      {rerun, reactionTime + 8*time.Millisecond, false},
 	} {
 		started := due.Add(c.after)
-		h := history{ordered: []jobrecord.Result{{ScheduledAt: c.first, Started: started}}}
-		if got := new(world).attemptDeadline(h, rerun, due); got.After(started) != c.isExtended {
+		w := &world{calls: []*call{{scheduledAt: c.first, start: started, end: started.Add(time.Second)}}}
+		if got := w.attemptDeadline(rerun, due); got.After(started) != c.isExtended {
 			t.Errorf("%s starts at %v, and the deadline is %v", name, started, got)
 		}
 	}
